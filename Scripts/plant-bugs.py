@@ -59,11 +59,12 @@ for target in package.targets where [{names}].contains(target.name) {{
 
 
 def swift_list(all_bugs):
-    rows = "\n".join(f'    ({number}, "{title}"),' for number, (title, _) in all_bugs.items())
+    rows = "\n".join(f'    ({number}, "{title}", {str("/Restore/" in places[0][0]).lower()}),'
+                     for number, (title, places) in all_bugs.items())
     return f"""import Foundation
 
-/// Every planted bug.
-public let plantedBugs: [(number: Int, title: String)] = [
+/// Every planted bug, and whether restore runs look for it.
+public let plantedBugs: [(number: Int, title: String, restores: Bool)] = [
 {rows}
 ]
 

@@ -13,6 +13,7 @@ swift build -c release --product kvsim --scratch-path "$build" \
     -Xswiftc -profile-generate -Xswiftc -profile-coverage-mapping
 rm -rf "$build/profiles"
 LLVM_PROFILE_FILE="$PWD/$build/profiles/%p.profraw" "$build/release/kvsim" run --from 1 --seeds 1000 "$@"
+LLVM_PROFILE_FILE="$PWD/$build/profiles/%p.profraw" "$build/release/kvsim" run --from 1 --restores
 "$tools/llvm-profdata" merge -o "$build/worlds.profdata" "$build"/profiles/*.profraw
 "$tools/llvm-cov" export "$build/release/kvsim" -instr-profile "$build/worlds.profdata" \
     Sources/RaftCore Sources/Store/KVCore Sources/Store/DurableLog Sources/Store/Replica >"$build/worlds.json"

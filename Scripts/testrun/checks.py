@@ -27,7 +27,8 @@ CHECKS: list[Check] = [
         .build/release/kvmicro --check Benchmarks/Micro/thresholds.txt"""),
     Check("simulator", f"""
         {BUILD} release --product kvsim
-        .build/release/kvsim run --from 1 --seeds 1000 --all-bounds
+        .build/release/kvsim run --from 1 --seeds 1000 --all-bounds --all-checks
+        .build/release/kvsim run --from 1 --seeds 1000 --restores --all-checks
         .build/release/kvsim crash-points"""),
     # Only a debug build checks the bounds of unsafe buffers. Those checks would cost the server 10 %.
     Check("fuzzing with bounds checks", f"""

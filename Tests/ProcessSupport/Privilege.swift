@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 /// Something that the kernel allows only some processes. Being root is not enough in a container,
@@ -6,6 +7,8 @@ package enum Privilege: Sendable {
     case mounting, switchingUsers, mountNamespace
     /// The probe runs `ip`, so a test declares `.needs(.ip)` first.
     case networkNamespace
+    /// The probe needs `.python3`.
+    case interceptingSyncs
 
     fileprivate var purpose: String {
         switch self {
@@ -13,10 +16,11 @@ package enum Privilege: Sendable {
         case .switchingUsers: "act as another user (CAP_CHOWN, CAP_SETUID and CAP_SETGID)"
         case .mountNamespace: "mount in a user namespace"
         case .networkNamespace: "configure a network in a user namespace"
+        case .interceptingSyncs: "install a seccomp filter with a listener"
         }
     }
 
-    /// A command that succeeds with the privilege. `$d` is an empty directory.
+    /// A command that succeeds with the privilege. `$d` is an empty directory, and `$1` is `Scripts`.
     private var probe: String {
         switch self {
         case .mounting: #"mount -t tmpfs martlet-test "$d" && umount "$d""#
@@ -24,11 +28,22 @@ package enum Privilege: Sendable {
             #"chown 65534:65534 "$d" && setpriv --reuid=65534 --regid=65534 --clear-groups true"#
         case .mountNamespace: #"unshare -rm mount --bind "$d" "$d""#
         case .networkNamespace: "unshare -rn ip link set lo up"
+        case .interceptingSyncs:
+            """
+            cd "$1" && python3 -B -c 'import contextlib, drill.syncs
+            with contextlib.ExitStack() as stack: drill.syncs.SyncGate(stack)'
+            """
         }
     }
 
     fileprivate func isGranted() throws -> Bool {
-        try run("sh", ["-c", #"d=$(mktemp -d); trap 'rmdir "$d"' EXIT; "# + probe]).code == 0
+        try run(
+            "sh",
+            [
+                "-c", #"d=$(mktemp -d); trap 'rmdir "$d"' EXIT; "# + probe, "sh",
+                Repository.url("Scripts").path,
+            ]
+        ).code == 0
     }
 }
 

@@ -86,13 +86,32 @@ final class SnapshotDownload {
     var isWanted: Bool { connection.isOpen && connection.tag(of: stream) != nil }
 
     func start() {
+        replica.prepareBackup { [self] result in
+            guard isWanted else { return queue.finished() }
+            switch result {
+            case .success(true): write()
+            case .success(false):
+                queue.logger.warning(
+                    "sending a snapshot that may lack recent writes: no quorum has confirmed it")
+                write()
+            case .failure(let failure):
+                let detail: String =
+                    "this member may lack recent writes, so save from another: \(failure.detail)"
+                outbox.reject(stream, RequestFailure(.memberBehind, detail: detail), on: connection)
+                connection.flush()
+                queue.finished()
+            }
+        }
+    }
+
+    private func write() {
         header = replica.status
         let content: SnapshotSource.Content = takeContent()
         let guarded = NIOLoopBound(self, eventLoop: replica.loop)
         let loop = replica.loop
         replica.inBackground { [source] disk in
-            let result = Result { () throws(DiskError) in try source.open(content, on: &disk) }
-            loop.execute { guarded.value.written(result) }
+            let opened: SnapshotSource.Opened = source.open(content, on: &disk)
+            loop.execute { guarded.value.written(opened) }
         }
     }
 
@@ -114,18 +133,11 @@ final class SnapshotDownload {
             ])
     }
 
-    private func written(_ result: Result<SnapshotSource.Opened, DiskError>) {
-        switch result {
-        case .success(let opened):
-            (size, holdsView) = (opened.byteCount, opened.holdsView)
-            if !holdsView { reservedBytes = 0 }
-            if let omitted = opened.omitted { log(omitted: omitted) }
-            sendPiece(offset: 0)
-        case .failure(let error):
-            remove()
-            outbox.finish(stream, GRPCStatus(.internal, "\(error)"), on: connection)
-            connection.flush()
-        }
+    private func written(_ opened: SnapshotSource.Opened) {
+        (size, holdsView) = (opened.byteCount, opened.holdsView)
+        if !holdsView { reservedBytes = 0 }
+        if let omitted = opened.omitted { log(omitted: omitted) }
+        sendPiece(offset: 0)
     }
 
     private func sendPiece(offset: Int) {

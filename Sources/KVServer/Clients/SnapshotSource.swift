@@ -4,7 +4,7 @@ import KVCore
 import Replica
 
 /// The source of a snapshot download: a temporary file, so that a slow client holds no view of the
-/// store, or the view itself if the disk is full.
+/// store, or the view itself if the disk is full or the data directory is gone.
 ///
 /// `@unchecked Sendable`: used on the snapshot thread only.
 final class SnapshotSource: @unchecked Sendable {
@@ -30,20 +30,18 @@ final class SnapshotSource: @unchecked Sendable {
 
     init(file: String) { self.file = file }
 
-    func open(_ content: Content, on disk: inout some Disk) throws(DiskError) -> Opened {
+    func open(_ content: Content, on disk: inout some Disk) -> Opened {
         switch content {
-        case .martlet(let job): try open(job, on: &disk)
-        case .etcd(let view): try open(exportOf: view, on: &disk)
+        case .martlet(let job): open(job, on: &disk)
+        case .etcd(let view): open(exportOf: view, on: &disk)
         }
     }
 
-    private func open(_ job: SnapshotJob, on disk: inout some Disk) throws(DiskError) -> Opened {
-        do throws(DiskError) {
-            return Opened(byteCount: try job.write(to: file, on: &disk), holdsView: false)
-        } catch {
-            guard error.kind == .noSpace else { throw error }
+    private func open(_ job: SnapshotJob, on disk: inout some Disk) -> Opened {
+        if let byteCount = try? job.write(to: file, on: &disk) {
+            return Opened(byteCount: byteCount, holdsView: false)
         }
-        try disk.remove(file)
+        try? disk.remove(file)
         var counted = SnapshotStream(job)
         var byteCount = 0
         while let bytes = counted.next() { byteCount += bytes.count }
@@ -51,15 +49,12 @@ final class SnapshotSource: @unchecked Sendable {
         return Opened(byteCount: byteCount, holdsView: true)
     }
 
-    private func open(
-        exportOf view: StoreView, on disk: inout some Disk
-    ) throws(DiskError) -> Opened {
+    private func open(exportOf view: StoreView, on disk: inout some Disk) -> Opened {
         let unread: EtcdExport = EtcdExport(view)
         do throws(DiskError) {
             try write(unread, on: &disk)
         } catch {
-            guard error.kind == .noSpace else { throw error }
-            try disk.remove(file)
+            try? disk.remove(file)
             export = unread
         }
         return Opened(

@@ -108,14 +108,14 @@ final class WatchStream: ReplicaWatcher {
         reservedBytes = held
     }
 
-    func watchFailed(_ error: EtcdError) {
+    func watchFailed(_ failure: RequestFailure) {
         session.forget(stream)
-        session.reject(stream, RequestFailure(error))
+        session.reject(stream, failure)
     }
 
     /// Closes the watch and fails the stream.
     func fail(_ failure: RequestFailure) {
         replica.closeWatch(id)
-        watchFailed(failure.error)
+        watchFailed(failure)
     }
 }

@@ -212,6 +212,7 @@ final class CoordinationRequest {
         guard !isFinished else { return false }
         isFinished = true
         deadline?.cancel()
+        store.withdraw()
         waiter?.cancel()
         observer?.pause()
         session.forget(stream)

@@ -33,7 +33,7 @@ final class LeaderObserver {
             guard let self, !isPaused else { return }
             switch result {
             case .success(let outcome): found(outcome.keyValues[0].first, outcome)
-            case .failure(let failure) where failure.error.code == .unavailable:
+            case .failure(let failure) where failure.isTransient:
                 store.replica.loop.after(Self.pause) { [weak self] in self?.readLeader() }
             case .failure(let failure): report(.failure(failure))
             }

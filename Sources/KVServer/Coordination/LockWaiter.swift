@@ -120,7 +120,7 @@ final class LockWaiter {
                     if let failure = $0 { fail(failure) } else { waitForPredecessor() }
                 }
             // The key survives a Raft election, so keep waiting.
-            case .failure(let failure) where failure.error.code == .unavailable:
+            case .failure(let failure) where failure.isTransient:
                 store.replica.loop.after(Self.retryDelay, waitForPredecessor)
             case .failure(let failure): fail(failure)
             }
@@ -128,6 +128,9 @@ final class LockWaiter {
     }
 
     private func fail(_ failure: RequestFailure) {
+        var failure: RequestFailure = failure
+        // That error would promise that nothing was written.
+        if failure.error == .useAnotherMember, createRevision != 0 { failure.error = .memberBehind }
         if !isCancelled { done(.failure(failure)) }
         isCancelled = true
         if hasOwnLease, lease != 0 { store.revokeLease(lease) }
@@ -150,6 +153,11 @@ final class LockWaiter {
             }
         }
     }
+}
+
+extension RequestFailure {
+    /// Whether a waiting request should retry at this member.
+    var isTransient: Bool { error.code == .unavailable && error != .useAnotherMember }
 }
 
 extension EventLoop {

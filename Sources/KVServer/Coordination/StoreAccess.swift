@@ -5,13 +5,24 @@ import Replica
 
 /// Runs store operations on behalf of a lock or election request. They pass the same checks as the
 /// client's own requests.
-struct StoreAccess {
+final class StoreAccess {
     let replica: ReplicaLoop
     /// The principal of the client's request.
     let principal: Principal?
     /// The client's address, encoded for log entries.
     let origin: [UInt8]
     let account: ClientAccount
+    /// The latest operation. Each waits for the outcome of the one before.
+    private var request: RequestID?
+
+    init(replica: ReplicaLoop, principal: Principal?, origin: [UInt8], account: ClientAccount) {
+        (self.replica, self.principal) = (replica, principal)
+        (self.origin, self.account) = (origin, account)
+    }
+
+    /// Keeps the operation in progress from being sent again, after its client has gone. If it
+    /// commits anyway, its callback runs, and can undo it.
+    func withdraw() { request.map(replica.withdraw) }
 
     typealias Completion<Value> = (Result<Value, RequestFailure>) -> Void
 
@@ -76,7 +87,8 @@ struct StoreAccess {
             case .failure(let failure): take(.failure(failure))
             }
         }
-        replica.call(kind, message, by: principal, account: account, from: origin, for: callback)
+        request = replica.call(
+            kind, message, by: principal, account: account, from: origin, for: callback)
     }
 
     /// Calls back once when any of the ranges changes after `revision`, or with the failure if they
@@ -123,7 +135,7 @@ final class OneShotWatch: ReplicaWatcher {
         finish(nil)
     }
 
-    func watchFailed(_ error: EtcdError) { finish(RequestFailure(error)) }
+    func watchFailed(_ failure: RequestFailure) { finish(failure) }
 
     private func finish(_ failure: RequestFailure?) {
         let tell = completion

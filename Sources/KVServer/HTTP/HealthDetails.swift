@@ -11,8 +11,6 @@ import Replica
 struct HealthDetails {
     /// A log sync that takes longer than this delays clients noticeably.
     private static let maxSyncLatency = TimeAmount.seconds(1)
-    /// The threshold for committed but unapplied entries. A healthy member exceeds it only briefly.
-    private static let maxUnapplied: UInt64 = 5_000
 
     private struct Part {
         let name: String
@@ -31,7 +29,6 @@ struct HealthDetails {
         quorumTook latency: TimeAmount
     ) {
         let sync = host.syncMicroseconds.map { TimeAmount.microseconds(Int64(clamping: $0)) }
-        let unapplied = status.commitIndex - min(status.appliedIndex, status.commitIndex)
         let isFull = status.alarms.contains { $0.kind == .noSpace }
         parts = [
             Part(name: "leader", error: status.leader == nil ? "no leader is known" : nil),
@@ -39,9 +36,7 @@ struct HealthDetails {
             Part(
                 name: "diskSync", latency: sync,
                 error: sync ?? .zero > Self.maxSyncLatency ? "writes to the log are slow" : nil),
-            Part(
-                name: "appliedLag",
-                error: unapplied > Self.maxUnapplied ? "\(unapplied) entries to apply" : nil),
+            Part(name: "appliedLag", error: status.isBehind ? "behind the cluster" : nil),
             Part(
                 name: "space",
                 error: status.isDiskFull

@@ -18,8 +18,9 @@ struct HealthEndpoints {
         case serializableRead = "serializable_read"
         case linearizableRead = "linearizable_read"
         case nonLearner = "non_learner"
-        /// A Martlet extension.
+        // Martlet extensions.
         case diskSync = "disk_sync"
+        case dataDirectory = "data_directory"
     }
 
     private let replica: ReplicaLoop
@@ -43,7 +44,8 @@ struct HealthEndpoints {
         for path in ["/health", "/actuator/health"] { router.on(path, serve: health) }
         registerProbe("/livez", [.serializableRead], at: router)
         registerProbe(
-            "/readyz", [.dataCorruption, .serializableRead, .linearizableRead, .diskSync],
+            "/readyz",
+            [.dataCorruption, .serializableRead, .linearizableRead, .diskSync, .dataDirectory],
             at: router)
         // Unlike etcd's, a learner serves requests, so this check is not part of `/readyz`.
         register(.nonLearner, under: "/readyz", at: router)
@@ -101,6 +103,7 @@ struct HealthEndpoints {
             return "ALARM \(alarm.etcdName)"
         }
         if !isLocal, status.isDiskStalled { return "DISK STALLED" }
+        if !isLocal, host.isDirectoryMissing { return "DATA DIRECTORY MISSING" }
         return isLocal || status.leader != nil ? nil : "RAFT NO LEADER"
     }
 
@@ -176,6 +179,7 @@ struct HealthEndpoints {
             done(
                 replica.status.isDiskStalled
                     ? "a write to the log has stalled; check the disk" : nil)
+        case .dataDirectory: done(host.isDirectoryMissing ? HostMonitor.missingDirectory : nil)
         case .serializableRead: call(.probe, for: exchange, done)
         case .linearizableRead where replica.restoreGate.mode != .open:
             done(replica.restoreGate.notice)
@@ -192,7 +196,9 @@ struct HealthEndpoints {
             for: ResponseCallback { result in
                 switch result {
                 case .success: done(nil)
-                case .failure(let failure): done(failure.error.message)
+                case .failure(let failure):
+                    done(
+                        failure.error == .useAnotherMember ? failure.detail : failure.error.message)
                 }
             })
         exchange.clientDisconnected = { [replica] in replica.cancel(call) }

@@ -1,12 +1,13 @@
 import DataDirectory
 import EtcdWire
 import Glibc
+import Logging
 import NIOCore
 import Release
 import ServiceProcess
 import SocketTransport
 
-/// Monitors the host's open files and disk space for status responses and metrics.
+/// Monitors the host's open files, disk space and data directory for probes, status and metrics.
 ///
 /// The loop must not wait for the disk, so a thread takes a sample once a second. If sampling
 /// hangs, no further work queues up, and the last sample stops being reported once it is stale.
@@ -23,12 +24,21 @@ final class HostMonitor: @unchecked Sendable {
 
     private static let sampleInterval = TimeAmount.seconds(1)
     private static let maxSampleAge = TimeAmount.seconds(10)
+    static let missingDirectory: String = """
+        the data directory was deleted or replaced, so this member loses its data when it stops; \
+        first run `kvctl snapshot save FILE`, then replace the member or restore that file
+        """
 
     private let directory: String
     private let openFiles: OpenFiles
     private let loop: SocketLoop
     private let thread: DiskThread
     private let syncMicroseconds: () -> UInt64?
+    private let logger: Logger
+    /// The directory's identity file. It stays open, so that no other file can get its inode.
+    private let identityFile: Int32
+    /// Whether the data directory was deleted or replaced. The log then goes on in unlinked files.
+    private(set) var isDirectoryMissing: Bool = false
     private var sample: Sample?
     private var isClosed = false
     var certificates: () -> [CertificateExpiry] = { [] }
@@ -38,12 +48,14 @@ final class HostMonitor: @unchecked Sendable {
     /// - Parameter syncMicroseconds: Returns the recent sync latency; see `SyncTimes`.
     init(
         directory: String, openFiles: OpenFiles, loop: SocketLoop, thread: DiskThread,
-        syncMicroseconds: @escaping () -> UInt64?
+        logger: Logger, syncMicroseconds: @escaping () -> UInt64?
     ) {
         self.directory = directory
         self.openFiles = openFiles
         self.loop = loop
         self.thread = thread
+        self.logger = logger
+        identityFile = open(directory + "/identity", O_RDONLY | O_CLOEXEC)
         self.syncMicroseconds = syncMicroseconds
     }
 
@@ -55,7 +67,10 @@ final class HostMonitor: @unchecked Sendable {
                 time: .now(), openFiles: Self.openFileCount(),
                 dataBytes: Self.byteCount(of: directory, &disk),
                 freeDiskBytes: Self.freeBytes(directory))
+            let isMissing: Bool = hasLostIdentityFile()
             loop.execute { [self] in
+                if isMissing, !isDirectoryMissing { logger.critical("\(Self.missingDirectory)") }
+                isDirectoryMissing = isMissing
                 sample = found
                 loop.scheduleTask(in: Self.sampleInterval) { [weak self] in self?.start() }
             }
@@ -73,6 +88,7 @@ final class HostMonitor: @unchecked Sendable {
         report.openFileLimit = UInt64(openFiles.limit)
         report.clientFileLimit = UInt64(openFiles.clientCeiling)
         report.dataDirectory = directory
+        report.isDataDirectoryMissing = isDirectoryMissing
         report.memoryLimitBytes = MemoryLimit.current.bytes
         if let sample, sample.time + Self.maxSampleAge >= .now() {
             report.openFiles = sample.openFiles
@@ -86,6 +102,14 @@ final class HostMonitor: @unchecked Sendable {
     }
 
     // MARK: - Sampling, on the thread
+
+    private func hasLostIdentityFile() -> Bool {
+        var (held, named): (stat, stat) = (stat(), stat())
+        guard fstat(identityFile, &held) == 0 else { return false }
+        let path: String = directory + "/identity"
+        guard stat(path, &named) == 0 else { return errno == ENOENT || errno == ENOTDIR }
+        return (held.st_dev, held.st_ino) != (named.st_dev, named.st_ino)
+    }
 
     private static func openFileCount() -> UInt64? {
         let path = "/proc/self/fd"

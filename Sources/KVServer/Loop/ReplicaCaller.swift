@@ -44,7 +44,7 @@ protocol ReplicaWatcher: AnyObject {
     /// Delivers a message for the stream's client.
     func watched(_ message: WatchMessage)
     /// Ends the stream with an error, for example after a protocol violation by the client.
-    func watchFailed(_ error: EtcdError)
+    func watchFailed(_ failure: RequestFailure)
 }
 
 /// Adapts a closure to `ReplicaCaller`, for infrequent requests.

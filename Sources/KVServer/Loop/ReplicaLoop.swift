@@ -70,6 +70,8 @@ final class ReplicaLoop: @unchecked Sendable {
     /// Whether a request was cancelled since the last turn.
     @exclusivity(unchecked) private var hasCancellations: Bool = false
     private var knownLeader: MemberID?
+    /// Why this member is behind its cluster; nil unless it is.
+    private(set) var lagReason: String?
     /// Request counters, which the request handlers update.
     let requestCounts = RequestCounts()
     /// The number of leader changes that this member has seen.
@@ -194,6 +196,16 @@ final class ReplicaLoop: @unchecked Sendable {
     /// Returns a job that writes the current state to a file for a client.
     func snapshotJob() -> SnapshotJob { replica.snapshotJob(isForClient: true) }
 
+    /// Waits until this member has every acknowledged write. The result is false if that cannot be
+    /// confirmed, but a backup should be taken anyway.
+    func prepareBackup(_ done: @escaping (Result<Bool, RequestFailure>) -> Void) {
+        let callback: ResponseCallback = ResponseCallback { [self] result in
+            guard case .failure(let failure) = result else { return done(.success(true)) }
+            done(replica.allowsBackup(after: failure) ? .success(false) : .failure(failure))
+        }
+        call(.barrier, [], timeoutMicroseconds: replica.backupTimeoutMicroseconds, for: callback)
+    }
+
     /// Runs slow disk work on the snapshot thread.
     func inBackground(_ work: @escaping DiskThread.Work) { snapshotDisk.submit(work) }
 
@@ -279,8 +291,13 @@ final class ReplicaLoop: @unchecked Sendable {
         guard let call = removePending(request) else { return nil }
         validator.cancel(request)
         hasCancellations = true
-        submit(.cancelled(request))
+        replica.cancel(request)
         return (call.tag, call.context())
+    }
+
+    /// Cancels a request, but still delivers the outcome of a write that a leader may have.
+    func withdraw(_ request: RequestID) {
+        if !replica.cancel(request) { cancel(request) }
     }
 
     /// Splits a request's duration into steps. Times are in nanoseconds of the system clock.
@@ -328,7 +345,7 @@ final class ReplicaLoop: @unchecked Sendable {
         for event in spareEvents { replica.handle(event, now: time, into: &effects) }
         spareEvents.removeAll(keepingCapacity: true)
         if !requests.isEmpty {
-            // A cancellation has been handled above, so its request must not be queued after it.
+            // The replica could not cancel a request that it had not received yet.
             if hasCancellations { requests.removeAll { pendingRequests[$0.id] == nil } }
             let batch = requests
             requests.removeAll(keepingCapacity: true)
@@ -424,7 +441,7 @@ final class ReplicaLoop: @unchecked Sendable {
         case .watchFailed(let stream, let error):
             let watcher = watchers[stream]
             closeWatch(stream)
-            watcher?.watchFailed(error)
+            watcher?.watchFailed(RequestFailure(error, detail: lagReason ?? ""))
         case .corruptionAlarmChanged(let reason):
             if let reason {
                 logger.critical("this member has stopped serving requests: \(reason)")
@@ -457,6 +474,11 @@ final class ReplicaLoop: @unchecked Sendable {
                 this member is not ready and transfers leadership if it can; check the disk
                 """)
         case .diskStalled(false): logger.notice("the disk is no longer stalled")
+        case .behindChanged(let reason):
+            lagReason = reason
+            logger.log(
+                level: reason == nil ? .notice : .warning,
+                "\(reason ?? "this member no longer sends its clients elsewhere")")
         case .membersChanged:
             peers.membersChanged(status)
         case .compacting(let compaction): log(compaction)

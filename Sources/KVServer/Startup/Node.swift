@@ -73,7 +73,8 @@ final class Node: @unchecked Sendable {
             exit.set(ExitStatus(failure).rawValue)
         }
         host = HostMonitor(
-            directory: directory, openFiles: openFiles, loop: loop, thread: backgroundDisk
+            directory: directory, openFiles: openFiles, loop: loop, thread: backgroundDisk,
+            logger: logger
         ) { [logWriter] in logWriter.syncTimes.microseconds() }
         host.certificates = { security.expiries }
         requestObserver = RequestObserver(
@@ -96,6 +97,7 @@ final class Node: @unchecked Sendable {
             logger: logger)
         peers.fence = fenceReceiver.respond
         host.addClusterDetails = { [unowned self] details in
+            details.isBehind = self.replica.lagReason != nil
             details.addPlacement(self.replica, peers)
             details.unfencedMembers = fenceSender?.unconfirmed ?? []
         }

@@ -54,6 +54,17 @@ extension Replica {
                 && $0.clientURLs == announcer.attributes.clientURLs
         }
     }
+    /// Whether this member sends its clients elsewhere.
+    package var isBehind: Bool { node.isBehind }
+    /// Whether a large entry is being applied on a fork of the store.
+    package var isApplyingInBackground: Bool { node.backgroundApply.isRunning }
+    /// Whether something that is in progress keeps this member from applying the next entry.
+    package var isApplyWaiting: Bool {
+        node.backgroundApply.isRunning || isApplyDeferred || node.awaitsWatchers
+            || corruption.awaitsResync || node.isStopping
+    }
+    /// Returns the payload of an entry, if it is in memory.
+    package func entry(at index: LogIndex) -> [UInt8]? { node.tail[index] }
     /// The number of pending requests.
     package var pendingRequestCount: Int {
         writes.pending.count + reads.pending.count + leases.pendingCount

@@ -73,6 +73,9 @@ public struct ClientRequest: Sendable {
     /// How long the request has waited for a cluster version. This time counts against its
     /// deadline.
     var waitedMicroseconds: Microseconds = 0
+    /// When the request began to wait for authorization or validation. This time counts against the
+    /// client's timeout only.
+    var heldSince: Microseconds?
 
     /// Creates a request.
     public init(
@@ -85,6 +88,12 @@ public struct ClientRequest: Sendable {
         self.principal = principal
         self.extras = extras
         self.timeoutMicroseconds = timeoutMicroseconds
+    }
+
+    func held(since now: Microseconds) -> ClientRequest {
+        var request: ClientRequest = self
+        request.heldSince = heldSince ?? now
+        return request
     }
 }
 
@@ -245,6 +254,8 @@ public enum ReplicaEffect: Sendable {
     case diskSpaceChanged(shortage: DiskError?)
     /// Whether a log write has been outstanding for an election timeout.
     case diskStalled(Bool)
+    /// This member is behind its cluster, for this reason. Nil means that it no longer is.
+    case behindChanged(String?)
     /// Validate the values of a permitted write on another thread, then fail or resubmit it.
     indirect case validate(ClientRequest)
     /// Resubmit a write that was not applied, because its validation rules changed after it was

@@ -56,6 +56,8 @@ public struct MemberStatus: Sendable {
     public var isDiskFull = false
     /// Whether a log write has been outstanding for an election timeout.
     public var isDiskStalled: Bool = false
+    /// Whether this member is behind its cluster, and sends its clients elsewhere.
+    public var isBehind: Bool = false
     /// The number of requests that wait for their turn.
     public var queuedRequests: Int = 0
     /// The remaining time for which a manual transfer holds leadership on this member, if any.

@@ -51,6 +51,8 @@ struct NodeState: ~Copyable {
     var isBehindOnFullDisk: Bool = false
     /// Set by `DiskStallMonitor`.
     var isDiskStalled: Bool = false
+    /// Set by `LagMonitor`.
+    var isBehind: Bool = false
     private(set) var isStopping: Bool = false
 
     var effects: [ReplicaEffect] = []
@@ -91,6 +93,11 @@ struct NodeState: ~Copyable {
     /// Whether the leader is known and connected.
     var canForward: Bool { core.leader.map(connectedPeers.contains) ?? false }
 
+    /// Whether the entries that wait to be applied have reached their memory limit.
+    var isTailFull: Bool {
+        tail.byteCount > settings.maxTailBytes + settings.scheduling.maxUnappliedBytes
+    }
+
     /// Evicts entry payloads from memory. Entries that are not yet durable stay, because they could
     /// not be read back from disk.
     mutating func trimTail() {
@@ -103,7 +110,8 @@ struct NodeState: ~Copyable {
     /// Returns the client's deadline, or this member's own if that is earlier.
     func deadline(of request: ClientRequest) -> RequestDeadline {
         let arrival = now - request.waitedMicroseconds
-        guard let timeout = request.timeoutMicroseconds,
+        let held: Microseconds = now - (request.heldSince ?? now)
+        guard let timeout = request.timeoutMicroseconds.map({ $0 - min($0, held) }),
             timeout <= settings.requestTimeoutMicroseconds
         else {
             return RequestDeadline(

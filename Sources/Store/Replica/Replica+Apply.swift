@@ -158,7 +158,7 @@ extension Replica {
         guard corruption.review(&node) else { return }
         let detail = corruption.detail(node)
         writes.failAll(corruption: detail, &node)
-        reads.failAll(corruption: detail, &node)
+        reads.failAll(RequestFailure(.corrupt, detail: detail), &node)
         while let request = node.queue.removeExpired(now: .max) {
             node.fail(request, .corrupt, detail: detail)
         }

@@ -20,6 +20,7 @@ extension Replica {
         case .raft(let raft, let entryBytes):
             guard node.now >= staleDirectoryCheck.silentUntil else { return }
             if case .append(let append) = raft.body {
+                guard !node.isTailFull || !isApplying else { return }
                 replicator.received = (append.previous.index + 1, entryBytes)
             }
             node.core.step(.receive(raft), now: node.now)
@@ -37,6 +38,8 @@ extension Replica {
             snapshots.snapshotRequested(by: peer, from: index, node, corruption)
         case .placement(let placement, let canLead):
             preference.receive(placement, canLead: canLead, from: peer, &node)
+        case .majorityApplied(let index): lag.majorityApplied(index, from: peer, &node)
+        case .applied(let index): lag.peerApplied(index, peer)
         case .leaderHold(let term): preference.hold(term: term, node)
         case .steppedDown(let term):
             node.core.step(.leaderProcessGone(leader: peer, term: term), now: node.now)
@@ -46,6 +49,12 @@ extension Replica {
                 EtcdError(code: GRPCStatusCode(rawValue: Int(code)) ?? .unknown, message: message),
                 &node, &writes)
         }
+    }
+
+    /// Whether apply will free memory without further entries. A follower with a full tail then
+    /// drops appends, which the leader sends again after a heartbeat.
+    private var isApplying: Bool {
+        node.store.appliedIndex < node.core.commitIndex && !corruption.awaitsResync
     }
 
     /// Handles a new connection. If the peer is the leader, sends it the writes and reads that
@@ -58,6 +67,7 @@ extension Replica {
         }
         node.connectedPeers.insert(peer)
         diskSpace.peerConnected()
+        lag.peerApplied(nil, peer)
         node.core.step(.peerConnected(peer), now: node.now)
         preference.peerConnected(peer, &node)
         guard peer == node.core.leader else { return }

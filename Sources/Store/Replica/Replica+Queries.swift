@@ -30,7 +30,8 @@ extension Replica {
 
     /// This member's current status.
     public var status: MemberStatus {
-        MemberStatus(
+        let isOutOfSpace: Bool = !node.store.compactionMakesRoom
+        return MemberStatus(
             restoreNotice: node.restoreGate.notice,
             clusterID: node.identity.clusterID, id: node.id, leader: node.core.leader,
             term: node.core.term,
@@ -44,10 +45,13 @@ extension Replica {
             changeHistoryBytes: node.store.changeHistoryBytes,
             leaseBytes: node.store.leaseBytes,
             quotaBytes: node.store.versionRecord.quotaBytes, stateHash: node.store.stateHash,
-            clusterVersion: node.store.versionRecord.clusterVersion, alarms: node.store.alarms,
+            clusterVersion: node.store.versionRecord.clusterVersion,
+            // A member is healthy while it compacts for a write that then succeeds.
+            alarms: node.store.alarms.filter { $0.kind != .noSpace || isOutOfSpace },
             members: node.store.members,
             removedIDs: node.store.removedMemberIDs, isDiskFull: node.log.isDiskFull,
-            isDiskStalled: node.isDiskStalled, queuedRequests: node.queue.count,
+            isDiskStalled: node.isDiskStalled, isBehind: node.isBehind,
+            queuedRequests: node.queue.count,
             leaderHoldMicroseconds: preference.holdEnd(node).map { $0 - node.now })
     }
 

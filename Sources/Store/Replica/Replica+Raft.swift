@@ -8,6 +8,7 @@ extension Replica {
     mutating func settle() {
         var hasDecided: Bool
         repeat {
+            if node.isBehind { refuseWaitingReads() }
             reads.startRound(&node)
             writes.sendForwards(&node)
             updateCommitInterest()
@@ -86,6 +87,7 @@ extension Replica {
     private mutating func leaderChanged(to leader: MemberID?, term: Term) {
         succession.leaderChanged(to: leader, term: term, &node)
         preference.leaderChanged(to: leader, term: term, &node)
+        reviewLag()
         leases.expirer.stepDown()
         reads.pending.resume()
         node.effects.append(.leaderChanged(leader: leader, term: term))
@@ -102,6 +104,7 @@ extension Replica {
         succession.leaderChanged(to: node.id, term: term, &node)
         writes.backlog = ApplyBacklog()
         preference.leaderChanged(to: node.id, term: term, &node)
+        reviewLag()
         leases.expirer.clock.stop()
         versionManager.becameLeader(&node)
         diskSpace.becameLeader(node)

@@ -16,14 +16,12 @@ extension Replica {
         guard admitPendingRequest(request) else { return }
         do throws(EtcdError) {
             guard !request.kind.needsReadRound || node.store.auth.isPristine else {
-                return reads.pending.add(
-                    request.id, .admission(Shared(request)), deadline: node.deadline(of: request))
+                return awaitRound(request)
             }
             try node.authorize(request)
         } catch {
             guard request.kind != .hashKV else { return node.fail(request.id, error, detail: "") }
-            return reads.pending.add(
-                request.id, .admission(Shared(request)), deadline: node.deadline(of: request))
+            return awaitRound(request)
         }
         if node.store.revision == 1, request.kind.keyChangingEntry != nil,
             versionManager.holdsFirstWrite(request, node)
@@ -31,6 +29,12 @@ extension Replica {
             return
         }
         route(request)
+    }
+
+    private mutating func awaitRound(_ request: ClientRequest) {
+        reads.pending.add(
+            request.id, .admission(Shared(request.held(since: node.now))),
+            deadline: node.deadline(of: request))
     }
 
     /// Authorizes and routes a request after its read round.

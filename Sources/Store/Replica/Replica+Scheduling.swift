@@ -47,17 +47,7 @@ extension Replica {
 
     mutating func failExpiredRequests() {
         while let request = node.queue.removeExpired(now: node.now) {
-            guard node.core.leader != nil else {
-                node.fail(
-                    request, .noLeader, detail: "no leader was found in time; nothing was written")
-                continue
-            }
-            node.fail(
-                request, .tooManyRequests,
-                detail: """
-                    the request waited for its turn until its deadline, and was not executed; send \
-                    fewer at a time and read responses promptly; `kvctl top` shows the load
-                    """)
+            writes.failQueued(request, &node)
         }
     }
 }

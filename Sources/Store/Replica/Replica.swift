@@ -14,7 +14,7 @@ import RaftCore
 // - A read is linearizable unless it is marked serializable. One read round covers all reads that
 //   arrived together, and they are served once the member has applied the read index.
 // - A write is applied at most once. It is retried only with proof that the earlier attempt can
-//   never commit. Without proof, its outcome is reported as unknown.
+//   take no effect, and while its client waits. Without proof, its outcome is reported as unknown.
 // - The work of one turn is bounded, and shared among clients (`Scheduling/`).
 // - Time and randomness enter only with events, so two replicas with the same events stay equal.
 //
@@ -48,6 +48,7 @@ public struct Replica: ~Copyable {
     var corruption: CorruptionGuard = CorruptionGuard()
     var diskSpace: DiskSpaceMonitor = DiskSpaceMonitor()
     var diskStall: DiskStallMonitor = DiskStallMonitor()
+    var lag: LagMonitor = LagMonitor()
     var reports: MemberReporter
     var staleDirectoryCheck: StaleDirectoryCheck
     var replicator: Replicator
@@ -145,10 +146,7 @@ public struct Replica: ~Copyable {
             timerFired()
         case .requests(let requests):
             for request in requests { accept(request) }
-        case .cancelled(let request):
-            reads.pending.cancel(request)
-            node.queue.cancel(request)
-            versionManager.gatedRequests.cancel(request)
+        case .cancelled(let request): cancel(request)
         case .clientPaused(let client): node.queue.pause(client)
         case .clientResumed(let client): node.queue.resume(client)
         case .memoryFull(let isFull): node.queue.isMemoryFull = isFull
@@ -201,6 +199,18 @@ public struct Replica: ~Copyable {
         node.flush(into: &sink)
     }
 
+    /// Cancels a request. This has no effects, so the shell can call it ahead of its queued events,
+    /// any of which could send a write again.
+    ///
+    /// - Returns: Whether the request is a write that may still commit. It then gets its response.
+    @discardableResult
+    public mutating func cancel(_ request: RequestID) -> Bool {
+        reads.pending.cancel(request)
+        node.queue.cancel(request)
+        versionManager.gatedRequests.cancel(request)
+        return writes.pending.cancel(request)
+    }
+
     private func earliestDeadline() -> Microseconds {
         // Compare two at a time, because `min` with more arguments allocates an array.
         var deadline = max(node.core.nextDeadline, staleDirectoryCheck.silentUntil)
@@ -210,6 +220,7 @@ public struct Replica: ~Copyable {
         deadline = min(deadline, min(corruption.nextDeadline, diskSpace.nextDeadline))
         deadline = min(deadline, min(reports.nextDeadline(node), retention.nextDeadline(node)))
         deadline = min(deadline, min(preference.nextDeadline, deferredWorkDeadline))
+        deadline = min(deadline, lag.nextDeadline)
         return min(deadline, min(replicator.nextDeadline(node), diskStall.nextDeadline(node)))
     }
 
@@ -222,9 +233,9 @@ public struct Replica: ~Copyable {
             writes.sendUnsentWrites(&node)
             reads.pending.resume()
         }
-        if diskStall.review(&node) || node.now >= preference.nextDeadline {
-            preference.review(&node)
-        }
+        let hasStallChanged: Bool = diskStall.review(&node)
+        if hasStallChanged || node.now >= preference.nextDeadline { preference.review(&node) }
+        if hasStallChanged || node.now >= lag.nextDeadline { reviewLag() }
         diskStall.transferIfStalled(&node)
         stepWatches()
         membership.promoteStaged(&node)

@@ -96,7 +96,7 @@ public struct ReplicaSettings: Sendable {
             abilities.subtract([.purgesAndValidatesDocuments, .supportsPlacement])
         }
         if supportedVersion < ClusterVersionRecord.versionWithTokenRevocation {
-            abilities.subtract([.revokesTokens, .supportsStepDown])
+            abilities.subtract([.revokesTokens, .supportsStepDown, .reportsApplied])
         }
         return PeerProfile(
             features: abilities, quotaBytes: store.quotaBytes, versionLimit: versionLimit)

@@ -8,7 +8,7 @@ import Testing
 @testable import Simulation
 
 /// Each test gives a check the behaviour that it forbids, and the nearest behaviour that it allows.
-@Suite("The simulator's overload checks")
+@Suite("The simulator's overload and staleness checks")
 struct OverloadCheckTests {
     private let world: SimulationRun
     private let leader: Member
@@ -58,6 +58,67 @@ struct OverloadCheckTests {
         }
         leader.process?.lastSnapshotReceived = world.now
         try world.checkFailover(of: put, .timeoutDueToLeaderFailure, at: leader)
+    }
+
+    @Test("a write must not be sent after its cancellation")
+    func cancellation() {
+        let put = call(.put(Etcdserverpb_PutRequest()))
+        let entry = Envelope.encode(kind: .put, origin: Replica.noOrigin, body: put.body)
+        let frame = PeerCodec.encode(.forward(term: 1, envelopes: [entry]))
+        world.checkStaleness(of: frame, sentBy: leader)
+        #expect(world.violation == nil)
+        world.cancel(put.id)
+        world.checkStaleness(of: frame, sentBy: leader)
+        #expect(world.violation?.check == "Cancellation")
+    }
+
+    @Test("a leader must not claim more than a majority has applied")
+    func majority() {
+        world.checkStaleness(of: PeerCodec.encode(.majorityApplied(1)), sentBy: leader)
+        #expect(world.violation == nil)
+        world.checkStaleness(of: PeerCodec.encode(.majorityApplied(1 << 40)), sentBy: leader)
+        #expect(world.violation?.check == "MajorityApplied")
+    }
+
+    @Test("a follower that lacks an index for too long must send its clients away")
+    func shedding() {
+        world.told(world.members[(leader.position + 1) % 3], 1 << 40, by: leader.position)
+        world.runUntil(world.now + 3_000_000)
+        #expect(world.violation == nil)
+        world.runUntil(world.now + 10_000_000)
+        #expect(world.violation?.check == "Shedding")
+    }
+
+    @Test("a backup must have every acknowledged write")
+    func backup() throws {
+        let revision = leader.process!.replica.revision
+        world.clients.backups = [1: revision, 2: revision + 1]
+        try world.checkBackup(1, .success([]), at: leader)
+        #expect(throws: Violation.self) { try world.checkBackup(2, .success([]), at: leader) }
+    }
+
+    @Test("committed entries may wait only for work in progress")
+    func applyProgress() throws {
+        try SimulationRun.checkApplyProgress(lag: 1, isWaiting: true)
+        #expect(throws: Violation.self) {
+            try SimulationRun.checkApplyProgress(lag: 1, isWaiting: false)
+        }
+    }
+
+    @Test("the extensions must show nothing to a caller without permission")
+    func extensionRead() throws {
+        var scenario = Scenario()
+        scenario.work.weights.users = 20
+        let world = SimulationRun(seed: 1, scenario: scenario)
+        world.runUntil(10_000_000)
+        try #require(world.clients.oracle.model.users.isEnabled)
+        let floor = world.clients.oracle.users.newest
+        world.clients.extensionReads = [
+            1: .init(kind: .history, caller: Clients.root, usersFloor: floor),
+            2: .init(kind: .history, caller: nil, usersFloor: floor),
+        ]
+        try world.checkExtensionRead(1, .success([]))
+        #expect(throws: Violation.self) { try world.checkExtensionRead(2, .success([])) }
     }
 
     @Test("a purge succeeds only if it was committed with permission")

@@ -21,19 +21,44 @@ struct RestoreRunTests {
     @Test(
         "a restored member that compacted its log in isolation reports a conflict and does not yield"
     )
-    func compactedFounder() throws {
-        let simulation = RestoreRun(seed: 1_227_301_507)
-        #expect(simulation.run().violation == nil)
-        let founder = try #require(simulation.machines[1].process)
-        #expect(founder.session.durable.isFounder && founder.session.durable.hasClientWrites)
-        #expect(founder.replica.restoreGate.mode == .rejectsClients)
+    func compactedFounder() {
+        let isFound = (UInt64(1)...2_000).contains { seed in
+            let simulation = RestoreRun(seed: seed)
+            guard simulation.check.waitsForMajority, simulation.settings.retainedEntries == 0
+            else { return false }
+            #expect(simulation.run().violation == nil)
+            return simulation.machines.compactMap(\.process).contains {
+                let gate = $0.replica.restoreGate
+                guard let record = $0.session?.durable else { return false }
+                return record.isFounder && record.hasClientWrites && gate.isConflict
+                    && gate.mode == .rejectsClients
+            }
+        }
+        #expect(isFound)
     }
 
     @Test("a member whose power fails at the end of its join counts towards the majority")
-    func interruptedJoin() {
-        let simulation = RestoreRun(seed: 1_227_401_095)
-        #expect(simulation.run().violation == nil)
-        #expect(simulation.machines.count { $0.process?.replica.identity.clusterID == 16 } == 3)
+    func interruptedJoin() throws {
+        var check = RestoreSafety(waitsForMajority: false)
+        check.reachedSource(from: 0, in: 1)
+        check.sent(1, to: 0, in: 1)
+        #expect(throws: Violation.self) { try check.acknowledged(1, in: 1, of: 3) }
+        check.follows(1, at: 1)
+        try check.acknowledged(1, in: 1, of: 3)
+    }
+
+    @Test("the check rejects a lost write, and a request that a fenced cluster serves")
+    func checkFencing() throws {
+        var check = RestoreSafety(waitsForMajority: false)
+        (check.sourceMembers, check.fenced) = ([0, 1, 2], [0])
+        check.sent(1, to: 0, in: 1)
+        check.sent(2, to: 2, in: 1)
+        check.fenced.insert(1)
+        check.sent(3, to: 2, in: 1)
+        try check.served(2)
+        #expect(throws: Violation.self) { try check.served(1) }
+        #expect(throws: Violation.self) { try check.served(3) }
+        #expect(throws: Violation.self) { try check.read(finding: 0) }
     }
 
     @Test("the check rejects abandoned writes and members, and a split")

@@ -49,6 +49,19 @@ struct AutoCompactionTests {
         #expect(cluster.compactions.map(\.logicalBytes).filter { $0 <= 9_700 } == [])
     }
 
+    @Test("concurrent writes that exceed the quota together wait for compactions")
+    func concurrentWrites() throws {
+        let cluster = try cluster(quota: 20_000) { $0.sparedMicroseconds = 1_000_000_000 }
+        let value = String(repeating: "x", count: 2_000)
+        let requests = (0..<30).map { cluster.put("k\($0 % 2)", value, on: $0 % 3) }
+        for _ in 0..<200 {
+            cluster.run(microseconds: 10_000)
+            #expect(cluster.nodes[0].status?.alarms == [])
+        }
+        #expect(requests.allSatisfy(cluster.succeeded))
+        #expect(cluster.nodes[0].status?.revision == 31)
+    }
+
     @Test("a burst of large writes is never rejected while history can be compacted")
     func largeWrites() throws {
         let cluster = try cluster(quota: 40_000) { $0.sparedMicroseconds = 1_000_000_000 }

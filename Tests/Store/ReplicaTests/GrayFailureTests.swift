@@ -72,6 +72,32 @@ struct GrayFailureTests {
         #expect(cluster.nodes.allSatisfy { $0.status?.revision == revision + 1 })
     }
 
+    @Test("a cancelled write is not retried after a failover", arguments: [0, 1])
+    func cancelledWrite(offset: Int) throws {
+        let (cluster, leader) = try started()
+        let (revision, holder) = (cluster.nodes[leader].status!.revision, (leader + offset) % 3)
+        isolate(leader, in: cluster)
+        cluster.deliver(.cancelled(cluster.put("key", "value", on: holder)), to: holder)
+        cluster.run(microseconds: 2 * Self.timeout)
+        cluster.cut = []
+        cluster.run(microseconds: Self.timeout)
+        #expect(cluster.nodes.allSatisfy { $0.status?.revision == revision })
+        #expect(cluster.nodes[holder].status?.pendingWrites == 0)
+    }
+
+    @Test("a write is not sent if its deadline has passed before the timer fires")
+    func expiredWrite() throws {
+        let (cluster, leader) = try started()
+        let (revision, holder) = (cluster.nodes[leader].status!.revision, (leader + 1) % 3)
+        cluster.deliver(.peerDisconnected(MemberID(leader + 1)), to: holder)
+        let put = cluster.put("key", "value", timeout: 100_000, on: holder)
+        cluster.now += 200_000
+        cluster.deliver(.peerConnected(MemberID(leader + 1)), to: holder)
+        cluster.run(microseconds: Self.timeout)
+        #expect(cluster.error(put) == .noLeader)
+        #expect(cluster.nodes[leader].status?.revision == revision)
+    }
+
     @Test("a write that a snapshot may contain is not retried")
     func snapshot() throws {
         let cluster = try TestCluster(size: 3, seed: 1)

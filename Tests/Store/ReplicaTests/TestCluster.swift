@@ -242,7 +242,7 @@ final class TestCluster {
                 .stream(from: position, to: Int(to) - 1, boot: node.boot, file: file, term: term),
                 at: now + streamMicroseconds)
         case .leaderChanged(let leader, _): node.leader = leader
-        case .membersChanged, .corruptionAlarmChanged, .audit, .diskStalled: break
+        case .membersChanged, .corruptionAlarmChanged, .audit, .diskStalled, .behindChanged: break
         case .revalidate(let request):
             schedule(.event(node: position, boot: node.boot, .requests([request])), at: now)
         case .validate(let request):

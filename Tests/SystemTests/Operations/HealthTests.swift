@@ -44,7 +44,8 @@ struct HealthTests {
                 try get("/readyz?verbose&exclude=data_corruption", port: port)
                     == (
                         200,
-                        "[+]serializable_read ok\n[+]linearizable_read ok\n[+]disk_sync ok\nok\n"
+                        "[+]serializable_read ok\n[+]linearizable_read ok\n[+]disk_sync ok\n"
+                            + "[+]data_directory ok\nok\n"
                     ))
             #expect(try get("/readyz/linearizable_read", port: port) == (200, "ok\n"))
             #expect(try get("/metrics", port: port).status == 200)

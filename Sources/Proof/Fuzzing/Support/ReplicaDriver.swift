@@ -86,6 +86,7 @@ struct ReplicaDriver: ~Copyable {
             case .sendSnapshot(let to, _, _): handle(.snapshotSent(to: to, succeeded: false))
             case .leaderChanged, .membersChanged, .diskSpaceChanged, .peerTooOld, .compacting,
                 .corruptionAlarmChanged, .audit, .revalidate, .validate, .diskStalled,
+                .behindChanged,
                 .transferringToPreferred:
                 break
             case .stop(let reason): failure = failure ?? reason

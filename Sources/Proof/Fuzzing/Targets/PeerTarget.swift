@@ -140,6 +140,7 @@ public struct PeerTarget: FuzzTarget {
             case .snapshotRequest: trace.note("sends stateWanted")
             case .placement: trace.note("sends placement")
             case .steppedDown: trace.note("sends steppedDown")
+            case .majorityApplied, .applied: trace.note("sends an applied index")
             case .leaderHold: trace.note("sends leaderHold")
             case .memberRejected: trace.note("sends memberRefused")
             }

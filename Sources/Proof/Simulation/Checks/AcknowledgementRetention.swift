@@ -21,6 +21,7 @@ struct AcknowledgementRetention {
 
     func observe(_ member: borrowing some MemberView & ~Copyable) throws(Violation) {
         guard let promise = promises[member.id], promise.term == member.term else { return }
+        Check.acknowledgementRetention.decided()
         guard member.lastIndex >= promise.index else {
             throw Violation(
                 "AcknowledgementRetention",

@@ -33,6 +33,7 @@ struct CommittedHistory {
             return before..<before
         }
         checked[id] = (boot, commit)
+        Check.committedHistory.decided()
         if commit > last.index {
             for index in last.index + 1...commit {
                 guard let position = member.position(at: index) else {

@@ -35,6 +35,7 @@ struct ConfigurationConsistency {
             known[last.chain] = configuration
             return
         }
+        Check.configurationConsistency.decided()
         guard other == configuration else {
             throw Violation(
                 "ConfigurationConsistency",

@@ -23,6 +23,7 @@ struct CurrentTermCommit {
         seen[id] = now
         guard let before, before.boot == now.boot, before.term == now.term else { return }
         guard now.commit > before.commit || now.configuration > before.configuration else { return }
+        Check.currentTermCommit.decided()
         let committed = member.position(at: now.commit)?.term ?? 0
         guard now.commit == before.commit || committed == now.term else {
             throw Violation(

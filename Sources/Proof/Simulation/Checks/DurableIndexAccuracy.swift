@@ -23,6 +23,7 @@ struct DurableIndexAccuracy {
         guard let mine = member.position(at: durable), let log = durableLogs(id),
             log.base.index < durable, member.position(at: durable - 1) != nil
         else { return }
+        Check.durableIndexAccuracy.decided()
         guard log.position(at: durable) == mine else {
             throw Violation(
                 "DurableIndexAccuracy",

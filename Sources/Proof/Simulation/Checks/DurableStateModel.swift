@@ -82,6 +82,7 @@ struct DurableStateModel {
         guard commit > cached.base.index, let committed = history.position(at: commit) else {
             return
         }
+        Check.logPrefixValidity.decided()
         guard cached.position(at: commit) == committed else {
             throw Violation(
                 "LogPrefixValidity",
@@ -111,6 +112,7 @@ struct DurableStateModel {
             for record in batch { possible.apply(record) }
             isExplained = isExplained || log.agrees(with: possible)
         }
+        Check.syncedDataDurability.decided()
         guard isExplained else {
             throw Violation(
                 "SyncedDataDurability",
@@ -151,7 +153,10 @@ struct QuorumDurability {
                     || log.position(at: position.index) == position
             }
         }
-        guard configurations.contains(where: { holders($0).count >= $0.quorumSize }) else {
+        Check.quorumDurability.decided()
+        let first: Int? = configurations.firstIndex { holders($0).count >= $0.quorumSize }
+        guard first == 0 || Exemption.commitUnderEarlierConfiguration.applies(if: first != nil)
+        else {
             throw Violation(
                 "QuorumDurability",
                 """

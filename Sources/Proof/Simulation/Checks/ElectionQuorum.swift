@@ -21,6 +21,7 @@ struct ElectionQuorum {
         let term = member.term
         guard member.isLeader, checked[id] != term else { return }
         checked[id] = term
+        Check.electionQuorum.decided()
         let given = votes[Candidacy(term: term, candidate: id)] ?? []
         let voters = member.configuration.voters
         guard 2 * voters.count(where: { $0 == id || given.contains($0) }) > voters.count else {

@@ -7,6 +7,7 @@ struct ElectionSafety {
 
     mutating func observe(_ member: borrowing some MemberView & ~Copyable) throws(Violation) {
         guard let leader = member.leader else { return }
+        Check.electionSafety.decided()
         let term = member.term
         let id = member.id
         guard member.isLeader else {

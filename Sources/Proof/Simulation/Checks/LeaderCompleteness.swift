@@ -11,8 +11,11 @@ struct LeaderCompleteness {
         let id = member.id
         guard member.isLeader, leaders[id] != term else { return }
         leaders[id] = term
+        Check.leaderCompleteness.decided()
         let last = history.last
-        guard last.index == 0 || last.term >= term || member.position(at: last.index) == last
+        guard
+            last.index == 0 || member.position(at: last.index) == last
+                || Exemption.completenessOfDeposedLeader.applies(if: last.term >= term)
         else {
             let mine = member.position(at: last.index)?.label ?? "nothing"
             throw Violation(

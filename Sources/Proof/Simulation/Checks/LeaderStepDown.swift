@@ -44,6 +44,7 @@ struct LeaderStepDown {
         tenures[id] = reign
         // A configuration without voters has no quorum to check.
         guard !voters.isEmpty, now > reign.since + timeout else { return }
+        Check.leaderStepDown.decided()
         let hearing = voters.count {
             $0 == id || reign.lastResponse[$0, default: 0] + timeout >= now
         }

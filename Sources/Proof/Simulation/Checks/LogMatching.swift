@@ -21,6 +21,7 @@ struct LogMatching {
             let place = Int(index - start) - 1
             while known.count <= place { known.append([]) }
             if let same = known[place].first(where: { $0.term == position.term }) {
+                Check.logMatching.decided()
                 guard same.chain == position.chain else {
                     throw Violation(
                         "LogMatching",

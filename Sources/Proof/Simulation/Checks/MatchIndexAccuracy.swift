@@ -34,8 +34,9 @@ struct MatchIndexAccuracy {
             counted[pair] = (term, match)
             // A delayed response may describe a log that a newer leader has since truncated.
             guard match > 0, let log = durableLogs(peer), log.base.index < match,
-                log.vote.term <= term
+                !Exemption.matchOfTruncatedLog.applies(if: log.vote.term > term)
             else { continue }
+            Check.matchIndexAccuracy.decided()
             let mine = member.position(at: match)
             guard mine == nil || log.position(at: match) == mine else {
                 throw Violation(

@@ -24,6 +24,7 @@ struct Monotonicity {
                 "\(id) applied \(now.applied), but its commit index is \(now.commit)")
         }
         if let before = seen[id], before.boot == boot {
+            Check.monotonicity.decided()
             guard now.term >= before.term, now.commit >= before.commit,
                 now.applied >= before.applied,
                 now.term > before.term || before.vote == nil || now.vote == before.vote

@@ -7,6 +7,7 @@ struct OneConfigurationChange {
     ) throws(Violation) {
         guard member.isLeader else { return }
         let count = member.configurations(behind: history.last.index)
+        if count > 0 { Check.oneConfigurationChange.decided() }
         guard count <= 1 else {
             throw Violation(
                 "OneConfigurationChange",

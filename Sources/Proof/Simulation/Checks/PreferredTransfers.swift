@@ -47,7 +47,8 @@ struct PreferredTransfers {
         guard isUpwards else { throw violation("although its priority is not higher") }
         let previous: Attempt? = attempts.updateValue(
             Attempt(target: target, time: now), forKey: leader)
-        guard checksTimes else { return }
+        if Exemption.transferTimesWithClockJumps.applies(if: !checksTimes) { return }
+        Check.preferredTransfers.decided()
         if now < leadingSince[leader, default: 0] + 2 * electionTimeout {
             throw violation("right after its election")
         }

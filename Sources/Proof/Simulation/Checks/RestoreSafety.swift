@@ -2,7 +2,7 @@ import Replica
 
 /// Checks that a restore on several members abandons no write and no member, and ends with at most
 /// one serving cluster. A member that has reached the source cluster may serve only with a
-/// majority.
+/// majority, unless it fences that cluster.
 struct RestoreSafety {
     /// A member's state after all faults have ended.
     struct Outcome {
@@ -20,6 +20,11 @@ struct RestoreSafety {
     var sources: [Int: [UInt8]] = [:]
     /// The machines that still serve the source cluster.
     var sourceMembers: Set<Int> = []
+    var fencesSource: Bool = false
+    /// The members of the source cluster that have confirmed a fence.
+    var fenced: Set<Int> = []
+    /// The requests that were sent to a fenced member, or after the source had lost its quorum.
+    private var fencedRequests: Set<RequestID> = []
     /// Set when the members have had time to find each other.
     var isFinalPhase = false
     private var written: Set<UInt64> = []
@@ -46,11 +51,29 @@ struct RestoreSafety {
     }
 
     mutating func reachedSource(from position: Int, in cluster: UInt64) {
-        warned[position] = cluster
+        if !fencesSource { warned[position] = cluster }
     }
 
     mutating func sent(_ write: RequestID, to position: Int, in cluster: UInt64) {
-        if warned[position] == cluster { writesBesideSource.insert(write) }
+        if warned[position] == cluster {
+            Check.restoreBesideSource.decided()
+            writesBesideSource.insert(write)
+        }
+        guard sourceMembers.contains(position),
+            fenced.contains(position) || 2 * fenced.count >= sourceMembers.count
+        else { return }
+        Check.restoreFencing.decided()
+        fencedRequests.insert(write)
+    }
+
+    func served(_ request: RequestID) throws(Violation) {
+        try require(!fencedRequests.contains(request), "a fenced cluster served a request")
+    }
+
+    /// Checks the read of a key whose write was acknowledged.
+    func read(finding count: Int) throws(Violation) {
+        Check.restoreReads.decided()
+        try require(count == 1, "an acknowledged write cannot be read")
     }
 
     func acknowledged(_ write: RequestID, in cluster: UInt64, of count: Int) throws(Violation) {
@@ -72,6 +95,7 @@ struct RestoreSafety {
     }
 
     mutating func yielded(_ cluster: UInt64) throws(Violation) {
+        Check.restoreYield.decided()
         yieldedClusters.insert(cluster)
         try require(!written.contains(cluster), "a cluster yielded with an acknowledged write")
         try require(joiners[cluster] == nil, "a cluster yielded after a member joined it")
@@ -82,6 +106,8 @@ struct RestoreSafety {
         let clusters = outcomes.compactMap { $0?.clusterID }
         let isSplit = Set(clusters).count > 1
         let isMixed = Set(sources.values).count > 1
+        let isConflict: Bool = isSplit || !sourceMembers.isEmpty && !fencesSource
+        Check.restoreOutcome.decided()
         for (position, outcome) in outcomes.enumerated() where !sourceMembers.contains(position) {
             let name = "n\(position)"
             guard let outcome else {
@@ -90,10 +116,10 @@ struct RestoreSafety {
             }
             let hasMajority = 2 * clusters.count { $0 == outcome.clusterID } > outcomes.count
             try require(
-                serving.contains(position) == hasMajority,
+                serving.contains(position) == (hasMajority || !isConflict && !waitsForMajority),
                 "\(name) \(hasMajority ? "does not serve with" : "serves without") a majority")
             try require(
-                outcome.gate.isConflict == (isSplit || !sourceMembers.isEmpty),
+                outcome.gate.isConflict == isConflict,
                 "\(name) has the wrong conflict status")
             try require(outcome.isVoter, "\(name) never became a voter")
             try require(
@@ -105,7 +131,10 @@ struct RestoreSafety {
             $0?.assumesWrites == true && !written.contains($0?.clusterID ?? 0)
         }
         try require(
-            !isSplit || isMixed || !waitsForMajority || joiners.count > 1 || isAssumed,
+            !isSplit || Exemption.splitOfDifferentSources.applies(if: isMixed)
+                || Exemption.splitWithoutWaiting.applies(if: !waitsForMajority)
+                || Exemption.splitWithJoiners.applies(if: joiners.count > 1)
+                || Exemption.splitWithAssumedWrites.applies(if: isAssumed),
             "clusters that could have been merged remain apart")
     }
 

@@ -6,7 +6,9 @@ enum SnapshotRoundTrip {
     static func check(_ view: StoreView) throws(Violation) {
         // Snapshots of cluster version 1 contain neither the quota nor the size of the rejected
         // write.
-        guard view.clusterVersion > ClusterVersionRecord.firstVersion else { return }
+        let isFirst: Bool = view.clusterVersion == ClusterVersionRecord.firstVersion
+        if Exemption.roundTripOfFirstVersion.applies(if: isFirst) { return }
+        Check.snapshotRoundTrip.decided()
         var encoder = SnapshotEncoder(view)
         var decoder = SnapshotDecoder()
         let copy: StoreView

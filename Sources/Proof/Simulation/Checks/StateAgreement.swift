@@ -23,6 +23,7 @@ struct StateAgreement {
             hash: member.stateHash, revision: member.revision, bytes: member.logicalBytes,
             member: id)
         if let other = states[index] {
+            Check.stateAgreement.decided()
             guard other.hash == state.hash, other.revision == state.revision,
                 other.bytes == state.bytes
             else {

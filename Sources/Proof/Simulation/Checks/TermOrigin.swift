@@ -18,6 +18,7 @@ struct TermOrigin {
         switch member.role {
         case .candidate, .leader: begun.insert(term)
         case .follower, .preCandidate:
+            Check.termOrigin.decided()
             guard begun.contains(term) else {
                 throw Violation(
                     "TermOrigin", "\(id) is in term \(term), which no candidate started"

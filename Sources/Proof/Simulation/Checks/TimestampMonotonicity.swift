@@ -8,7 +8,11 @@ struct TimestampMonotonicity {
 
     mutating func observe(_ envelope: Envelope, at position: LogPosition) throws(Violation) {
         guard envelope.time > 0 else { return }
-        guard envelope.time >= last || last > envelope.time + 10_000 else {
+        Check.timestampMonotonicity.decided()
+        guard
+            envelope.time >= last
+                || Exemption.timestampAfterFastClock.applies(if: last > envelope.time + 10_000)
+        else {
             throw Violation(
                 "TimestampMonotonicity",
                 "entry \(position.label) has timestamp \(envelope.time), earlier than \(last)")

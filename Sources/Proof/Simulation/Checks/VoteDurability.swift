@@ -48,6 +48,7 @@ struct VoteDurability {
     /// Checks that a member's recovered term and vote cover its promises.
     func observeRecovery(of member: MemberID, term: Term, vote: MemberID?) throws(Violation) {
         guard let promised = promises[member] else { return }
+        Check.voteDurability.decided()
         let isKept =
             term > promised.term
             || (term == promised.term

@@ -39,6 +39,14 @@ struct Clients {
         case committed(denial: EtcdError?)
     }
     var purges: [RequestID: Purge] = [:]
+    struct ExtensionRead {
+        let kind: ExtensionRequest
+        let caller: Principal?
+        let usersFloor: Int
+    }
+    var extensionReads: [RequestID: ExtensionRead] = [:]
+    /// The backups in progress, with the revision that had been acknowledged when each began.
+    var backups: [RequestID: Int64] = [:]
     /// The membership requests in flight, with their deadlines.
     var membershipRequests: [RequestID: Microseconds] = [:]
     private var loginRandom: RandomStream

@@ -58,7 +58,11 @@ struct LeaseOracle {
         leases[lease]!.endedAt = now
         let fastest =
             Microseconds(known.seconds) * 1_000_000 * 1_000_000 / (1_000_000 + driftPerMillion)
-        guard clocksJump || now + 1_000 >= known.renewedAt + fastest else {
+        if !clocksJump { Check.leaseExpiry.decided() }
+        guard
+            now + 1_000 >= known.renewedAt + fastest
+                || Exemption.earlyExpiryWithClockJumps.applies(if: clocksJump)
+        else {
             throw Violation(
                 "LeaseOracle",
                 """

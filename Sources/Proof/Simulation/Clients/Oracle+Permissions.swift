@@ -6,6 +6,7 @@ extension Oracle {
     /// Checks that the caller had permission for a successful request that created no log entry.
     func checkPermissions(_ request: SimulatedRequest) throws(Violation) {
         guard isJudgeable(request) else { return }
+        Check.permissions.decided()
         let first = request.isSerializable ? 0 : request.usersFloor
         guard users.allowed(model.needs(of: request), to: request.principal, since: first) else {
             throw Violation(
@@ -17,6 +18,7 @@ extension Oracle {
     /// Checks that the caller lacked permission for a denied request that created no log entry.
     func checkDenial(_ request: SimulatedRequest, _ error: EtcdError) throws(Violation) {
         guard isJudgeable(request) else { return }
+        Check.denials.decided()
         // A member serves `HashKV` from its local state, so its permissions may be stale.
         let first = if case .hash = request.operation { 0 } else { request.usersFloor }
         guard
@@ -63,8 +65,9 @@ extension Oracle {
     private func isJudgeable(_ request: SimulatedRequest) -> Bool {
         switch request.operation {
         case .keepAlive, .timeToLive, .leases:
-            users.newest == request.usersFloor && model.revision == request.floor
-                && model.wills.changeCount == request.willsFloor
+            !Exemption.permissionsOfChangedLease.applies(
+                if: users.newest != request.usersFloor || model.revision != request.floor
+                    || model.wills.changeCount != request.willsFloor)
         case .put, .deleteRange, .txn, .range, .compact, .grant, .revoke, .members, .hash, .users,
             .confirmedCommit, .will:
             true

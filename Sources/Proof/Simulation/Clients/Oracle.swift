@@ -20,6 +20,9 @@ public struct Oracle {
         var index: LogIndex
         /// The index in `UserHistory` of the auth state after the entry.
         var users: Int
+
+        /// A write that the quota rejects changes nothing, and is retried after a compaction.
+        var isRetryable: Bool { if case .failed(.noSpace) = outcome { true } else { false } }
     }
     private(set) var model: Model
     private(set) var users: UserHistory
@@ -79,6 +82,7 @@ public struct Oracle {
     private let maxOperations: Int
     /// The member IDs of every configuration so far, including the initial one.
     private var memberships: Set<Set<UInt64>> = []
+    private var removedIDs: Set<MemberID> = []
     /// The `HashKV` results that members have returned, by revision and compaction.
     private var hashes: [HashedState: UInt32] = [:]
 
@@ -121,6 +125,10 @@ public struct Oracle {
         }
         if envelope.kind == .configuration, let record = MembershipRecord.decode(envelope.body) {
             memberships.insert(Set(record.members.map(\.id)))
+            guard removedIDs.isSubset(of: record.removedIDs) else {
+                throw Violation("Oracle", "entry \(position.label) undoes the removal of a member")
+            }
+            removedIDs = Set(record.removedIDs)
         }
         switch outcome {
         case .granted(let lease, let seconds):
@@ -136,13 +144,13 @@ public struct Oracle {
         case .outdatedValidation: return
         case .deleteRange, .compacted, .failed, .nothing: break
         }
-        guard let call = try call(of: envelope, position) else { return }
+        guard let call = try Self.call(of: envelope, position) else { return }
         guard !definitelyFailed.contains(call) else {
             throw Violation(
                 "Oracle",
                 "request \(call) definitely failed, but committed as entry \(position.label)")
         }
-        guard expectations[call] == nil else {
+        guard expectations[call]?.isRetryable ?? true else {
             throw Violation(
                 "Oracle",
                 """
@@ -155,7 +163,7 @@ public struct Oracle {
             outcome: outcome, revision: model.revision, index: position.index, users: users.newest)
     }
 
-    private func call(
+    static func call(
         of envelope: Envelope, _ position: LogPosition
     ) throws(Violation) -> SimulatedRequestID? {
         switch envelope.kind {
@@ -201,7 +209,7 @@ public struct Oracle {
             case .keepAlive(let lease):
                 counts.leaseRequests += 1
                 let response = try Etcdserverpb_LeaseKeepAliveResponse(serializedBytes: message)
-                try checkFloor(response.header, request)
+                try checkFloor(response.header, request, isRelayed: response.ttl > 0)
                 try leases.renewed(lease, seconds: response.ttl, invokedAt: request.invokedAt)
             case .timeToLive(let lease):
                 counts.leaseRequests += 1
@@ -238,14 +246,7 @@ public struct Oracle {
         case .nothingHappened:
             counts.failures += 1
             guard request.isWrite else { return }
-            // NOSPACE means either a full disk, before the proposal, or an exceeded quota, during
-            // apply.
-            if failure.error == .noSpace,
-                case .failed(.noSpace)? = expectations[request.id]?.outcome
-            {
-                return
-            }
-            if let expectation = expectations[request.id] {
+            if let expectation = expectations[request.id], !expectation.isRetryable {
                 throw Violation(
                     "Oracle",
                     """
@@ -279,7 +280,7 @@ public struct Oracle {
             .deadlineExceeded:
             request.isWrite ? .unknown : .nothingHappened
         case .noLeader, .tooManyRequests, .noSpace, .notLeader, .unhealthyCluster, .leaderChanged,
-            .corrupt:
+            .corrupt, .useAnotherMember:
             .nothingHappened
         default: .rejected(failure.error)
         }
@@ -288,10 +289,11 @@ public struct Oracle {
     private mutating func checkRejection(_ request: SimulatedRequest, _ error: EtcdError)
         throws(Violation)
     {
+        Check.rejections.decided()
         if error.isAuthError { counts.denials += 1 }
         if request.isWrite {
-            guard let expectation = expectations[request.id] else {
-                // A write, but has no log entry was rejected before its proposal, which only a few
+            guard let expectation = expectations[request.id], !expectation.isRetryable else {
+                // A write without a log entry was rejected before its proposal, which only a few
                 // reasons justify.
                 guard
                     request.isRejected(with: error, maxOperations: maxOperations)
@@ -303,6 +305,7 @@ public struct Oracle {
                         "Oracle",
                         "\(request.summary) was rejected with \(error), but has no log entry")
                 }
+                Exemption.rejectionBeforeProposal.applies()
                 return
             }
             if case .failed(let expected) = expectation.outcome, expected == error { return }
@@ -334,6 +337,7 @@ public struct Oracle {
     // MARK: - Writes
 
     private mutating func checkWrite(_ request: SimulatedRequest, _ message: [UInt8]) throws {
+        Check.writes.decided()
         counts.writes += 1
         guard let expectation = expectations[request.id] else {
             throw Violation("Oracle", "\(request.summary) was acknowledged but is not committed")
@@ -397,14 +401,16 @@ public struct Oracle {
     /// Checks that a response is not older than the revisions seen before the request was sent. A
     /// serializable read is compared only with its own session's responses from that process.
     private mutating func checkFloor(
-        _ header: Etcdserverpb_ResponseHeader, _ request: SimulatedRequest
+        _ header: Etcdserverpb_ResponseHeader, _ request: SimulatedRequest, isRelayed: Bool = false
     ) throws(Violation) {
         guard header.revision <= model.revision else {
             throw Violation(
                 "Oracle", "\(request.summary) returned the uncommitted revision \(header.revision)")
         }
         let place = SessionKey(session: request.session, member: request.member, boot: request.boot)
-        let floor = request.isSerializable ? lastSeen[place] ?? 1 : request.floor
+        // A follower relays a renewal without waiting for its own apply.
+        let floor = request.isSerializable || isRelayed ? lastSeen[place] ?? 1 : request.floor
+        Check.reads.decided()
         guard header.revision >= floor else {
             throw Violation(
                 "Oracle",
@@ -481,7 +487,10 @@ public struct Oracle {
     private func checkKeys(
         _ response: Etcdserverpb_LeaseTimeToLiveResponse, _ lease: Int64
     ) throws(Violation) {
-        guard response.ttl > 0, response.header.revision == model.revision else { return }
+        guard response.ttl > 0,
+            !Exemption.keysOfChangedLease.applies(if: response.header.revision != model.revision)
+        else { return }
+        Check.leaseKeys.decided()
         guard
             response.keys.map(Array.init).sorted(by: { $0.lexicographicallyPrecedes($1) })
                 == model.keys(ofLease: lease)

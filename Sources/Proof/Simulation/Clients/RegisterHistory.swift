@@ -50,7 +50,8 @@ struct RegisterHistory {
 
     mutating func failed(_ request: SimulatedRequest, _ failure: RequestFailure) {
         switch failure.error {
-        case .noLeader, .tooManyRequests, .noSpace, .corrupt: open[request.id] = nil
+        case .noLeader, .tooManyRequests, .noSpace, .corrupt, .useAnotherMember:
+            open[request.id] = nil
         default: abandoned(request)
         }
     }

@@ -101,6 +101,7 @@ struct WatchOracle {
         _ response: Etcdserverpb_WatchResponse, model: Model, users: UserHistory = UserHistory()
     ) throws(Violation) {
         let revision = response.header.revision
+        Check.watchResponses.decided()
         guard revision <= model.revision else {
             throw Violation("WatchOracle", "a response has the uncommitted revision \(revision)")
         }
@@ -253,6 +254,7 @@ struct WatchOracle {
         guard !isCancelled else { return }
         try checkPermissions(since: users.newest, users)
         guard let first = next, first <= model.revision else { return }
+        Check.watchCompleteness.decided()
         let missing = expected(first...model.revision, model)
         guard missing.isEmpty else {
             throw Violation(

@@ -8,7 +8,6 @@ import Replica
 extension RestoreRun {
     func start(_ machine: Machine) throws {
         machine.isUp = true
-        guard !machine.servesSource else { return }
         drawFault(on: machine)
         var identity = try DirectoryIdentity.load(from: &machine.disk)
         let record = try RestoreRecord.load(from: &machine.disk, identity: identity)
@@ -17,11 +16,11 @@ extension RestoreRun {
             identity = nil
         }
         guard let identity else { return survey(from: machine, previous: record) }
-        guard let record else {
+        guard record != nil || machine.servesSource else {
             throw Violation("RestoreSafety", "a data directory has no restore record")
         }
         log(machine, "starts in cluster \(identity.clusterID)")
-        if !record.isFounder { check.follows(identity.clusterID, at: machine.position) }
+        if record?.isFounder == false { check.follows(identity.clusterID, at: machine.position) }
         var recovered = try RecoveredReplica.open(
             &machine.disk, identity: identity, limits: settings.store)
         let boot = random.next()
@@ -33,20 +32,28 @@ extension RestoreRun {
             Replica(
                 recovered: recovered, settings: settings, attributes: attributes, boot: boot,
                 seed: random.next(), now: now),
-            RestoreSession(record, startupDeadline: now + settings.raft.electionTimeoutMicroseconds)
-        )
+            record.map {
+                RestoreSession(
+                    $0, startupDeadline: now + settings.raft.electionTimeoutMicroseconds,
+                    superseding: fences(machine) ? Self.sourceClusterID : nil)
+            })
+        if let fence = try Fence.load(from: &machine.disk, identity: identity) {
+            try deliver(.fenced(notice: fence.notice), to: machine)
+        }
         try step(.poll, on: machine)
         try deliver(.start, to: machine)
         try poll(machine)
     }
 
     private func poll(_ machine: Machine) throws {
-        guard let record = try step(.poll, on: machine), let process = machine.process else {
-            return
+        let record: RestoreRecord? = try step(.poll, on: machine)
+        guard let process = machine.process else { return }
+        for other in machines where other.servesSource && fences(machine) {
+            fence(other, from: machine, in: process.replica.identity.clusterID)
         }
-        for index in process.session.arbiter.membersToAsk {
+        for index in process.session?.arbiter.membersToAsk ?? [] {
             if machines[index].servesSource { askForCluster(machines[index], from: machine) }
-            ask(machines[index], .record(record, from: machine.position), from: machine) {
+            ask(machines[index], .record(record!, from: machine.position), from: machine) {
                 try self.step(.record($0, from: index), on: machine)
             }
         }
@@ -59,11 +66,11 @@ extension RestoreRun {
     @discardableResult
     private func step(_ input: RestoreSession.Input, on machine: Machine) throws -> RestoreRecord? {
         guard let process = machine.process else { return nil }
-        let record = try process.session.step(
+        let record = try process.session?.step(
             input, replica: &process.replica, disk: &machine.disk, now: now)
-        if process.session.durable.phase == .yielded {
+        if let durable = process.session?.durable, durable.phase == .yielded {
             log(machine, "yields")
-            try check.yielded(process.session.durable.clusterID)
+            try check.yielded(durable.clusterID)
             restart(machine, in: 10_000)
         }
         return record
@@ -89,6 +96,22 @@ extension RestoreRun {
                 guard let record = try step(input, on: machine) else { return }
                 check.reachedSource(from: machine.position, in: record.clusterID)
             }
+        }
+    }
+
+    /// Whether the machine was restored with `--fence`.
+    private func fences(_ machine: Machine) -> Bool {
+        check.fencesSource && check.sources[machine.position] != nil
+    }
+
+    private func fence(_ other: Machine, from machine: Machine, in cluster: UInt64) {
+        guard !check.fenced.contains(other.position) else { return }
+        send(from: machine, to: other) { [self] in
+            let fence: Fence = Fence(clusterID: Self.sourceClusterID, successorClusterID: cluster)
+            try deliver(.fenced(notice: fence.notice), to: other)
+            try fence.save(to: &other.disk)
+            log(other, "is fenced")
+            check.fenced.insert(other.position)
         }
     }
 
@@ -164,9 +187,8 @@ extension RestoreRun {
         let identity = process.replica.identity
         switch effect {
         case .respond(let responses):
-            try check.acknowledged(by: machine.position, in: identity.clusterID)
             for response in responses {
-                try check.acknowledged(response.request, in: identity.clusterID, of: machines.count)
+                try received(response, from: machine, in: identity.clusterID)
             }
         case .sendPeer(let peer, let frame):
             guard let other = self.machine(running: peer) else { return }

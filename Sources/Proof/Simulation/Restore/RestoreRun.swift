@@ -1,4 +1,5 @@
 import DurableLog
+import EtcdMessages
 import EtcdWire
 import KVCore
 import RaftCore
@@ -9,15 +10,17 @@ import Replica
 /// `SimulationRun` tracks a single log, whereas here each restored directory starts its own
 /// cluster. Replicas, restore sessions and their files are the production code. Members start at
 /// different times, lose power and are partitioned while clients write; then all faults end. In
-/// some runs, initial members still serve the cluster that the backup was taken from.
-final class RestoreRun {
+/// some runs, initial members still serve the cluster that the backup was taken from, and may be
+/// fenced.
+public final class RestoreRun {
     final class Process {
         var replica: Replica
-        var session: RestoreSession
+        /// Nil in the source cluster.
+        var session: RestoreSession?
         var connected: Set<MemberID> = []
         var diskFreeAt: Microseconds = 0
 
-        init(_ replica: consuming Replica, _ session: RestoreSession) {
+        init(_ replica: consuming Replica, _ session: RestoreSession?) {
             self.replica = replica
             self.session = session
         }
@@ -31,7 +34,7 @@ final class RestoreRun {
         var boot: UInt64 = 0
         /// Nil while the machine is down or has no directory.
         var process: Process?
-        /// Whether the machine still serves the source cluster, of which only the ID is simulated.
+        /// Whether the machine still serves the source cluster.
         var servesSource: Bool = false
 
         init(position: Int, disk: SimulatedDisk) { (self.position, self.disk) = (position, disk) }
@@ -54,9 +57,13 @@ final class RestoreRun {
     private var longestDelay: Microseconds
     private let writePermille: UInt64
     private let crashPermille: UInt64
+    /// Writes have even IDs, which are also their keys, and reads have odd ones.
     private var nextRequest: RequestID = 0
+    private typealias Acknowledgement = (write: RequestID, position: Int, cluster: UInt64)
+    private var acknowledgements: [Acknowledgement] = []
 
-    init(seed: UInt64) {
+    /// Creates the run of a seed.
+    public init(seed: UInt64) {
         self.seed = seed
         var random = RandomStream(seed: seed).forked(37)
         settings.log.segmentByteCount = 32 << 10
@@ -64,13 +71,15 @@ final class RestoreRun {
         settings.raft.maxMessageBytes = 4 << 10
         if random.chance(300) { (settings.snapshotEntries, settings.retainedEntries) = (4, 0) }
         longestDelay = random.chance(300) ? 300_000 : 5_000
-        writePermille = [0, 50, 500][random.index(3)]
+        writePermille = [0, 50, 500, 500][random.index(4)]
         crashPermille = random.chance(500) ? 60 : 0
         check = RestoreSafety(waitsForMajority: random.chance(400))
+        check.fencesSource = random.chance(400)
         self.random = random
     }
 
-    func run(listener: ((String) -> Void)? = nil) -> RunResult {
+    /// Runs to the end, or to the first violation.
+    public func run(listener: ((String) -> Void)? = nil) -> RunResult {
         trace.listener = listener
         var result = RunResult(
             seed: seed, violation: nil, traceHash: 0, events: 0, simulatedMicroseconds: Self.end,
@@ -108,13 +117,14 @@ final class RestoreRun {
     }
 
     private func outcome(of machine: Machine) -> RestoreSafety.Outcome? {
-        machine.process.map {
-            RestoreSafety.Outcome(
-                clusterID: $0.replica.identity.clusterID, gate: $0.replica.restoreGate,
-                isVoter: !$0.replica.status.isLearner, source: $0.session.durable.fingerprint,
-                assumesWrites: $0.session.durable.isFounder && $0.session.durable.hasClientWrites
-                    && $0.replica.snapshotIndex > RestoredState.index)
+        guard let process = machine.process, let record = process.session?.durable else {
+            return nil
         }
+        return RestoreSafety.Outcome(
+            clusterID: process.replica.identity.clusterID, gate: process.replica.restoreGate,
+            isVoter: !process.replica.status.isLearner, source: record.fingerprint,
+            assumesWrites: record.isFounder && record.hasClientWrites
+                && process.replica.snapshotIndex > RestoredState.index)
     }
 
     // MARK: - The operator
@@ -124,6 +134,8 @@ final class RestoreRun {
         let (isMixed, isPartitioned) = (random.chance(200), random.chance(600))
         let latestStart: Microseconds = random.chance(500) ? 300_000 : 4_000_000
         let first = random.index(count)
+        // Every member is alone for long enough to acknowledge writes.
+        let isIsolated: Bool = random.chance(200)
         let hasLiveSource: Bool = random.chance(250)
         cutUntil = Array(repeating: Array(repeating: 0, count: count), count: count)
         for position in 0..<count {
@@ -136,13 +148,14 @@ final class RestoreRun {
             } else if position == first || random.chance(800) {
                 try restore(machine, of: count, source: isMixed && random.chance(400) ? 2 : 1)
             }
-            for other in 0..<position where isPartitioned && random.chance(600) {
-                let end = random.draw(0...Self.faultsEnd)
+            for other in 0..<position where isIsolated || isPartitioned && random.chance(600) {
+                let end = random.draw((isIsolated ? Self.faultsEnd / 2 : 0)...Self.faultsEnd)
                 cutUntil[position][other] = end
-                cutUntil[other][position] = random.chance(800) ? end : 0
+                cutUntil[other][position] = isIsolated || random.chance(800) ? end : 0
             }
             schedule(on: machine, in: random.draw(0...latestStart)) { try self.start(machine) }
         }
+        try createSource()
         queue.schedule({ self.endFaults() }, at: Self.faultsEnd)
     }
 
@@ -154,6 +167,18 @@ final class RestoreRun {
     /// A member's ID is the cluster ID plus the machine's position.
     static let clusterIDStep: UInt64 = 16
     static let sourceClusterID: UInt64 = 100 * clusterIDStep
+
+    private func createSource() throws {
+        let members: [MembershipRecord.Item] = check.sourceMembers.sorted().map {
+            .init(id: Self.sourceClusterID + UInt64($0), peerURLs: ["http://n\($0)"], role: .voter)
+        }
+        for machine in machines where machine.servesSource {
+            try RecoveredReplica.initialize(
+                &machine.disk, identity: identity(of: machine, in: Self.sourceClusterID),
+                membership: MembershipRecord(members: members, removedIDs: []),
+                settings: settings.log)
+        }
+    }
 
     private func restore(_ machine: Machine, of count: Int, source: UInt8) throws {
         let cluster = UInt64(machine.position + 1) * Self.clusterIDStep
@@ -233,21 +258,41 @@ final class RestoreRun {
         schedule(on: machine, in: delay) { try self.start(machine) }
     }
 
-    /// Clients write at random during the faults, and to every member near the end.
+    /// Clients write at random during the faults, and to every member near the end. With each
+    /// write, they read one that this machine or its cluster has acknowledged.
     func drawWrite(on machine: Machine) throws {
         check.isFinalPhase = now > Self.end - 3 * Self.tick
         guard check.isFinalPhase || now < Self.faultsEnd && random.chance(writePermille) else {
             return
         }
-        var put = PutRequest()
-        put.key = [UInt8(machine.position)]
-        var body: [UInt8] = []
-        put.encode(into: &body)
-        nextRequest += 1
-        if let cluster = machine.process?.replica.identity.clusterID {
-            check.sent(nextRequest, to: machine.position, in: cluster)
+        guard let cluster = machine.process?.replica.identity.clusterID else { return }
+        nextRequest += 2
+        var put: PutRequest = PutRequest()
+        put.key = ArraySlice("\(nextRequest)".utf8)
+        var requests: [ClientRequest] = [ClientRequest(id: nextRequest, kind: .put, body: [])]
+        put.encode(into: &requests[0].body)
+        let known: [Acknowledgement] = acknowledgements.filter {
+            $0.cluster == cluster || $0.position == machine.position
         }
-        try deliver(
-            .requests([ClientRequest(id: nextRequest, kind: .put, body: body)]), to: machine)
+        if let write = random.pick(known)?.write {
+            var range: RangeRequest = RangeRequest()
+            range.key = ArraySlice("\(write)".utf8)
+            requests.append(ClientRequest(id: nextRequest + 1, kind: .range, body: []))
+            range.encode(into: &requests[1].body)
+        }
+        for request in requests { check.sent(request.id, to: machine.position, in: cluster) }
+        try deliver(.requests(requests), to: machine)
+    }
+
+    func received(_ response: ClientResponse, from machine: Machine, in cluster: UInt64) throws {
+        try check.served(response.request)
+        guard response.request % 2 == 0 else {
+            return try check.read(
+                finding: Etcdserverpb_RangeResponse(serializedBytes: response.message).kvs.count)
+        }
+        acknowledgements.append((response.request, machine.position, cluster))
+        guard !machine.servesSource else { return }
+        try check.acknowledged(by: machine.position, in: cluster)
+        try check.acknowledged(response.request, in: cluster, of: machines.count)
     }
 }

@@ -23,6 +23,9 @@ enum FaultKind: CaseIterable {
     case hungDisk
     case memoryPressure
     case purge
+    case extensionRead
+    case backup
+    case brokenForward
 }
 
 /// Draws the times of faults.
@@ -49,7 +52,9 @@ struct Faults {
         case .oldCopy: mean = scenario.machine.membershipEveryMicroseconds
         case .clockJump: mean = scenario.machine.jumps ? 10_000_000 : 0
         case .fullDisk: mean = scenario.disk.failuresPerMillion > 0 ? 20_000_000 : 0
-        case .removal: mean = 0
+        case .removal, .brokenForward: mean = 0
+        case .extensionRead: mean = scenario.work.hasUsers ? 500_000 : 0
+        case .backup: mean = scenario.work.backupEveryMicroseconds
         case .lostResponses: mean = scenario.network.lostResponsesEveryMicroseconds
         case .fork: mean = scenario.network.forksEveryMicroseconds
         case .filling: mean = scenario.disk.fillsEveryMicroseconds
@@ -65,6 +70,9 @@ struct Faults {
 extension SimulationRun {
     func scheduleFirstFaults() {
         for kind in FaultKind.allCases { scheduleFault(kind) }
+        if scenario.network.endsWithBrokenForwards {
+            queue.schedule(.fault(.brokenForward), at: scenario.faultMicroseconds - 1)
+        }
         if scenario.machine.endsWithRemoval {
             queue.schedule(
                 .fault(.removal),
@@ -94,6 +102,9 @@ extension SimulationRun {
         case .upgrade: changeRelease()
         case .hungDisk: hangDisk()
         case .purge: purgeHistory()
+        case .extensionRead: readExtension()
+        case .backup: takeBackup()
+        case .brokenForward: breakForwards()
         case .memoryPressure: applyPressure()
         case .clockJump:
             if let member = faults.random.pick(runningMembers) {
@@ -269,6 +280,15 @@ extension SimulationRun {
         sendBurst(leader, share: 1)
     }
 
+    /// Resets a follower's connection while it carries forwarded writes.
+    private func breakForwards() {
+        guard let leader = leadingMember,
+            let follower = faults.random.pick(members.filter { $0 !== leader })
+        else { return }
+        sendBurst(follower, share: 1)
+        reset(leader.position, follower.position)
+    }
+
     /// Partitions the leader after it has replicated part of a burst, then sends it more requests,
     /// so that only some of its uncommitted entries survive. It returns over new connections. If
     /// two members are not a quorum, a follower may be partitioned with it.
@@ -357,6 +377,13 @@ extension SimulationRun {
         // After a change, a member with corrupt state could be needed for the majority.
         guard let leader = leadingMember, !members.contains(where: \.isCorrupt) else { return }
         withdrawCopies()
+        // The record below then predates a change, which it must not undo.
+        if let process = leader.process,
+            process.replica.appliedIndex < process.replica.configurationIndex,
+            process.replica.configurationIndex <= process.replica.commitIndex
+        {
+            Check.membershipWhileApplyLags.decided()
+        }
         var record = membership(at: leader)
         let lost = record.members.map(\.id).filter { members[Int($0) - 1].condition.isHalted }
         let learners = record.members.filter { $0.role != .voter }.map(\.id)

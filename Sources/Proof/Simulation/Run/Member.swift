@@ -16,6 +16,11 @@ final class Member {
         var isMemoryFull: Bool = false
         var pausedClients: Set<ClientID> = []
         var lastSnapshotReceived: Microseconds = 0
+        /// When a link last lost a forwarded write of this process, or its rejection.
+        var lastLostForward: Microseconds?
+        var cancelledWrites: Set<SimulatedRequestID> = []
+        /// The first unapplied index that a leader reported as the majority's, and when it did.
+        var missing: (index: LogIndex, since: Microseconds)?
 
         init(_ replica: consuming Replica, maxSortedKeys: Int) {
             self.replica = replica
@@ -76,8 +81,12 @@ final class Member {
     var snapshotJob: SnapshotJob?
     /// The highest cluster version that the member's release supports.
     var clusterVersion = ClusterVersionRecord.newestVersion
+    /// The member's `--max-cluster-version`.
+    var versionLimit: UInt8?
+    /// The highest index that any of the member's processes has applied.
+    var highestApplied: LogIndex = 0
     let validator = SimulatedValidator()
-    /// The highest cluster version that any of the member's releases has supported.
+    /// The highest cluster version that any of the member's processes has allowed.
     var highestVersionEver = ClusterVersionRecord.firstVersion
     /// The member's configured quota, or nil for the scenario's.
     var quotaBytes: UInt64?

@@ -61,7 +61,9 @@ extension SimulationRun {
     /// Checks that the member could recover from a power failure now, with everything that it has
     /// acknowledged.
     func probePower(of member: Member) {
-        guard !member.isDamaged, !member.disk.hasLostPower else { return }
+        guard !Exemption.probeOfDamagedDisk.applies(if: member.isDamaged), !member.disk.hasLostPower
+        else { return }
+        Check.powerProbe.decided()
         var disk = powerProbe.afterLoss(member.disk)
         guarded { () throws(Violation) in
             let recovered: RecoveredReplica

@@ -55,6 +55,31 @@ extension Scenario {
         }
     }
 
+    /// Draws backups, cancellations, slow apply and broken forwards, from its own random stream.
+    mutating func drawStaleness(_ seed: UInt64) {
+        var random: RandomStream = RandomStream(seed: seed ^ 0x57A1E)
+        work.backupEveryMicroseconds = 3_000_000
+        // Each write with an unknown outcome can double the work of `OrderSearch`.
+        if !work.singleKeysOnly, random.chance(300) {
+            work.cancelPermille = random.draw(UInt64(50)...500)
+        }
+        if work.hasUsers, work.purgeEveryMicroseconds == 0 {
+            work.purgeEveryMicroseconds = 3_000_000
+        }
+        if work.loadPermille == 0, random.chance(100) {
+            // Forks of the store outlast link faults, snapshots and membership changes.
+            settings.workLimits.inlineKeys = 0
+            machine.slowApplyMember = random.index(members)
+            (settings.snapshotEntries, settings.retainedEntries) = (random.draw(UInt64(2)...8), 0)
+        }
+        if network.lossPermille == 0, random.chance(60) {
+            // Lost writes that kept their window until their deadline would outlast the recovery.
+            network.endsWithBrokenForwards = true
+            settings.scheduling.writeWindowWork = 1
+            settings.requestTimeoutMicroseconds = 15_000_000
+        }
+    }
+
     private mutating func drawWorkLimits(_ random: inout RandomStream) {
         var portions = WorkLimits()
         portions.expiredLeases = random.draw(1...6)

@@ -80,6 +80,8 @@ public struct Scenario: Sendable {
         public var lostResponsesEveryMicroseconds: Microseconds = 0
         /// Mean time between link faults anywhere (cuts, one-way cuts, resets); 0 for never.
         public var faultEveryMicroseconds: Microseconds = 0
+        /// Whether the fault phase ends with the reset of a link that carries forwarded writes.
+        var endsWithBrokenForwards: Bool = false
     }
 
     /// The latency and faults of disks, apart from crashes.
@@ -129,6 +131,8 @@ public struct Scenario: Sendable {
         public var olderClusterVersion = ClusterVersionRecord.firstVersion
         /// Whether the fault phase ends with a request to a partitioned leader to remove itself.
         public var endsWithRemoval = false
+        /// The position of the member that takes seconds for most large entries, if any.
+        var slowApplyMember: Int?
 
         /// How much more real time passes than the slowest clock measures, in parts per million.
         var slowestPerMillion: UInt64 {
@@ -156,6 +160,10 @@ public struct Scenario: Sendable {
         var pressureEveryMicroseconds: Microseconds = 0
         /// Mean time between purges of the change history; 0 for never.
         var purgeEveryMicroseconds: Microseconds = 0
+        /// Mean time between backups; 0 for never.
+        var backupEveryMicroseconds: Microseconds = 0
+        /// The number of requests per thousand that their clients cancel early.
+        var cancelPermille: UInt64 = 0
         /// Whether some of the keys hold validation rules for the others.
         var hasRules = false
         /// The number of watch streams.
@@ -230,6 +238,7 @@ public struct Scenario: Sendable {
         drawContent(seed)
         drawPriorities(seed)
         drawOverload(seed)
+        drawStaleness(seed)
         var ends = RandomStream(seed: seed ^ 0xD15A_57E4)
         endsInDisaster = ends.chance(work.weights.grant > 10 ? 300 : 120)
         var reports = RandomStream(seed: seed ^ 0x4E_9047)

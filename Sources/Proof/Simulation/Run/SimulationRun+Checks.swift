@@ -41,7 +41,9 @@ extension SimulationRun {
             }
             try leaderCompleteness.observe(replica, history: committedHistory)
             try oneConfigurationChange.observe(replica, history: committedHistory)
-            if !isSpoiled { try stateAgreement.observe(replica) }
+            if !Exemption.stateOfCorruptMember.applies(if: isSpoiled) {
+                try stateAgreement.observe(replica)
+            }
             try matchIndexAccuracy.observe(replica, durableLogs: durableLog(of:))
             try termOrigin.observe(replica)
             try electionQuorum.observe(replica)
@@ -49,9 +51,19 @@ extension SimulationRun {
             try configurationConsistency.observe(replica)
             try durableIndexAccuracy.observe(replica, durableLogs: durableLog(of:))
             try acknowledgementRetention.observe(replica)
+            try Self.checkApplyProgress(
+                lag: replica.commitIndex - replica.appliedIndex, isWaiting: replica.isApplyWaiting)
         } catch {
             guarded { () throws(Violation) in throw error }
         }
+    }
+
+    /// Checks that committed entries wait only for work in progress. The next commit would hide it
+    /// if they were left behind, except in an idle cluster.
+    static func checkApplyProgress(lag: LogIndex, isWaiting: Bool) throws(Violation) {
+        guard lag > 0 else { return }
+        Check.applyProgress.decided()
+        guard isWaiting else { throw Violation("ApplyProgress", "nothing applies \(lag) entries") }
     }
 
     private func durableLog(of member: MemberID) -> DurableStateModel.Log? {

@@ -116,7 +116,11 @@ extension SimulationRun {
         clients.oracle.invoked(call)
         clients.history.invoked(call)
         log("client \(session) sends to n\(member.id): \(call.summary) (request \(id))")
-        schedule(.giveUp(session: session, call: id), in: clientTimeoutMicroseconds)
+        schedule(.giveUp(id), in: clientTimeoutMicroseconds)
+        if clients.random.chance(scenario.work.cancelPermille) {
+            let longest: UInt64 = clients.random.chance(300) ? 10_000 : 1_000_000
+            schedule(.cancel(id), in: clients.random.draw(1...longest))
+        }
         return call
     }
 
@@ -125,10 +129,14 @@ extension SimulationRun {
     ) {
         if clients.operatorRequests.contains(request) {
             clients.membershipRequests[request] = nil
-            return guarded { () throws(Violation) in try checkPurge(request, result) }
+            return guarded { () throws(Violation) in
+                try checkPurge(request, result)
+                try checkExtensionRead(request, result)
+                try checkBackup(request, result, at: member)
+            }
         }
         if recovery?.isProbe(request) ?? false {
-            recovery?.recordResponse(request, result, rejections: expectedRejections)
+            recovery?.recordResponse(request, result, rejections: expectedRejections, now: now)
             return
         }
         guard let call = clients.requests.removeValue(forKey: request) else { return }
@@ -138,6 +146,7 @@ extension SimulationRun {
             switch result {
             case .success(let message):
                 log("client \(call.session) receives from n\(member.id): ok (request \(call.id))")
+                try checkProgress(of: call, nil)
                 try clients.oracle.succeeded(call, message)
                 clients.history.succeeded(call, message, now: now)
                 if call.isWrite, scenario.work.seeksDeposed { schedule(.deposedSought, in: 0) }
@@ -155,20 +164,24 @@ extension SimulationRun {
         }
     }
 
-    func sessionGivesUp(_ session: Int, _ id: SimulatedRequestID) {
+    func sessionGivesUp(_ id: SimulatedRequestID) {
         guard let request = clients.requests[id] else { return }
         let member = members[request.member]
         if phase != .faults, healed.contains(request.member), let start = recovery?.start,
             request.invokedAt > start, member.boot == request.boot
         {
-            guarded { () throws(Violation) in
-                throw Violation(
-                    "RequestCompletion", "\(request.summary) got no response from n\(member.id)")
-            }
+            report("RequestCompletion", "\(request.summary) got no response from n\(member.id)")
             return
         }
-        clients.requests[id] = nil
-        clients.sessions[session].requestID = nil
+        cancel(id)
+    }
+
+    func cancel(_ id: SimulatedRequestID) {
+        guard let request = clients.requests.removeValue(forKey: id) else { return }
+        let member: Member = members[request.member]
+        log("client \(request.session) cancels request \(id)")
+        if request.isWrite { member.process?.cancelledWrites.insert(id) }
+        clients.sessions[request.session].requestID = nil
         clients.oracle.ended(request, now: now)
         clients.oracle.abandoned(request)
         clients.history.abandoned(request)

@@ -13,7 +13,8 @@ extension SimulationRun {
     /// this run has no disaster.
     func restoredRun() -> SimulationRun? {
         // Skip runs with state corruption, which may have spread to any member's snapshots.
-        guard scenario.endsInDisaster, violation == nil, !members.contains(where: \.wasCorrupt)
+        guard scenario.endsInDisaster, violation == nil,
+            !Exemption.restorationWithCorruption.applies(if: members.contains(where: \.wasCorrupt))
         else { return nil }
         var restored: SimulationRun?
         guarded { () throws(Violation) in
@@ -85,6 +86,7 @@ extension SimulationRun {
         let state: RestoredState
         do {
             let store = try survivor.recovered.wholeState()
+            Check.restoration.decided()
             guard store.revision == model.revision else {
                 throw Violation(
                     "Restoration",

@@ -20,27 +20,27 @@ extension SimulationRun {
         case .fail(let request, let failure):
             noteInTrace(request)
             handleResponse(request, .failure(failure), by: member)
-        case .sendPeer(let peer, let frame): send(frame, from: member, to: Int(peer) - 1)
+        case .sendPeer(let peer, let frame):
+            checkStaleness(of: frame, sentBy: member)
+            send(frame, from: member, to: Int(peer) - 1)
         case .peerFault(let peer, let fault):
-            guarded { () throws(Violation) in
-                throw Violation(
-                    "NoFalseAlarms",
-                    "\(member.id) reports a false protocol violation by \(peer): \(fault.reason)"
-                )
-            }
+            report(
+                "NoFalseAlarms",
+                "\(member.id) reports a false protocol violation by \(peer): \(fault.reason)")
         case .disk(let operation): enqueue(operation, of: member)
         case .watchResponse(let stream, let message):
             noteInTrace(message.bytes)
             watchReceived(stream, message.bytes, from: member)
-        case .watchFailed(let stream, .corrupt) where members.contains(where: \.wasCorrupt):
+        case .watchFailed(let stream, .corrupt)
+        where Exemption.watchEndedByAlarm.applies(if: members.contains(where: \.wasCorrupt)):
             streamEnded(stream)
         case .watchFailed(let stream, .tooManyRequests)
-        where expectedRejections.contains(.tooManyRequests):
+        where Exemption.watchEndedByOverload.applies(
+            if: expectedRejections.contains(.tooManyRequests)):
             streamEnded(stream)
+        case .watchFailed(let stream, .memberBehind): streamEnded(stream)
         case .watchFailed(let stream, let error):
-            guarded { () throws(Violation) in
-                throw Violation("NoFalseAlarms", "watch stream \(stream) failed: \(error)")
-            }
+            report("NoFalseAlarms", "watch stream \(stream) failed: \(error)")
         case .corruptionAlarmChanged(let reason): corruptionAlarmChanged(reason, of: member)
         case .writeSnapshot(let job):
             log("n\(member.id) starts a snapshot at \(job.base.index)")
@@ -48,18 +48,7 @@ extension SimulationRun {
             schedule(
                 .snapshot(member: member.position, boot: member.boot),
                 in: random.draw(scenario.disk.snapshotMicroseconds))
-        case .runStoreJob(let job):
-            // Occasionally the job outlasts an election.
-            let longest: UInt64 = rangeRandom.chance(10) ? 1_500_000 : 3_000
-            // The membership changes while apply lags.
-            if longest > 3_000, scenario.machine.membershipEveryMicroseconds > 0,
-                member === leadingMember
-            {
-                schedule(.membershipChange, in: rangeRandom.draw(0...100_000))
-            }
-            schedule(
-                .storeJob(member: member.position, boot: member.boot, job),
-                in: rangeRandom.draw(10...(phase == .faults ? longest : 3_000)))
+        case .runStoreJob(let job): start(job, of: member)
         case .sendSnapshot(let peer, let file, let term):
             injectTargetedFaults(at: .sendsSnapshot, on: member)
             let profile =
@@ -91,6 +80,7 @@ extension SimulationRun {
             schedule(.resubmit(validated, member: member.position), in: rangeRandom.draw(0...3_000))
         case .diskStalled(let isStalled):
             log("n\(member.id)'s disk \(isStalled ? "is stalled" : "works again")")
+        case .behindChanged(let reason): log("n\(member.id): \(reason ?? "no longer behind")")
         case .compacting(let compaction):
             log("n\(member.id) compacts to \(compaction.revision), for \(compaction.reason)")
         case .diskSpaceChanged(let shortage):
@@ -100,6 +90,28 @@ extension SimulationRun {
             )
         case .stop(let failure): stopped(member, failure)
         }
+    }
+
+    /// Occasionally a job outlasts an election, membership changes or a snapshot transfer.
+    private func start(_ job: StoreJob, of member: Member) {
+        let isSlowMember: Bool = member.position == scenario.machine.slowApplyMember
+        var longest: Microseconds = 3_000
+        if phase == .faults, rangeRandom.chance(isSlowMember ? 700 : 10) {
+            longest += min(isSlowMember ? 6_000_000 : 1_500_000, scenario.faultMicroseconds - now)
+            if member === leadingMember, scenario.machine.membershipEveryMicroseconds > 0 {
+                for step in UInt64(0)...2 {
+                    schedule(.membershipChange, in: step * 200_000 + rangeRandom.draw(0...100_000))
+                }
+            } else if isSlowMember, let leader = leadingMember, leader !== member,
+                member.process?.replica.isApplyingInBackground == true
+            {
+                schedule(.cut(from: leader.position, to: member.position, duration: 700_000), in: 0)
+                schedule(.burst(at: leader.position), in: 1)
+            }
+        }
+        schedule(
+            .storeJob(member: member.position, boot: member.boot, job),
+            in: rangeRandom.draw(10...longest))
     }
 
     private func stopped(_ member: Member, _ failure: ReplicaFailure) {
@@ -121,20 +133,16 @@ extension SimulationRun {
             crash(member, losesPower: false)
             member.condition = .halted("\(error)")
             guard !member.isDamaged else { return }
-            guarded { () throws(Violation) in
-                throw Violation(
-                    "NoFalseAlarms", "\(member.id) reported false corruption in its log: \(error)")
-            }
+            report("NoFalseAlarms", "\(member.id) reported false corruption in its log: \(error)")
         case .unreadableEntry where member.clusterVersion < ClusterVersionRecord.newestVersion:
             // The member was downgraded unnoticed, and the cluster version has risen since.
             upgrade(member)
         case .staleDirectory where member.hasStaleDirectory:
+            Check.staleDirectoryExclusion.decided()
             crash(member, losesPower: false)
             member.condition = .halted("\(failure)")
         case .diverged, .staleDirectory, .unreadableEntry:
-            guarded { () throws(Violation) in
-                throw Violation("NoFalseAlarms", "\(member.id) stopped: \(failure)")
-            }
+            report("NoFalseAlarms", "\(member.id) stopped: \(failure)")
         }
     }
 
@@ -161,6 +169,10 @@ extension SimulationRun {
         let arrivals = network.arrivals(
             from: member.position, to: receiver, kind: frame[0], isConsensus: isConsensus,
             now: now)
+        if arrivals.isEmpty, frame[0] == Self.forwardTag { member.process?.lastLostForward = now }
+        if arrivals.isEmpty, Self.rejectionTags.contains(frame[0]) {
+            members[receiver].process?.lastLostForward = now
+        }
         for arrival in arrivals {
             queue.schedule(
                 .frame(
@@ -204,6 +216,9 @@ extension SimulationRun {
     private static let contactTags: [UInt8] = [6, 8]
 
     private static let timeoutNowTag: UInt8 = 9
+    static let forwardTag: UInt8 = 32
+    private static let rejectionTags: [UInt8] = [33, 38]
+    static let majorityAppliedTag: UInt8 = 44
 
     private func observe(_ frame: [UInt8], from member: Member, to receiver: Int) {
         guard
@@ -211,9 +226,7 @@ extension SimulationRun {
                 frame, from: member.id, to: MemberID(receiver + 1)),
             case .raft(let message, _) = decoded
         else {
-            guarded { () throws(Violation) in
-                throw Violation("NoFalseAlarms", "\(member.id) sent an undecodable frame")
-            }
+            report("NoFalseAlarms", "\(member.id) sent an undecodable frame")
             return
         }
         observe(message)
@@ -233,6 +246,7 @@ extension SimulationRun {
                 member.id, by: MemberID(from + 1), term: bytes.integer(at: 1), now: now)
         }
         introduce(from, to: member)
+        if bytes[0] == Self.majorityAppliedTag { told(member, bytes.integer(at: 1), by: from) }
         deliver(.peerFrame(MemberID(from + 1), bytes), to: member)
     }
 

@@ -19,7 +19,8 @@ extension SimulationRun {
         case range(member: Int, boot: UInt64, RequestID)
         case transfer(from: Int, boot: UInt64, to: Int, file: String, term: Term)
         case session(Int)
-        case giveUp(session: Int, call: SimulatedRequestID)
+        case giveUp(SimulatedRequestID)
+        case cancel(SimulatedRequestID)
         case watcher(Int)
         /// Delivers the frames that were held back for a member.
         case release(to: Int)
@@ -64,13 +65,20 @@ extension SimulationRun {
             guard member.boot == boot, member.isRunning, !deferIfPaused(event, member) else {
                 return
             }
-            if let finished = job.run() { deliver(finished, to: member) }
+            guard let finished = job.run(), let process = member.process else { return }
+            let applied: LogIndex = process.replica.appliedIndex
+            deliver(finished, to: member)
+            // A snapshot and another fork have overtaken this one; `StateAgreement` has checked that.
+            if process.replica.appliedIndex == applied, process.replica.isApplyingInBackground {
+                Check.overtakenFork.decided()
+            }
         case .range(let position, let boot, let request):
             continueRange(request, members[position], boot: boot, event)
         case .transfer(let from, let boot, let to, let file, let term):
             transfer(file, term: term, from: members[from], boot: boot, to: members[to], event)
         case .session(let session): sessionActs(session)
-        case .giveUp(let session, let call): sessionGivesUp(session, call)
+        case .giveUp(let call): sessionGivesUp(call)
+        case .cancel(let call): if phase == .faults { cancel(call) }
         case .watcher(let watcher): watcherActs(watcher)
         case .release(let position): releaseFrames(to: position)
         case .fault(let kind): inject(kind)
@@ -125,8 +133,17 @@ extension SimulationRun {
             member.validator.load(process.replica.storedValidationRules())
         }
         let isTimer = if case .timer = event { true } else { false }
+        let lastIndex: LogIndex = process.replica.lastIndex
         process.replica.handle(event, now: member.clock.local(at: now), into: &effects)
-        if !member.hasStaleDirectory { observe(process.replica, isSpoiled: member.isCorrupt) }
+        member.highestApplied = max(member.highestApplied, process.replica.appliedIndex)
+        if !Exemption.invariantsOfStaleDirectory.applies(if: member.hasStaleDirectory) {
+            observe(process.replica, isSpoiled: member.isCorrupt)
+        }
+        if !process.cancelledWrites.isEmpty, process.replica.isLeader {
+            for index in lastIndex..<process.replica.lastIndex {
+                checkNotCancelled(process.replica.entry(at: index + 1) ?? [], sentBy: member)
+            }
+        }
         if isTimer {
             guarded { () throws(Violation) in
                 try leaderStepDown.observeTimer(of: process.replica, now: now)
@@ -137,6 +154,7 @@ extension SimulationRun {
             execute(effect, of: member)
         }
         guard member.process === process else { return }
+        if isTimer { checkShedding(of: member) }
         let deadline = member.clock.time(ofLocal: process.replica.nextDeadline)
         if deadline < member.wakesAt {
             member.wakesAt = max(now, deadline)

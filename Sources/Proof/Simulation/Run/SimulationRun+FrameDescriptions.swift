@@ -18,6 +18,8 @@ extension SimulationRun {
         case .placement(let placement, let canLead):
             "priority \(placement.leaderPriority), \(canLead ? "can" : "cannot") lead"
         case .steppedDown(let term): "stepped down in term \(term)"
+        case .majorityApplied(let index): "a majority has applied \(index)"
+        case .applied(let index): "applied \(index)"
         case .leaderHold(let term): "hold the leadership of term \(term)"
         case .memberRejected(_, _, let message): "membership request rejected: \(message)"
         case .leaseResponse(let response): "lease response \(response.outcome)"

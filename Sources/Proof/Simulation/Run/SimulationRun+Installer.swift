@@ -126,14 +126,18 @@ extension SimulationRun {
     }
 
     /// In a steady run, no request to an initial member times out under an established leader.
-    func checkProgress(of call: SimulatedRequest, _ error: EtcdError) throws(Violation) {
+    func checkProgress(of call: SimulatedRequest, _ error: EtcdError?) throws(Violation) {
+        let settledAt: Microseconds =
+            max(newestLeadership, installer.lastTransfer)
+            + scenario.settings.requestTimeoutMicroseconds
         guard scenario.isSteady, phase == .faults,
-            error.code == .unavailable || error == .tooManyRequests,
-            call.timeoutMicroseconds == nil, call.member < scenario.members, newestLeadership > 0,
-            call.invokedAt
-                > max(newestLeadership, installer.lastTransfer)
-                + scenario.settings.requestTimeoutMicroseconds
+            !Exemption.progressOfShortTimeout.applies(if: call.timeoutMicroseconds != nil),
+            !Exemption.progressOfNewMember.applies(if: call.member >= scenario.members),
+            !Exemption.progressUnderNewLeader.applies(
+                if: newestLeadership == 0 || call.invokedAt <= settledAt)
         else { return }
+        Check.progress.decided()
+        guard let error, error.code == .unavailable || error == .tooManyRequests else { return }
         throw Violation("Progress", "\(call.summary) failed without a fault: \(error.message)")
     }
 }

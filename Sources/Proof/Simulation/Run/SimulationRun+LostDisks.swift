@@ -180,15 +180,14 @@ extension SimulationRun {
         // Its zone and priority, and denying that it leads, do not depend on the directory. A
         // rejection concerns a request to this process, which has proposed nothing.
         switch try? PeerCodec.decode(frame, from: member.id, to: 0) {
-        case .placement, .forwardRejected, .memberRejected: return
+        case .placement, .forwardRejected, .memberRejected:
+            Exemption.harmlessFrameOfStaleDirectory.applies()
+            return
         case .leaseResponse(let response): if case .notLeader = response.outcome { return }
         case .raft, .forward, .leaseRequest, .memberRequest, .snapshotRequest, .leaderHold,
-            .steppedDown, nil:
+            .steppedDown, .majorityApplied, .applied, nil:
             break
         }
-        guarded { () throws(Violation) in
-            throw Violation(
-                "StaleDirectoryExclusion", "\(member.id) participates with a stale directory")
-        }
+        report("StaleDirectoryExclusion", "\(member.id) participates with a stale directory")
     }
 }

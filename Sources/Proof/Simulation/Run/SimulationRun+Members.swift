@@ -41,6 +41,9 @@ extension SimulationRun {
         if scenario.machine.upgradeEveryMicroseconds > 0 {
             // Only the newer release can join a cluster.
             if cluster == nil { member.clusterVersion = scenario.machine.olderClusterVersion }
+            if cluster == nil, faults.random.chance(200) {
+                member.versionLimit = UInt8(scenario.machine.olderClusterVersion)
+            }
             member.wallAheadMicroseconds = faults.random.draw(0...100_000_000)
         }
         members.append(member)
@@ -74,7 +77,8 @@ extension SimulationRun {
         if powerProbe.isDueAfterStart() { probePower(of: member) }
         guard violation == nil else { return }
         member.condition = .running
-        member.highestVersionEver = max(member.highestVersionEver, member.clusterVersion)
+        let allowed: UInt32 = min(member.clusterVersion, UInt32(member.versionLimit ?? .max))
+        member.highestVersionEver = max(member.highestVersionEver, allowed)
         member.wakesAt = .max
         preferredTransfers.started(member.id)
         let torn = recovered.tornTail.map { ", truncated a torn tail in \($0)" } ?? ""

@@ -58,13 +58,14 @@ extension SimulationRun {
         // The limit is an estimate that leaves out headers and field tags.
         let smallBytes: Int = 2 * 64 * scenario.settings.scheduling.smallRequestWork + 100
         guard let process = member.process, process.isMemoryFull || !process.pausedClients.isEmpty,
-            let call = clients.requests[request], case .range = call.operation,
+            let call = clients.requests[request], case .range = call.operation
+        else { return }
+        Check.memoryBudget.decided()
+        guard
             process.pausedClients.contains(Self.client(ofSession: call.session))
                 || process.isMemoryFull && message?.count ?? .max > smallBytes
         else { return }
-        guarded { () throws(Violation) in
-            throw Violation("MemoryBudget", "\(call.summary) is served despite the memory budget")
-        }
+        report("MemoryBudget", "\(call.summary) is served despite the memory budget")
     }
 
     /// Checks that a leader change fails no write before its deadline, unless its member received a
@@ -74,11 +75,14 @@ extension SimulationRun {
     {
         let patience: Microseconds = min(
             call.timeoutMicroseconds ?? .max, scenario.settings.requestTimeoutMicroseconds)
+        guard call.isWrite, error == .timeoutDueToLeaderFailure else { return }
         // Half of the timeout is well before the deadline on any clock that does not jump.
-        guard call.isWrite, error == .timeoutDueToLeaderFailure,
-            now < call.invokedAt + patience / 2,
-            !scenario.machine.jumps, !members.contains(where: \.wasCorrupt),
-            member.process?.lastSnapshotReceived ?? .max < call.invokedAt
+        if now >= call.invokedAt + patience / 2 { return Check.failover.decided() }
+        guard
+            !Exemption.failoverAfterSnapshot.applies(
+                if: member.process?.lastSnapshotReceived ?? .max >= call.invokedAt),
+            !Exemption.failoverWithClockJumps.applies(if: scenario.machine.jumps),
+            !Exemption.failoverWithCorruption.applies(if: members.contains(where: \.wasCorrupt))
         else { return }
         throw Violation("Failover", "\(call.summary) failed although it could be retried")
     }

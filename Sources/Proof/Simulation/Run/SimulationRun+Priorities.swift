@@ -69,6 +69,7 @@ extension SimulationRun {
 
     private func require(_ condition: Bool, _ fault: String) {
         guarded { () throws(Violation) in
+            Check.preferredLeader.decided()
             guard condition else { throw Violation("PreferredLeader", fault) }
         }
     }

@@ -49,6 +49,7 @@ extension SimulationRun {
             process.endRange(request)
             log("n\(member.id) aborts request \(request): \(error.message)")
             // The client sees a stream reset.
+            Exemption.abortedRange.applies()
             guard let call = clients.requests.removeValue(forKey: request) else { return }
             clients.sessions[call.session].requestID = nil
             clients.oracle.abandoned(call)

@@ -13,14 +13,24 @@ struct RecoveryMonitor {
     static let writeBytes = Model.versionBytes + UInt64("probe".utf8.count)
     let start: Microseconds
     let deadline: Microseconds
+    /// When a member last served a kind of probe for the first time.
+    private(set) var servedAt: Microseconds = 0
+    /// The extra time for each cause that delays a correct cluster.
+    private let allowances: [(Exemption, Microseconds)]
     private var probes: [RequestID: (member: Int, kind: Probe)] = [:]
     private var served: [Int: Set<Probe>] = [:]
     /// The send time of each member's latest pending probe.
     private var lastSent: [Int: [Probe: Microseconds]] = [:]
 
-    init(start: Microseconds, deadline: Microseconds) {
+    init(start: Microseconds, span: Microseconds, allowances: [(Exemption, Microseconds)]) {
         self.start = start
-        self.deadline = deadline
+        self.allowances = allowances
+        deadline = allowances.reduce(start + span) { $0 + $1.1 }
+    }
+
+    /// Counts the allowances without which the members would have been late.
+    func countAllowances() {
+        for (exemption, time) in allowances { exemption.applies(if: servedAt > deadline - time) }
     }
 
     func isProbe(_ request: RequestID) -> Bool { probes[request] != nil }
@@ -35,17 +45,18 @@ struct RecoveryMonitor {
 
     /// - Parameter rejections: The errors that a healthy member may return in this run.
     mutating func recordResponse(
-        _ request: RequestID, _ result: Result<[UInt8], RequestFailure>, rejections: [EtcdError]
+        _ request: RequestID, _ result: Result<[UInt8], RequestFailure>, rejections: [EtcdError],
+        now: Microseconds
     ) {
         guard let (member, kind) = probes.removeValue(forKey: request) else { return }
         lastSent[member]?[kind] = nil
-        switch result {
-        case .success: served[member, default: []].insert(kind)
         // An expected rejection also proves that the member serves.
-        case .failure(let failure) where rejections.contains(failure.error):
-            served[member, default: []].insert(kind)
-        case .failure: break
+        if case .failure(let failure) = result,
+            !Exemption.rejectedProbe.applies(if: rejections.contains(failure.error))
+        {
+            return
         }
+        if served[member, default: []].insert(kind).inserted { servedAt = now }
     }
 
     /// Returns the kinds of probes that a member has not served yet.
@@ -83,12 +94,16 @@ extension SimulationRun {
         let timeout = scenario.settings.raft.electionTimeoutMicroseconds
         // Allow for slow clocks, and for a write that is still in progress on a stalled disk.
         let span = Self.recoveryElectionTimeouts * timeout
-        let slack = span / 1_000_000 * scenario.machine.slowestPerMillion + diskSpaceMicroseconds
+        let slack = span / 1_000_000 * scenario.machine.slowestPerMillion + 200_000
         healed = chooseMajority()
         recovery = RecoveryMonitor(
-            start: now,
-            deadline: now + span + slack + 200_000 + catchUpMicroseconds + verdictMicroseconds
-                + max(firstWriteMicroseconds, lostForwardMicroseconds))
+            start: now, span: span + slack,
+            allowances: [
+                (.timeForCatchUp, catchUpMicroseconds), (.timeForDiskSpace, diskSpaceMicroseconds),
+                (.timeForVerdict, verdictMicroseconds),
+                (.timeForFirstWrite, firstWriteMicroseconds),
+                (.timeForLostForward, lostForwardMicroseconds),
+            ])
         log("\(healed.map { "n\($0 + 1)" }) are healed; the rest stays broken")
         network.healAll()
         network.stopFaults()
@@ -125,10 +140,11 @@ extension SimulationRun {
     private var lostForwardMicroseconds: Microseconds {
         let isTiny: Bool =
             scenario.settings.scheduling.writeWindowWork < SchedulingSettings().writeWindowWork
-        let isWaiting: Bool = clients.requests.values.contains {
-            $0.isWrite && healed.contains($0.member)
-        }
-        return isTiny && isWaiting ? scenario.settings.requestTimeoutMicroseconds : 0
+        guard isTiny, let lost = healed.compactMap({ members[$0].process?.lastLostForward }).max()
+        else { return 0 }
+        let timeout: Microseconds = scenario.settings.requestTimeoutMicroseconds
+        let slack: Microseconds = timeout / 1_000_000 * scenario.machine.slowestPerMillion
+        return max(lost + timeout + slack, now) - now
     }
 
     /// The time needed to identify a corrupt member, during which no member may serve.
@@ -266,7 +282,8 @@ extension SimulationRun {
             guard healedLeader != nil else {
                 throw Violation("Liveness", "no healed member leads: \(summaryOfHealed)")
             }
-            guard !awaitsOperator else { return }
+            Check.liveness.decided()
+            recovery.countAllowances()
             for position in healed where isServing(members[position]) {
                 let owed = recovery.owed(by: position)
                 guard owed.isEmpty else {
@@ -275,15 +292,6 @@ extension SimulationRun {
                 }
             }
         }
-    }
-
-    /// Whether recovery needs an operator. During an alarm for all members, none is a target for
-    /// leadership, and a leader with a full disk cannot record the comparison that would clear the
-    /// alarm.
-    private var awaitsOperator: Bool {
-        guard let leader = healedLeader, leader.disk.capacity < .max else { return false }
-        let serving: [Member] = [leader] + healed.map { members[$0] }.filter(isServing)
-        return serving.allSatisfy { $0.process?.replica.hasCorruptionAlarm == true }
     }
 
     /// Whether a healed member is in the healed leader's configuration.
@@ -362,7 +370,10 @@ extension SimulationRun {
     func checkConvergence() {
         guarded { () throws(Violation) in
             let living = clients.oracle.leases.live
-            guard living.isEmpty || scenario.machine.jumps else {
+            guard
+                living.isEmpty
+                    || Exemption.noExpiryWithClockJumps.applies(if: scenario.machine.jumps)
+            else {
                 throw Violation("LeaseOracle", "leases \(living) never expire: \(summaryOfHealed)")
             }
             let serving = healed.map { members[$0] }.filter(isServing)
@@ -391,6 +402,7 @@ extension SimulationRun {
                 }
                 states.append(process.replica.stateBytes())
             }
+            if states.count > 1 { Check.convergence.decided() }
             guard states.allSatisfy({ $0 == states[0] }) else {
                 throw Violation("Convergence", "healed members hold different states")
             }
@@ -407,7 +419,10 @@ extension SimulationRun {
         {
             guarded { () throws(Violation) in
                 var search = OrderSearch(clients.history.operations[key]!)
-                guard search.run() != .impossible else {
+                let verdict: OrderSearch.Verdict = search.run()
+                if Exemption.undecidedOrderSearch.applies(if: verdict == .undecided) { return }
+                Check.orderSearch.decided()
+                guard verdict == .linearizable else {
                     throw Violation(
                         "OrderSearch",
                         """

@@ -8,13 +8,14 @@ extension SimulationRun {
     func settings(of member: Member) -> ReplicaSettings {
         var settings = scenario.settings
         settings.supportedVersion = member.clusterVersion
+        settings.versionLimit = member.versionLimit
         settings.store.quotaBytes = member.quotaBytes ?? settings.store.quotaBytes
         settings.placement.leaderPriority = priority(of: member)
         return settings
     }
 
     /// Upgrades a member, or downgrades one while another still runs the older release. Once all
-    /// are upgraded, changes a member's quota.
+    /// are upgraded, lifts a member's version limit or changes its quota.
     func changeRelease() {
         let present = members.filter { !$0.condition.isHalted }
         let older = present.filter { $0.clusterVersion < ClusterVersionRecord.newestVersion }
@@ -25,6 +26,10 @@ extension SimulationRun {
             crashAndRestart(member, losesPower: false)
         } else if let member = faults.random.pick(older) {
             upgrade(member)
+        } else if let member = present.first(where: { $0.versionLimit != nil }) {
+            log("n\(member.id) no longer holds the cluster version")
+            member.versionLimit = nil
+            crashAndRestart(member, losesPower: false)
         } else if clients.oracle.model.clusterVersion > ClusterVersionRecord.firstVersion,
             let member = faults.random.pick(present)
         {
@@ -46,15 +51,19 @@ extension SimulationRun {
     /// Checks that a new cluster version excludes no member that was never upgraded. A downgraded
     /// member may be excluded, because the leader can miss the downgrade.
     func checkUpgraded(_ ids: [MemberID], _ rules: ClusterVersionRecord) throws(Violation) {
+        Check.upgrades.decided()
         for id in ids where members[Int(id) - 1].highestVersionEver < rules.clusterVersion {
-            throw Violation("Upgrades", "the cluster version rose beyond what n\(id) supports")
+            throw Violation("Upgrades", "the cluster version rose beyond what n\(id) allows")
         }
     }
 
     /// Completes all upgrades before the recovery time is measured.
     func finishUpgrades() {
-        for member in members where member.clusterVersion < ClusterVersionRecord.newestVersion {
-            member.clusterVersion = ClusterVersionRecord.newestVersion
+        for member in members
+        where member.clusterVersion < ClusterVersionRecord.newestVersion
+            || member.versionLimit != nil
+        {
+            (member.clusterVersion, member.versionLimit) = (ClusterVersionRecord.newestVersion, nil)
             crash(member, losesPower: false)
         }
     }

@@ -137,9 +137,6 @@ public final class SimulationRun {
             simulatedMicroseconds: now, counts: clients.oracle.counts,
             damagedMembers: members.count { $0.isDamaged }, diskCalls: diskCalls)
         if let successor, violation == nil { result.add(successor.run(listener: listener)) }
-        if scenario.endsInDisaster, result.violation == nil {
-            result.add(RestoreRun(seed: seed).run(listener: listener))
-        }
         return result
     }
 
@@ -166,6 +163,10 @@ public final class SimulationRun {
             violation = error
             trace.log(now, "VIOLATION \(error)")
         }
+    }
+
+    func report(_ check: String, _ detail: String) {
+        guarded { () throws(Violation) in throw Violation(check, detail) }
     }
 
     func noteInTrace(_ word: UInt64) { trace.note(word) }

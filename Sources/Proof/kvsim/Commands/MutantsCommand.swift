@@ -26,7 +26,9 @@
             var missed: [Int] = []
             var times: [Double] = []
             for bug in plantedBugs where only.isEmpty || only.contains(bug.number) {
-                let hunt = Hunt(bug: bug.number, seeds: seeds, wanted: wanted, jobs: jobs)
+                let hunt = Hunt(
+                    bug: bug.number, restores: bug.restores, seeds: seeds, wanted: wanted,
+                    jobs: jobs)
                 let result = hunt.run()
                 if result.caught.count < wanted { missed.append(bug.number) }
                 if let first = result.secondsToFirst { times.append(first) }
@@ -47,6 +49,7 @@
     /// The search for seeds that catch a bug.
     struct Hunt {
         var bug: Int
+        var restores: Bool
         var seeds: UInt64
         var wanted: Int
         var jobs: Int
@@ -74,6 +77,7 @@
             let enough = wanted
             var workers = Workers()
             workers.environment = ["MARTLET_BUG": "\(bug)"]
+            workers.arguments = restores ? ["--restores"] : []
             workers.jobs = jobs
             workers.seedsPerProcess = 10
             workers.explainsTraps = false

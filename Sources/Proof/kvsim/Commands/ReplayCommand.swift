@@ -14,8 +14,7 @@ struct ReplayCommand: ParsableCommand {
     @OptionGroup var options: ScenarioOptions
 
     func run() throws {
-        let simulation = SimulationRun(seed: seed, scenario: options.scenario(seed: seed))
-        let result = simulation.run(listener: trace ? { print($0) } : nil)
+        let result = options.run(seed: seed, listener: trace ? { print($0) } : nil)
         let seconds = Double(result.simulatedMicroseconds) / 1e6
         print(
             """

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Bounds
 import Foundation
+import Simulation
 import Synchronization
 
 struct RunCommand: ParsableCommand {
@@ -23,6 +24,9 @@ struct RunCommand: ParsableCommand {
 
     @Flag(help: "Fail if no run reaches one of the bounds at which work is split or rejected.")
     var allBounds = false
+
+    @Flag(help: "Fail if one of the checks never decides.")
+    var allChecks: Bool = false
 
     @OptionGroup var options: ScenarioOptions
 
@@ -49,9 +53,19 @@ struct RunCommand: ParsableCommand {
                 }
             })
         let result = totals.withLock { $0 }
+        let checks: [(Check, UInt64)] = zip(Check.allCases, result.tally)
+            .filter { $0.0.isOfRestores == options.restores }
+        for (check, count) in checks { print("check \(check) decided \(count) times") }
+        for (exemption, count) in zip(Exemption.allCases, result.tally[Check.allCases.count...])
+        where count > 0 {
+            print("exemption \(exemption) applied \(count) times")
+        }
         print(result.summary(from: first, processorSeconds: Self.childSeconds() - processorSeconds))
         let missed = Bound.allCases.filter { result.boundBits & 1 << $0.rawValue == 0 }
-        if !missed.isEmpty { print("no run reached these bounds: \(missed)") }
+        if !missed.isEmpty, !options.restores { print("no run reached these bounds: \(missed)") }
+        let idle: [String] = checks.filter { $0.1 == 0 }.map { "\($0.0)" }
+        if !idle.isEmpty { print("these checks never decided: \(idle.joined(separator: ", "))") }
+        if allChecks, !idle.isEmpty { throw ExitCode(1) }
         if result.violations > 0 || (allBounds && !missed.isEmpty) { throw ExitCode(1) }
     }
 
@@ -69,6 +83,8 @@ struct Totals {
     var seeds = 0
     var violations = 0
     private(set) var boundBits: UInt64 = 0
+    private(set) var tally: [UInt64] = Array(
+        repeating: 0, count: Check.allCases.count + Exemption.allCases.count)
     private var events = 0
     private var simulatedMicroseconds: UInt64 = 0
     private var writes = 0
@@ -78,6 +94,7 @@ struct Totals {
         seeds += 1
         if report.violation != nil { violations += 1 }
         boundBits |= report.boundBits
+        for (index, count) in report.tally.enumerated() { tally[index] += count }
         events += report.events
         simulatedMicroseconds += report.simulatedMicroseconds
         writes += report.writes

@@ -13,6 +13,7 @@ struct ShrinkCommand: ParsableCommand {
     func run() throws {
         var options = ScenarioOptions()
         options.without = []
+        options.restores = false
         options.faultMilliseconds = nil
         guard let check = failure(options) else {
             print("seed \(seed) has no violation")

@@ -17,9 +17,7 @@ struct WorkerCommand: ParsableCommand {
         let points = mode == .crashPoints ? CrashPoints() : nil
         for seed in from..<from + seeds {
             let start = clock()
-            let result =
-                points?.run(Int(seed))
-                ?? SimulationRun(seed: seed, scenario: options.scenario(seed: seed)).run()
+            let result = points?.run(Int(seed)) ?? options.run(seed: seed)
             // Write unbuffered, because the next seed may crash this process.
             let microseconds = UInt64(clock() - start) * 1_000_000 / UInt64(CLOCKS_PER_SEC)
             let report = SeedReport(result, processorMicroseconds: microseconds)

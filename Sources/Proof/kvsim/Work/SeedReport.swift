@@ -15,10 +15,13 @@ struct SeedReport {
     var processorMicroseconds: UInt64 = 0
     /// The bounds that the worker process has reached so far (`Bound.reachedBits`).
     var boundBits: UInt64 = 0
+    /// See `Tally.take`.
+    var tally: [UInt64] = []
 
     init(_ result: RunResult, processorMicroseconds: UInt64) {
         self.processorMicroseconds = processorMicroseconds
         boundBits = Bound.reachedBits
+        tally = Tally.take()
         seed = result.seed
         violation = result.violation.map { ($0.check, $0.detail) }
         traceHash = result.traceHash
@@ -45,15 +48,16 @@ struct SeedReport {
             seed, traceHash, UInt64(events), simulatedMicroseconds, UInt64(writes), UInt64(reads),
             processorMicroseconds, boundBits,
         ]
-        return (["done"] + numbers.map(String.init) + (detail.map { [$0] } ?? []))
+        let counts: String = (numbers + tally).map(String.init).joined(separator: " ")
+        return (["done", counts] + (detail.map { [$0] } ?? []))
             .joined(separator: "\t")
     }
 
     init?(line: Substring) {
         let fields = line.split(separator: "\t", omittingEmptySubsequences: false)
-        guard fields.count == 9 || fields.count == 11, fields[0] == "done" else { return nil }
-        let numbers = fields[1...8].compactMap { UInt64($0) }
-        guard numbers.count == 8 else { return nil }
+        guard fields.count == 2 || fields.count == 4, fields[0] == "done" else { return nil }
+        let numbers = fields[1].split(separator: " ").compactMap { UInt64($0) }
+        guard numbers.count >= 8 else { return nil }
         seed = numbers[0]
         traceHash = numbers[1]
         events = Int(numbers[2])
@@ -62,7 +66,8 @@ struct SeedReport {
         reads = Int(numbers[5])
         processorMicroseconds = numbers[6]
         boundBits = numbers[7]
-        if fields.count == 11 { violation = (String(fields[9]), String(fields[10])) }
+        tally = Array(numbers[8...])
+        if fields.count == 4 { violation = (String(fields[2]), String(fields[3])) }
     }
 
     /// The command that replays the seed.

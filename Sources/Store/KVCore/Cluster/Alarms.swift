@@ -102,6 +102,15 @@ extension Store {
         rejectedBytes > 0 && logicalBytes + rejectedBytes > versionRecord.quotaBytes
     }
 
+    /// The size of the last write that the quota rejected, if it would be rejected again.
+    package var waitingBytes: UInt64 { isFull ? rejectedBytes : 0 }
+
+    /// Whether the last write that the quota rejected would fit after a compaction.
+    package var compactionMakesRoom: Bool {
+        !isClosedForWrites
+            && logicalBytes - historyBytes + rejectedBytes <= versionRecord.quotaBytes
+    }
+
     mutating func sortAlarms() {
         raisedAlarms.sort { ($0.member, $0.kind.rawValue) < ($1.member, $1.kind.rawValue) }
     }

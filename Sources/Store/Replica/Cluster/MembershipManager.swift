@@ -75,6 +75,7 @@ struct MembershipManager {
             try propose(
                 change, for: Origin(member: node.id, boot: node.boot, sequence: sequence), &node)
         } else {
+            guard !node.isBehind else { throw node.lagRefusal }
             guard let leader = node.core.leader, node.canForward else {
                 throw RequestFailure(
                     .noLeader,

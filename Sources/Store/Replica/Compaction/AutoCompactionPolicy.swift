@@ -147,6 +147,8 @@ struct AutoCompactionPolicy {
     private func targetForSpace(
         in store: borrowing Store, adding bytes: UInt64, now: Microseconds
     ) -> Int64? {
+        // A rejected write is retried, and may need much more space than its request's size.
+        let bytes: UInt64 = max(bytes, store.compactionMakesRoom ? store.waitingBytes : 0)
         let (used, quota) = (store.logicalBytes + bytes, store.versionRecord.quotaBytes)
         let history = store.historyBytes
         let isRefusing = used > quota / 100 * Self.criticalPercent || store.isFull

@@ -211,6 +211,10 @@ struct LeaseManager {
         case .rejected(let error):
             guard let request = forwarded.remove(response.context)?.read.request else { return }
             node.fail(request, error, detail: "")
+        case .alive where pending.read.purpose == .renew:
+            // The leader has checked the permission, and nothing is read from this member's store.
+            _ = forwarded.remove(response.context)
+            respond(pending.read, response.outcome, &node)
         case .alive(_, _, let index), .gone(let index):
             forwarded.update(response.context) { $0.response = response.outcome }
             awaitingApply.push(index, response.context)
@@ -224,6 +228,13 @@ struct LeaseManager {
         while let first = awaitingApply.first, first.key <= node.store.appliedIndex {
             awaitingApply.popFirst()
             serveForwarded(first.value, &node)
+        }
+    }
+
+    mutating func refuseAwaitingApply(_ node: inout NodeState) {
+        while let waiting = awaitingApply.popFirst() {
+            guard let request = forwarded.remove(waiting.value)?.read.request else { continue }
+            node.effects.append(.fail(request, node.lagRefusal))
         }
     }
 

@@ -29,6 +29,8 @@ package enum PeerCodec {
         case placement = 41
         case leaderHold = 42
         case steppedDown = 43
+        case majorityApplied = 44
+        case applied = 45
     }
 
     // MARK: - Encoding
@@ -85,6 +87,12 @@ package enum PeerCodec {
         case .steppedDown(let term):
             frame.append(Tag.steppedDown.rawValue)
             frame.append(littleEndian: term)
+        case .majorityApplied(let index):
+            frame.append(Tag.majorityApplied.rawValue)
+            frame.append(littleEndian: index)
+        case .applied(let index):
+            frame.append(Tag.applied.rawValue)
+            frame.append(littleEndian: index)
         case .memberRejected(let sequence, let code, let message):
             frame.append(Tag.memberRejected.rawValue)
             frame.append(littleEndian: sequence)
@@ -239,6 +247,8 @@ package enum PeerCodec {
                 canLead: canLead)
         case .leaderHold: return .leaderHold(try reader.number())
         case .steppedDown: return .steppedDown(try reader.number())
+        case .majorityApplied: return .majorityApplied(try reader.number())
+        case .applied: return .applied(try reader.number())
         case .forwardRejected: return .forwardRejected(try decodeRejection(&reader, reason: nil))
         case .forwardRejectedWithReason:
             let term = try reader.number()
@@ -339,7 +349,7 @@ package enum PeerCodec {
             .leaseRequestByUser,
             .leaseResponse,
             .memberRequest, .memberRejected, .snapshotRequest, .placement, .leaderHold,
-            .steppedDown:
+            .steppedDown, .majorityApplied, .applied:
             preconditionFailure("only Raft messages have a body")
         }
     }

@@ -34,6 +34,10 @@ package enum PeerMessage: Equatable, Sendable {
     case leaderHold(Term)
     /// The sender led this term, and has stepped down. Only for `PeerFeatures.supportsStepDown`.
     case steppedDown(Term)
+    /// A majority of the voters has applied this index. Only for `PeerFeatures.reportsApplied`.
+    case majorityApplied(LogIndex)
+    /// The sender's applied index, in response to `majorityApplied`.
+    case applied(LogIndex)
 
     package struct ForwardRejection: Equatable, Sendable {
         /// The sequence numbers of the rejected writes.
@@ -130,12 +134,13 @@ public struct PeerFeatures: OptionSet, Equatable, Sendable {
     public static let revokesTokens: PeerFeatures = PeerFeatures(rawValue: 256)
     /// The member campaigns immediately when its leader announces that it has stepped down.
     public static let supportsStepDown: PeerFeatures = PeerFeatures(rawValue: 512)
+    /// The member exchanges applied indexes, which tell a follower that it is behind.
+    public static let reportsApplied: PeerFeatures = PeerFeatures(rawValue: 1_024)
     /// All features of this release.
     public static let all: PeerFeatures = [
         .changesMembers, .supportsClusterVersion, .echoes, .supportsUsers, .supportsChangeHistory,
         .checksIndirectPermissions, .purgesAndValidatesDocuments, .supportsPlacement,
-        .revokesTokens,
-        .supportsStepDown,
+        .revokesTokens, .supportsStepDown, .reportsApplied,
     ]
 
     /// The highest cluster version that the member supports.

@@ -293,6 +293,13 @@ struct PendingReads {
         return expired
     }
 
+    /// Removes and returns all reads, and forgets their rounds.
+    mutating func removeAll() -> [PendingRead] {
+        let reads: [PendingRead] = requests.numbers.compactMap { requests[$0] }
+        self = PendingReads(firstContext: nextContext)
+        return reads
+    }
+
     /// Retries the rejected and timed-out read index requests that are due.
     mutating func retryIfDue(now: Microseconds) {
         if rejectedRetryAt <= now { requeueRejected() }

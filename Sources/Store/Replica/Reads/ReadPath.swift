@@ -115,13 +115,13 @@ struct ReadPath {
         }
     }
 
-    mutating func failAll(corruption detail: String, _ node: inout NodeState) {
-        while let (read, _) = pending.removeExpired(now: .max) {
+    mutating func failAll(_ failure: RequestFailure, _ node: inout NodeState) {
+        for read in pending.removeAll() {
             guard let request = read.request else { continue }
             if case .alarms(let kind) = read.kind {
                 node.respondAlarms(request, kind: kind)
             } else {
-                node.fail(request, .corrupt, detail: detail)
+                node.effects.append(.fail(request, failure))
             }
         }
     }

@@ -74,6 +74,9 @@ struct WatchManager: ~Copyable {
         guard node.restoreGate.mode == .open else {
             return node.effects.append(.watchFailed(stream, .noLeader))
         }
+        guard !node.isBehind else {
+            return node.effects.append(.watchFailed(stream, .memberBehind))
+        }
         if let failure = node.sizeFailure(of: bytes) {
             return node.effects.append(.watchFailed(stream, failure.error))
         }

@@ -10,6 +10,8 @@ struct PendingWrite {
     let work: Int
     let isBulk: Bool
     fileprivate var holdsWindow: Bool = true
+    /// When the client stops waiting; 0 once it has cancelled. The write is not sent after that.
+    fileprivate(set) var wantedUntil: Microseconds = 0
     /// The term of the leader that the write was sent to, or nil while no leader can commit it.
     var sentTerm: Term?
     /// Whether a snapshot was installed since the write was sent. If so, the snapshot may include
@@ -34,7 +36,7 @@ struct PendingWrite {
         sentTerm = term
     }
 
-    /// Records the leader's confirmation that it did not propose the write.
+    /// Records that the last attempt had no effect, and never will.
     mutating func markRejected() { (sentTerm, mayBeInSnapshot, wasRejected) = (nil, false, true) }
 }
 
@@ -42,6 +44,8 @@ struct PendingWrite {
 /// or definitely if no leader accepted it.
 struct PendingWrites {
     private var requests: DeadlineTable<PendingWrite>
+    /// The sequence number of each write, by request ID.
+    private var numbers: NumberedRing<UInt64> = NumberedRing(firstNumber: 1)
     /// The total work of the small and of the bulk writes.
     private(set) var work: (small: Int, bulk: Int) = (0, 0)
 
@@ -55,7 +59,16 @@ struct PendingWrites {
 
     mutating func add(_ write: consuming PendingWrite, deadline: RequestDeadline) {
         charge(write.work, isBulk: write.isBulk)
+        write.wantedUntil = deadline.time
+        numbers.insert(requests.nextNumber, at: write.request)
         _ = requests.add(write, deadline: deadline)
+    }
+
+    /// Keeps a request's write from being sent from now on. Returns whether a leader may have it.
+    mutating func cancel(_ request: RequestID) -> Bool {
+        guard let sequence = numbers[request] else { return false }
+        requests.update(sequence) { $0.wantedUntil = 0 }
+        return requests[sequence]?.sentTerm != nil
     }
 
     subscript(sequence: UInt64) -> PendingWrite? { requests[sequence] }
@@ -66,6 +79,7 @@ struct PendingWrites {
 
     mutating func remove(_ sequence: UInt64) -> PendingWrite? {
         guard let write = requests.remove(sequence) else { return nil }
+        _ = numbers.remove(write.request)
         if write.holdsWindow { charge(-write.work, isBulk: write.isBulk) }
         return write
     }
@@ -79,6 +93,7 @@ struct PendingWrites {
     /// Removes and returns a write whose deadline has passed.
     mutating func removeExpired(now: Microseconds) -> PendingWrite? {
         guard let write = requests.removeExpired(now: now)?.call else { return nil }
+        _ = numbers.remove(write.request)
         if write.holdsWindow { charge(-write.work, isBulk: write.isBulk) }
         return write
     }

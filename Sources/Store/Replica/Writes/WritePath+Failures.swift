@@ -8,6 +8,20 @@ extension WritePath {
         node.fail(request, .noSpace, detail: node.diskFullDetail)
     }
 
+    /// Fails a request that has waited for its turn until its deadline.
+    func failQueued(_ request: RequestID, _ node: inout NodeState) {
+        guard node.core.leader != nil else {
+            return node.fail(
+                request, .noLeader, detail: "no leader was found in time; nothing was written")
+        }
+        node.fail(
+            request, .tooManyRequests,
+            detail: """
+                the request waited for its turn until its deadline, and was not executed; send \
+                fewer at a time and read responses promptly; `kvctl top` shows the load
+                """)
+    }
+
     mutating func failExpired(_ node: inout NodeState) {
         while let write = pending.removeExpired(now: node.now) {
             if write.sentTerm == nil {
@@ -36,13 +50,13 @@ extension WritePath {
 
     /// Fails a write that no leader has accepted by its deadline. These errors guarantee that
     /// nothing was written.
-    private func failUnsent(_ write: PendingWrite, _ node: inout NodeState) {
+    func failUnsent(_ write: PendingWrite, _ node: inout NodeState) {
         if write.wasRejected, node.canForward || node.core.isLeader {
             node.fail(
                 write.request, .tooManyRequests,
                 detail: """
-                    the leader rejected every attempt: its disk is full, or it has too many \
-                    unapplied writes; nothing was written
+                    the leader rejected every attempt: its disk is full, it has too many \
+                    unapplied writes, or compaction cannot keep up; nothing was written
                     """)
         } else {
             node.fail(

@@ -14,12 +14,19 @@ extension WritePath {
         guard let write = pending[sequence], write.sentTerm == nil, var entry = write.entry else {
             return
         }
+        guard node.now < write.wantedUntil else {
+            _ = pending.remove(sequence)
+            return failUnsent(write, &node)
+        }
         if node.core.isLeader { Envelope.stamp(&entry, time: node.entryClock.next(now: node.now)) }
         switch offer(entry, work: write.work, &node) {
         case .sent: pending.update(sequence) { [term = node.core.term] in $0.sentTerm = term }
         case .busy: pending.update(sequence) { $0.wasRejected = true }
         case .noSpace:
             if let write = pending.remove(sequence) { failFull(write.request, &node) }
+        case .behind:
+            _ = pending.remove(sequence)
+            node.effects.append(.fail(write.request, node.lagRefusal))
         case .mustWait: break
         }
     }

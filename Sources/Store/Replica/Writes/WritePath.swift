@@ -6,8 +6,8 @@ import RaftCore
 
 /// The write path, in the order in which an admitted put passes through it.
 ///
-/// Invariants: at most one attempt of a write can commit, and its client gets exactly one response,
-/// which comes from this member's own apply unless it is an error.
+/// Invariants: at most one attempt of a write takes effect, and its client gets exactly one
+/// response, which comes from this member's own apply unless it is an error.
 struct WritePath {
     /// Writes that wait for their entry to be applied, membership changes included.
     var pending: PendingWrites
@@ -109,7 +109,7 @@ struct WritePath {
             throw .extendedRule
         }
         guard !valueChecks.appliesToValue(of: transaction) else {
-            return node.effects.append(.validate(request))
+            return node.effects.append(.validate(request.held(since: node.now)))
         }
         var request = request
         request.extras += EntryExtras(ruleRevision: valueChecks.revision()).encode()
@@ -141,6 +141,8 @@ struct WritePath {
     func isWindowOpen(in lane: RequestQueue.Lane, _ node: borrowing NodeState) -> Bool {
         let work: Int = lane == .bulkWrites ? pending.work.bulk : pending.work.small
         if work < node.settings.scheduling.writeWindowWork { return true }
+        // The queued writes are refused without waiting for those that were forwarded.
+        if node.isBehind { return true }
         Bound.writeWindow.reached()
         return false
     }
@@ -150,6 +152,7 @@ struct WritePath {
         _ kind: EntryKind, _ body: ArraySlice<UInt8>, for request: ClientRequest, work: Int,
         deadline: RequestDeadline, _ node: inout NodeState
     ) {
+        guard node.now < deadline.time else { return failQueued(request.id, &node) }
         let entry = node.makeEntry(
             kind, sequence: pending.nextSequence, by: request.principal, extras: request.extras,
             body)
@@ -159,6 +162,7 @@ struct WritePath {
         case .sent: write.sentTerm = node.core.term
         case .busy: write.wasRejected = true
         case .noSpace: return failFull(write.request, &node)
+        case .behind: return node.effects.append(.fail(write.request, node.lagRefusal))
         case .mustWait: break
         }
         pending.add(write, deadline: deadline)
@@ -172,6 +176,8 @@ struct WritePath {
         case busy
         /// This member's disk is full.
         case noSpace
+        /// This member is behind its cluster.
+        case behind
         /// No leader can accept the write now.
         case mustWait
     }
@@ -191,6 +197,7 @@ struct WritePath {
             }
         }
         // A member that cannot follow the log would never learn the write's outcome.
+        if node.isBehind { return .behind }
         if node.isBehindOnFullDisk { return .noSpace }
         guard node.canForward else { return .mustWait }
         node.forwards.append(entry)
@@ -201,8 +208,7 @@ struct WritePath {
     mutating func proposeWrite(
         _ entry: [UInt8], work: Int, from origin: MemberID, _ node: inout NodeState
     ) -> Raft.ProposeResult {
-        let maxBytes: Int = node.settings.maxTailBytes + node.settings.scheduling.maxUnappliedBytes
-        guard node.tail.byteCount <= maxBytes else {
+        guard !node.isTailFull else {
             Bound.unappliedBytes.reached()
             return .full
         }
@@ -275,16 +281,23 @@ extension WritePath {
     mutating func complete(
         _ envelope: Envelope, at index: LogIndex, with result: ApplyResult, _ node: inout NodeState
     ) {
-        guard envelope.origin.member == node.id, envelope.origin.boot == node.boot,
-            let write = pending.remove(envelope.origin.sequence)
-        else { return }
+        guard envelope.origin.member == node.id, envelope.origin.boot == node.boot else { return }
+        if case .failure(let error) = result.outcome, error == .noSpace,
+            node.store.compactionMakesRoom
+        {
+            // The write has changed nothing, and its failure makes the leader compact.
+            pending.update(envelope.origin.sequence) { $0.markRejected() }
+            return scheduleRetry(node)
+        }
+        guard let write = pending.remove(envelope.origin.sequence) else { return }
         node.wait = .entry(index)
         if case .configuration = result.outcome {
             node.respondToMembershipChange(write)
         } else if case .failure(let error) = result.outcome, error.code == .aborted,
             valueChecks != nil,
-            let request = ClientRequest(revalidating: envelope, id: write.request)
+            var request = ClientRequest(revalidating: envelope, id: write.request)
         {
+            request.timeoutMicroseconds = write.wantedUntil - min(write.wantedUntil, node.now)
             node.effects.append(.revalidate(request))
         } else {
             respond(write, with: result, &node)

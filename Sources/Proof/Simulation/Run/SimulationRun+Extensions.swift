@@ -1,0 +1,97 @@
+import EtcdMessages
+import EtcdWire
+import Foundation
+import KVCore
+import RaftCore
+import Replica
+
+/// Purges and the reads of the API extensions, by every kind of user. The model has no change
+/// history, so it checks only permissions. The state hashes verify that members purge alike.
+extension SimulationRun {
+    func readExtension() {
+        guard let member = faults.random.pick(runningMembers),
+            let session = faults.random.pick(clients.sessions),
+            let kind = faults.random.pick([ExtensionRequest.history, .changes, .wills])
+        else { return }
+        var (span, body): ([UInt8], [UInt8]) = ([], [])
+        WireWriter.appendString(1, "k\(faults.random.index(scenario.work.keys))", to: &span)
+        if faults.random.chance(500) { WireWriter.appendString(2, "l", to: &span) }
+        if kind == .history { body = span }
+        if kind == .changes { WireWriter.appendBytes(1, span[...], to: &body) }
+        let request: ClientRequest = ClientRequest(
+            id: clients.nextOperatorRequest(), kind: .extensionRequest(kind), body: body,
+            principal: session.principal)
+        clients.extensionReads[request.id] = Clients.ExtensionRead(
+            kind: kind, caller: session.principal, usersFloor: clients.oracle.acknowledgedUsers)
+        deliver(.requests([request]), to: member)
+    }
+
+    /// Checks that the caller may read every key that the response names.
+    func checkExtensionRead(_ request: RequestID, _ result: Result<[UInt8], RequestFailure>)
+        throws(Violation)
+    {
+        guard let read = clients.extensionReads.removeValue(forKey: request),
+            case .success(let message) = result
+        else { return }
+        let keys: [Data]? =
+            if read.kind == .history {
+                try? Martletpb_HistoryResponse(serializedBytes: message).changes.map(\.kv.key)
+            } else if read.kind == .changes {
+                try? Martletpb_ChangesResponse(serializedBytes: message).changes.map(\.kv.key)
+            } else {
+                try? Martletpb_WillsResponse(serializedBytes: message).pending.flatMap(\.keys)
+            }
+        let needs: [UserModel.Need] = (keys ?? []).map { .keys(.read, Array($0), []) }
+        if !needs.isEmpty { Check.extensionPermissions.decided() }
+        guard keys != nil,
+            clients.oracle.users.allowed(needs, to: read.caller, since: read.usersFloor)
+        else {
+            throw Violation("ExtensionPermissions", "\(read.kind) shows keys without permission")
+        }
+    }
+
+    func purgeHistory() {
+        guard let member = faults.random.pick(runningMembers) else { return }
+        let session: Int = faults.random.index(clients.sessions.count)
+        let caller: Principal? =
+            faults.random.chance(400) ? Clients.root : clients.sessions[session].principal
+        let key: String = "k\(faults.random.index(scenario.work.keys))"
+        let id: RequestID = clients.nextOperatorRequest()
+        var body: [UInt8] = []
+        WireWriter.appendString(1, key, to: &body)
+        WireWriter.appendUInt64(SimulatedRequest.idField, id, to: &body)
+        clients.purges[id] = .sent
+        log("a client asks n\(member.id) to purge \(key) (request \(id))")
+        deliver(
+            .requests([
+                ClientRequest(
+                    id: id, kind: .extensionRequest(.purge), body: body, principal: caller)
+            ]
+            ),
+            to: member)
+    }
+
+    func purgeCommitted(_ envelope: Envelope) throws(Violation) {
+        guard let id = SimulatedRequest.id(inBody: envelope.body) else { return }
+        guard clients.purges[id] == .sent else {
+            throw Violation("Purges", "request \(id) committed twice")
+        }
+        clients.purges[id] = .committed(
+            denial: clients.oracle.model.users.denial(of: [.root], by: envelope.caller))
+    }
+
+    func checkPurge(_ request: RequestID, _ result: Result<[UInt8], RequestFailure>)
+        throws(Violation)
+    {
+        guard let state = clients.purges[request] else { return }
+        Check.purges.decided()
+        switch result {
+        case .success where state != .committed(denial: nil):
+            throw Violation("Purges", "request \(request) succeeded, although it is \(state)")
+        case .failure(let failure)
+        where failure.error.isAuthError && state == .committed(denial: nil):
+            throw Violation("Purges", "root's request \(request) was denied")
+        case .success, .failure: break
+        }
+    }
+}

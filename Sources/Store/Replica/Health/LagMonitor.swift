@@ -1,0 +1,112 @@
+import EtcdWire
+import KVCore
+import RaftCore
+
+/// Decides whether this member is behind: for three election timeouts, it has not applied an index
+/// that a majority had applied. One election timeout without an overdue index ends that state.
+///
+/// A follower cannot tell by itself, because a heartbeat's commit index is capped at its own log.
+/// The leader therefore collects the applied indexes, and tells the followers the majority's.
+///
+/// Only a minority can be behind: all such members lacked, one timeout ago, an index that a
+/// majority had applied before. No guarantee of consistency depends on this component.
+struct LagMonitor {
+    private static let overdueElectionTimeouts: UInt64 = 3
+    private static let reviewsPerElectionTimeout: UInt64 = 5
+
+    private(set) var nextDeadline: Microseconds = .max
+    /// The applied index that each peer last reported to this member as its leader.
+    private var reported: [MemberID: LogIndex] = [:]
+    /// The indexes that a majority has applied and this member has not, oldest first.
+    private var missing: [(index: LogIndex, dueAt: Microseconds)] = []
+    private var behindUntil: Microseconds = 0
+
+    // MARK: - Leader
+
+    /// - Parameter index: Nil for a new connection, because the peer may have restarted.
+    mutating func peerApplied(_ index: LogIndex?, _ peer: MemberID) { reported[peer] = index }
+
+    /// Polls the followers that may lack committed entries. An idle cluster sends nothing.
+    private func poll(_ node: inout NodeState) {
+        let voters: Configuration = node.core.configuration
+        var applied: [LogIndex] = voters.isVoter(node.id) ? [node.store.appliedIndex] : []
+        var lagging: [MemberID] = []
+        for (peer, match) in node.core.peerMatches {
+            // An older release reports nothing, and is assumed to apply as fast as this member.
+            var index: LogIndex = min(match, node.store.appliedIndex)
+            if node.reportsApplied(peer) {
+                index = reported[peer] ?? 0
+                if index < node.core.commitIndex { lagging.append(peer) }
+            }
+            if voters.isVoter(peer) { applied.append(index) }
+        }
+        let majority: LogIndex = applied.sorted().dropLast(voters.quorumSize - 1).last ?? 0
+        for peer in lagging where node.connectedPeers.contains(peer) {
+            let frame: [UInt8] = PeerCodec.encode(.majorityApplied(majority))
+            node.effects.append(.sendPeer(to: peer, frame: frame))
+        }
+    }
+
+    // MARK: - Follower
+
+    mutating func majorityApplied(_ index: LogIndex, from leader: MemberID, _ node: inout NodeState)
+    {
+        guard leader == node.core.leader else { return }
+        let applied: LogIndex = node.store.appliedIndex
+        node.effects.append(.sendPeer(to: leader, frame: PeerCodec.encode(.applied(applied))))
+        guard index > max(applied, missing.last?.index ?? 0) else { return }
+        let timeout: Microseconds = node.settings.raft.electionTimeoutMicroseconds
+        missing.append((index, node.now + Self.overdueElectionTimeouts * timeout))
+        nextDeadline = min(nextDeadline, node.now + timeout / Self.reviewsPerElectionTimeout)
+    }
+
+    // MARK: - Both
+
+    /// Updates `node.isBehind`. Returns whether this member has just fallen behind.
+    mutating func review(_ node: inout NodeState) -> Bool {
+        let timeout: Microseconds = node.settings.raft.electionTimeoutMicroseconds
+        if node.core.isLeader { poll(&node) }
+        missing.removeAll { [applied = node.store.appliedIndex] in $0.index <= applied }
+        let overdue: Int = missing.count { [now = node.now] in $0.dueAt <= now }
+        // The newest overdue index stands for the earlier ones.
+        missing.removeFirst(max(0, overdue - 1))
+        let leader: MemberID? = node.core.isLeader ? nil : node.core.leader
+        let hasOlderLeader: Bool = leader.map { !node.reportsApplied($0) } ?? false
+        if hasOlderLeader ? node.isDiskStalled : overdue > 0 { behindUntil = node.now + timeout }
+
+        let isActive: Bool = node.core.isLeader || !missing.isEmpty || node.now < behindUntil
+        nextDeadline = isActive ? node.now + timeout / Self.reviewsPerElectionTimeout : .max
+        let isBehind: Bool = leader != nil && node.now < behindUntil
+        guard isBehind != node.isBehind else { return false }
+        node.isBehind = isBehind
+        node.effects.append(.behindChanged(isBehind ? node.lagRefusal.detail : nil))
+        return isBehind
+    }
+}
+
+extension NodeState {
+    fileprivate func reportsApplied(_ peer: MemberID) -> Bool {
+        peerProfiles[peer]?.features.contains(.reportsApplied) == true
+    }
+
+    /// The failure of a request that this member has not executed, because it is behind.
+    var lagRefusal: RequestFailure {
+        let cause: String =
+            isBehindOnFullDisk
+            ? diskFullDetail
+            : isDiskStalled
+                ? "its disk is stalled" : "it receives or applies the leader's entries too slowly"
+        return RequestFailure(
+            .useAnotherMember,
+            detail: "this member is behind its cluster, so use another one: \(cause)")
+    }
+}
+
+extension EtcdError {
+    /// The request was not executed. etcd's Go client retries a write only on this text.
+    public static let useAnotherMember: EtcdError = EtcdError(
+        code: .unavailable, message: "there is no connection available")
+    /// Ends a watch or a waiting lock request, which its client can resume at another member.
+    public static let memberBehind: EtcdError = EtcdError(
+        code: .unavailable, message: "martlet: this member is behind its cluster")
+}

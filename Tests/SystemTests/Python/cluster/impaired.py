@@ -1,0 +1,165 @@
+"""Members that run, but cannot do their job: impaired.py SCENARIO PROGRAMS"""
+
+import base64
+import contextlib
+import http.client
+import json
+import os
+import shutil
+import signal
+import subprocess
+
+from drill.syncs import SyncGate
+from harness.martlet import Martlet, run_scenario
+from harness.ports import HOST, free_ports
+from harness.processes import wait_for
+
+
+def encoded(text):
+    return base64.b64encode(text.encode()).decode()
+
+
+KEY = encoded("key")
+
+
+class Cluster(Martlet):
+    def __init__(self, programs):
+        super().__init__(programs, members=("a", "b", "c"))
+        #: Arguments of Popen, by member.
+        self.options = {}
+
+    def start(self, name, command):
+        with open(f"{name}.log", "w") as log:
+            child = self.enter_context(subprocess.Popen(command, **{"stderr": log, **self.options.get(name, {})}))
+        self.callback(child.kill)
+        self.processes[name] = child
+
+    def send(self, member, path, **body):
+        connection = http.client.HTTPConnection(HOST, self.members[member].port, timeout=30)
+        self.callback(connection.close)
+        connection.request("POST", f"/v3/{path}", json.dumps(body))
+        return connection
+
+    def call(self, member, path, **body):
+        with contextlib.closing(self.send(member, path, **body)) as connection:
+            return json.loads(connection.getresponse().readline())
+
+    def get(self, member, path):
+        with contextlib.closing(http.client.HTTPConnection(HOST, self.members[member].port, timeout=30)) as connection:
+            connection.request("GET", path)
+            return connection.getresponse().read().decode()
+
+    def put(self, member):
+        response = self.call(member, "kv/put", key=KEY)
+        assert "header" in response, response
+
+    def status(self, member):
+        return self.call(member, "maintenance/status")
+
+    def started(self, *flags):
+        """Returns the members, the leader first."""
+        self.start_store(*flags)
+        self.put("a")
+        leader = self.status("a")["leader"]
+        return sorted(self.members, key=lambda member: self.status(member)["header"]["member_id"] != leader)
+
+
+def hung_disk(cluster):
+    disks = {member: SyncGate(cluster) for member in cluster.members}
+    cluster.options = {member: {"preexec_fn": disk.attach} for member, disk in disks.items()}
+    leader, sick, _ = cluster.started()
+    name = encoded("lock")
+    holder, waiter = (cluster.call(leader, "lease/grant", TTL=600)["ID"] for _ in range(2))
+    held = cluster.call(leader, "lock/lock", name=name, lease=holder)
+    waiting = cluster.send(sick, "lock/lock", name=name, lease=waiter)
+
+    def queue():
+        return cluster.call(sick, "kv/range", key=name, range_end=encoded("locl")).get("count")
+
+    assert wait_for(lambda: queue() == "2")
+    watch = cluster.send(sick, "watch", create_request={"key": KEY}).getresponse()
+    disks[sick].is_hung = True
+    for _ in range(20):
+        cluster.put(leader)
+
+    assert "behind its cluster" in str(cluster.call(sick, "maintenance/snapshot"))
+    assert b"behind its cluster" in watch.read()
+    assert b"behind its cluster" in waiting.getresponse().read()
+    assert cluster.status(sick)["behind"]
+    assert "its disk is stalled" in cluster.get(sick, "/readyz/linearizable_read")
+    for path in "kv/put", "kv/range":
+        assert cluster.call(sick, path, key=KEY)["message"] == "there is no connection available"
+    assert "header" in cluster.call(sick, "kv/range", key=KEY, serializable=True)
+    assert cluster.call(sick, "lease/keepalive", ID=waiter)["result"]["TTL"] == "600"
+
+    cluster.call(leader, "lock/unlock", key=held["key"])
+    assert "key" in cluster.call(leader, "lock/lock", name=name, lease=waiter)
+    disks[sick].is_hung = False
+    cluster.await_health()
+    assert queue() == "1"
+
+
+def abandoned(cluster):
+    leader, follower, _ = cluster.started("--election-timeout", "3000")
+    lease = cluster.call(follower, "lease/grant", TTL=600)["ID"]
+    won = cluster.call(follower, "election/campaign", name=encoded("chief"), lease=lease)
+    cluster.processes[leader].send_signal(signal.SIGSTOP)
+    os.waitid(os.P_PID, cluster.processes[leader].pid, os.WSTOPPED)
+    requests = [
+        cluster.send(follower, "kv/put", key=KEY),
+        cluster.send(follower, "lock/lock", name=encoded("lock"), lease=lease),
+        cluster.send(follower, "election/proclaim", leader=won["leader"], value=KEY),
+        cluster.send(follower, "lock/unlock", key=won["leader"]["key"]),
+    ]
+    assert wait_for(lambda: "\netcd_server_proposals_pending 4\n" in cluster.get(follower, "/metrics"))
+    for request in requests:
+        request.close()
+    assert wait_for(lambda: "\netcd_server_proposals_pending 0\n" in cluster.get(follower, "/metrics"))
+    assert cluster.call(follower, "kv/range", key=KEY)["header"]["revision"] == won["header"]["revision"]
+
+
+def moved(cluster):
+    leader, *followers = cluster.started()
+    urls = {member: f"http://{HOST}:{port}" for member, port in zip(followers, free_ports(2), strict=True)}
+    for member, url in urls.items():
+        identifier = cluster.status(member)["header"]["member_id"]
+        assert url in str(cluster.call(member, "cluster/member/update", ID=identifier, peerURLs=[url])["members"])
+    for member, url in urls.items():
+        cluster.put(leader)
+        cluster.stop(member)
+        cluster.members[member].peer_url = url
+        cluster.start_member(member)
+        cluster.await_health()
+        cluster.put(member)
+
+
+def deleted_directory(cluster):
+    _, deleted, replaced = cluster.started()
+    shutil.rmtree(deleted)
+    os.rename(replaced, "original")
+    shutil.copytree("original", replaced)
+    for member in deleted, replaced:
+        assert wait_for(lambda member=member: "data_directory failed" in cluster.get(member, "/readyz"))
+        assert "DATA DIRECTORY MISSING" in cluster.get(member, "/health")
+        assert cluster.status(member)["dataDirectoryMissing"]
+        assert cluster.get(member, "/livez") == "ok\n"
+    # The advice in that message must work.
+    cluster.endpoint = cluster.members[deleted].url
+    cluster.kvctl("snapshot", "save", "rescued")
+    assert int(json.loads(cluster.kvctl("snapshot", "status", "rescued", "-w", "json").stdout)["revision"]) == 2
+
+
+def full_stderr(cluster):
+    reader, writer = os.pipe2(os.O_NONBLOCK)
+    with contextlib.suppress(BlockingIOError):
+        while True:
+            os.write(writer, b"\n")
+    os.set_blocking(writer, True)
+    cluster.options = {member: {"stderr": writer} for member in cluster.members}
+    cluster.started()
+    cluster.stop("a")
+    assert wait_for(lambda: b"serving" in os.read(reader, 1 << 20))
+
+
+if __name__ == "__main__":
+    run_scenario(hung_disk, abandoned, moved, deleted_directory, full_stderr, kind=Cluster, starts_store=False)
