@@ -85,11 +85,10 @@ struct WatchCommandTests {
                 .events.isEmpty)
     }
 
-    @Test("after a cluster rebuild every key is reported, even at an unchanged revision")
+    @Test("after a cluster rebuild a new value is reported, even at an unchanged revision")
     func distrust() {
         var tracker = KeyTracker()
         _ = tracker.replace(with: [event("a", 2).kv, event("b", 3).kv], revision: 3)
-        tracker.invalidate()
         let batch = tracker.replace(with: [event("a", 2, value: "new").kv], revision: 2)
         #expect(batch.events == [event("a", 2, value: "new"), deletion("b", 2)])
     }

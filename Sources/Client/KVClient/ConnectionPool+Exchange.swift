@@ -8,9 +8,10 @@ extension ConnectionPool {
     /// - Parameters:
     ///   - timeout: the limit for the whole request.
     ///   - waitLimit: the limit for connecting.
+    ///   - requiresLeader: whether a member without a leader rejects the request.
     nonisolated func exchange(
         _ method: RPCMethod, _ message: [UInt8], token: String? = nil, effect: CallEffect,
-        at index: Int, timeout: Duration, waitLimit: Duration
+        at index: Int, timeout: Duration, waitLimit: Duration, requiresLeader: Bool = false
     ) async throws(FailedAttempt) -> [UInt8] {
         let connection: GRPCClientConnection
         let started = ContinuousClock.now
@@ -22,24 +23,23 @@ extension ConnectionPool {
         let remaining = timeout - (ContinuousClock.now - started)
         var metadata = token.map { [(name: "token", value: $0)] } ?? []
         // Without this, a member in a minority partition would block the request indefinitely.
-        if method.mayWaitLong { metadata.append(("hasleader", "true")) }
+        if method.mayWaitLong || requiresLeader { metadata.append(("hasleader", "true")) }
         if let reason, effect == .writes { metadata.append(("martlet-reason", reason)) }
-        let request = GRPCRequest(
+        var request = GRPCRequest(
             path: method.path, metadata: metadata,
             timeoutNanoseconds: max(TimeAmount(remaining).nanoseconds, 1))
+        // A lock waiter that leaves its only member would lose its place for nothing.
+        request.endsOnSilence = method.mayWaitLong && endpoints.count > 1
         do {
             return try await connection.unary(request, message)
         } catch {
-            // A server that did not respond may be frozen. Send it nothing more until it has
-            // responded on a new connection.
-            if error.reach != .answered,
-                [.unavailable, .deadlineExceeded].contains(error.status.code)
-            {
-                await discard(connection, index)
-            }
+            await discard(connection, index, after: error)
             let failed = FailedAttempt(
                 error, effect: effect, endpoint: endpoints[index].description)
             if Task.isCancelled, case .retryable = failed { throw .permanent(.cancelledByCaller) }
+            if requiresLeader, error.status.message == EtcdError.noLeader.message {
+                throw .retryable(failed.cause)
+            }
             throw failed
         }
     }

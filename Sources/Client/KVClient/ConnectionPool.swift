@@ -21,9 +21,10 @@ actor ConnectionPool {
 
     /// The largest response accepted: half the limit of etcd's own clients.
     private static let maximumMessageBytes = 1 << 30
-    /// The idle time before a keepalive ping. etcd rejects intervals below 5 s.
-    private static let keepaliveIntervalNanoseconds: Int64 = 6_000_000_000
-    private static let keepaliveTimeoutNanoseconds: Int64 = 4_000_000_000
+    /// A frozen member is left after the sum of the first two, with time to resume within 5 s.
+    private static let keepaliveIntervalNanoseconds: Int64 = 2_000_000_000
+    private static let silenceNanoseconds: Int64 = 1_500_000_000
+    private static let keepaliveTimeoutNanoseconds: Int64 = 10_000_000_000
 
     nonisolated let endpoints: [Endpoint]
     /// The reason sent with every write, encoded as a header value.
@@ -39,6 +40,8 @@ actor ConnectionPool {
     private var isShutDown = false
     /// The endpoint that requests try first.
     private(set) var preferred = 0
+    /// The endpoint of the last logged switch.
+    private var announced: Int = 0
 
     init(_ configuration: KVClientConfiguration, eventLoops: any EventLoopGroup) {
         endpoints = configuration.endpoints
@@ -109,9 +112,13 @@ actor ConnectionPool {
         if case .dialing(task) = slots[index] { slots[index] = .empty }
     }
 
-    /// Removes a connection on which a request failed. Its other requests are allowed to finish.
-    func discard(_ connection: GRPCClientConnection, _ index: Int) {
-        guard case .open(let current) = slots[index], current === connection else { return }
+    /// Removes a connection whose server did not respond, and may be frozen. It gets no more
+    /// requests until it has responded on a new connection. Pending ones are allowed to finish.
+    func discard(_ connection: GRPCClientConnection, _ index: Int, after error: GRPCCallError) {
+        guard error.reach != .answered,
+            [.unavailable, .deadlineExceeded].contains(error.status.code),
+            case .open(let current) = slots[index], current === connection
+        else { return }
         logger?.debug("connection dropped", metadata: ["endpoint": "\(endpoints[index])"])
         slots[index] = .empty
         connection.drain()
@@ -119,9 +126,15 @@ actor ConnectionPool {
 
     /// Makes requests try this endpoint first.
     func prefer(_ index: Int) {
-        guard index != preferred else { return }
-        logger?.info("switched endpoint", metadata: ["endpoint": "\(endpoints[index])"])
-        preferred = index
+        if index != announced {
+            logger?.info("switched endpoint", metadata: ["endpoint": "\(endpoints[index])"])
+        }
+        (preferred, announced) = (index, index)
+    }
+
+    /// Makes requests and watches try another endpoint first, after a failure at this one.
+    func avoid(_ index: Int) {
+        if index == preferred { preferred = (index + 1) % endpoints.count }
     }
 
     func shutdown() async {
@@ -139,10 +152,12 @@ actor ConnectionPool {
         var limits = HTTP2Limits()
         limits.maximumMessageBytes = Self.maximumMessageBytes
         limits.maximumAssemblyBytes = Self.maximumMessageBytes
-        return GRPCClientConfiguration(
+        var configuration: GRPCClientConfiguration = GRPCClientConfiguration(
             authority: endpoint.authority, isSecure: isSecure, userAgent: userAgent, limits: limits,
             keepaliveIntervalNanoseconds: Self.keepaliveIntervalNanoseconds,
             keepaliveTimeoutNanoseconds: Self.keepaliveTimeoutNanoseconds)
+        configuration.silenceNanoseconds = Self.silenceNanoseconds
+        return configuration
     }
 
     /// The TLS material for an endpoint; nil for plaintext.

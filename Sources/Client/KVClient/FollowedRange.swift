@@ -5,7 +5,7 @@ public enum RangeUpdate: Equatable, Sendable {
     case state([Etcd.KeyValue], revision: Int64)
     /// The changes since the last update, in order. A revision is never split across updates.
     case changes([Etcd.Event], revision: Int64)
-    /// No endpoint is reachable, so the known state may be stale. The client keeps retrying.
+    /// The member has failed, so the known state may be stale. The client keeps retrying.
     case interrupted(KVClientError)
     /// The connection is restored, and no change was missed.
     case resumed
@@ -14,25 +14,59 @@ public enum RangeUpdate: Equatable, Sendable {
 /// The contents of a key range, followed by its changes: `for try await update in
 /// client.follow(.prefix("config/"))`.
 ///
-/// The sequence survives connection and server failures. It ends when its task is cancelled, and
-/// throws errors that a retry cannot fix, such as a missing permission.
+/// The sequence survives connection and server failures, and leaves a member that is frozen, cut
+/// off or behind. It ends when its task is cancelled, and throws errors that a retry cannot fix,
+/// such as a missing permission.
 public struct FollowedRange: AsyncSequence, Sendable {
-    fileprivate let client: KVClient
-    fileprivate let range: KeyRange
+    /// What the updates do not tell.
+    package enum Notice: Sendable {
+        case resumed(at: Endpoint)
+        case progress(revision: Int64)
+        /// A state follows, because the history before this revision is gone.
+        case compacted(revision: Int64)
+        /// A state follows, because this is another cluster.
+        case rebuilt(KVClientError)
+    }
+
+    private let client: KVClient
+    private let options: WatchOptions
+    private let startsWithState: Bool
+    private let readsPairs: Bool
+    private let observe: @Sendable (Notice) throws(KVClientError) -> Void
+
+    /// - Parameters:
+    ///   - startsWithState: false to start with the changes at the options' revision.
+    ///   - readsPairs: false for a consumer that reads what it needs itself. A state is then empty,
+    ///     and means that anything may have changed.
+    ///   - observe: ends the sequence if it throws an error that is not retryable.
+    package init(
+        _ client: KVClient, _ options: WatchOptions, startsWithState: Bool = true,
+        readsPairs: Bool = true,
+        observe: @escaping @Sendable (Notice) throws(KVClientError) -> Void = { _ in }
+    ) {
+        (self.client, self.options) = (client, options)
+        (self.startsWithState, self.readsPairs) = (startsWithState, readsPairs)
+        self.observe = observe
+    }
+
+    private func read() async throws(KVClientError) -> (pairs: [Etcd.KeyValue], revision: Int64) {
+        if readsPairs { return try await client.state(of: options.range) }
+        var request: Etcd.RangeRequest = .keys(options.range)
+        request.countOnly = true
+        return ([], try await client.range(request).header.revision)
+    }
 
     /// One consumer's position in the sequence.
     public struct Iterator: AsyncIteratorProtocol {
-
-        private let client: KVClient
-        private let range: KeyRange
-        /// Nil until the initial state has been read.
+        private let followed: FollowedRange
+        /// Nil while the state must be read.
         private var watch: Watch?
         private var isInterrupted = false
         private var backoff = Backoff()
 
         fileprivate init(_ followed: FollowedRange) {
-            client = followed.client
-            range = followed.range
+            self.followed = followed
+            if !followed.startsWithState { watch = followed.client.watch(followed.options) }
         }
 
         /// The next update; nil if the task is cancelled.
@@ -55,10 +89,10 @@ public struct FollowedRange: AsyncSequence, Sendable {
 
         private mutating func take() async throws(KVClientError) -> RangeUpdate? {
             guard let watch else {
-                let state = try await client.state(of: range)
-                var options = WatchOptions(range)
+                let state = try await followed.read()
+                var options: WatchOptions = followed.options
                 options.startRevision = state.revision + 1
-                watch = client.watch(options)
+                watch = followed.client.watch(options)
                 isInterrupted = false
                 backoff = Backoff()
                 return .state(state.pairs, revision: state.revision)
@@ -68,17 +102,19 @@ public struct FollowedRange: AsyncSequence, Sendable {
             case .interrupted(let error):
                 isInterrupted = true
                 return .interrupted(error)
-            case .established where isInterrupted:
+            case .established(let endpoint, _):
+                guard isInterrupted else { return nil }
                 isInterrupted = false
+                try followed.observe(.resumed(at: endpoint))
                 return .resumed
-            case .established, .progress: return nil
-            case .compacted:
-                await watch.cancel()
+            case .progress(let revision): try followed.observe(.progress(revision: revision))
+            case .compacted(let revision):
                 self.watch = nil
-                return nil
+                let rebuilt: KVClientError? = await watch.rebuilt
+                try followed.observe(rebuilt.map(Notice.rebuilt) ?? .compacted(revision: revision))
             }
+            return nil
         }
-
     }
 
     /// Starts following the range.
@@ -88,6 +124,6 @@ public struct FollowedRange: AsyncSequence, Sendable {
 extension KVClient {
     /// Returns the current contents of a range, followed by its changes.
     public func follow(_ range: KeyRange) -> FollowedRange {
-        FollowedRange(client: self, range: range)
+        FollowedRange(self, WatchOptions(range))
     }
 }

@@ -10,9 +10,10 @@ extension KVClient {
     /// - Parameters:
     ///   - effect: decides whether the request can be retried.
     ///   - endpoint: the index of the only endpoint to use; nil for any.
+    ///   - onRetry: called whenever all endpoints have failed and are tried again.
     func call<Response: Message>(
         _ method: RPCMethod, _ request: some Message, effect: CallEffect, at endpoint: Int? = nil,
-        timeout: Duration? = nil
+        timeout: Duration? = nil, onRetry: (KVClientError) -> Void = { _ in }
     ) async throws(KVClientError) -> Response {
         let message: [UInt8] = Self.encode(request)
         let deadline = ContinuousClock.now + (timeout ?? configuration.commandTimeout)
@@ -23,6 +24,8 @@ extension KVClient {
             let order =
                 endpoint.map { [$0] }
                 ?? pool.endpoints.indices.map { (first + $0) % pool.endpoints.count }
+            // A write waits for an election only after no endpoint has had a leader.
+            let requiresLeader: Bool = effect == .writes && order.count > 1 && earlierFailure == nil
             var lastError: KVClientError?
             var isReachable = false
             for (position, index) in order.enumerated() {
@@ -36,11 +39,17 @@ extension KVClient {
                     // of later ones.
                     let response = try await attempt(
                         method, message, effect: effect, at: index, timeout: share,
-                        waitLimit: remaining / (order.count - position))
+                        waitLimit: remaining / (order.count - position),
+                        requiresLeader: requiresLeader)
                     if endpoint == nil, index != first { await pool.prefer(index) }
                     return try decode(response, from: index)
                 } catch {
+                    if endpoint == nil, error.cause.blamesEndpoint, !Task.isCancelled {
+                        await pool.avoid(index)
+                    }
                     switch error {
+                    case .retryable(let cause) where endpoint != nil && cause.isMemberBehind:
+                        throw cause
                     case .permanent(let cause):
                         throw explain(cause, needs: RequiredPermissions.describe(method, request))
                     case .noConnection(let cause): lastError = cause
@@ -62,6 +71,7 @@ extension KVClient {
             guard isReachable, ContinuousClock.now + pause + Self.shortestRetry < deadline else {
                 throw failure
             }
+            onRetry(failure)
             try? await Task.sleep(for: pause)
         }
     }
@@ -105,18 +115,5 @@ extension KVClient {
                 cause: "cannot decode the response: \(error)",
                 remedy: "check that the endpoint serves the etcd v3 API")
         }
-    }
-}
-
-/// Exponential backoff with jitter, so that many clients do not retry at the same time.
-struct Backoff {
-    private static let firstMilliseconds = 50.0
-    private static let lastMilliseconds = 1_000.0
-    private var milliseconds = firstMilliseconds
-
-    /// Returns the next delay.
-    mutating func next() -> Duration {
-        defer { milliseconds = min(milliseconds * 2, Self.lastMilliseconds) }
-        return .milliseconds(milliseconds * Double.random(in: 0.75...1.25))
     }
 }

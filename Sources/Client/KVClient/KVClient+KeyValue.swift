@@ -85,13 +85,22 @@ extension KVClient {
     package func state(
         of range: KeyRange
     ) async throws(KVClientError) -> (pairs: [Etcd.KeyValue], revision: Int64) {
-        var request = Etcd.RangeRequest.keys(range)
-        request.limit = 5_000
-        var scan = RangeScan(self, request)
-        var pairs: [Etcd.KeyValue] = []
-        while let part = try await scan.next() { pairs += part }
-        return (pairs, scan.request.revision)
+        var attemptsLeft: Int = Self.maxStateAttempts
+        while true {
+            var scan = RangeScan(self, range)
+            var pairs: [Etcd.KeyValue] = []
+            attemptsLeft -= 1
+            do throws(KVClientError) {
+                while let part = try await scan.next() { pairs += part }
+                return (pairs, scan.request.revision)
+            } catch {
+                // The revision was compacted, or the cluster rebuilt, between two pages.
+                guard error.kind == .refused(.outOfRange), attemptsLeft > 0 else { throw error }
+            }
+        }
     }
+
+    private static let maxStateAttempts: Int = 5
 
     /// Writes one key, with all options of the API.
     public func put(_ request: Etcd.PutRequest) async throws(KVClientError) -> Etcd.PutResponse {

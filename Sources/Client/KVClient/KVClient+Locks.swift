@@ -70,13 +70,16 @@ extension KVClient {
         _ name: [UInt8], value: [UInt8] = [], ttlSeconds: Int64 = 10,
         _ body: @escaping @Sendable (LockHandle) async throws -> Value
     ) async throws -> Value {
-        try await withLock(name, value: value, ttlSeconds: ttlSeconds, timeout: nil, body)
+        try await withLock(
+            name, value: value, ttlSeconds: ttlSeconds, timeout: nil, onInterruption: { _ in }, body
+        )
     }
 
     /// Throws `LockTimeoutError` if another client holds the lock after `timeout`. A free lock is
-    /// acquired even with a timeout of zero.
+    /// acquired even with a timeout of zero. `onInterruption` learns that no member lets it wait.
     package func withLock<Value: Sendable>(
         _ name: [UInt8], value: [UInt8], ttlSeconds: Int64, timeout: Duration?,
+        onInterruption: @escaping @Sendable (KVClientError) -> Void,
         _ body: @escaping @Sendable (LockHandle) async throws -> Value
     ) async throws -> Value {
         let requestedAt = ContinuousClock.now
@@ -86,7 +89,9 @@ extension KVClient {
         func release() async { await Task { _ = try? await leaseRevoke(lease.id) }.value }
         do {
             let value = try await Self.run {
-                let lock = try await self.acquire(name, value, lease: lease.id, timeout: timeout)
+                let lock = try await self.acquire(name, lease: lease.id, timeout: timeout) {
+                    try await self.campaign(for: name, value, lease: lease.id, onInterruption)
+                }
                 return try await Self.run {
                     try await body(lock)
                 } unless: {
@@ -132,8 +137,15 @@ extension KVClient {
     public func followLeader(
         of election: [UInt8], _ tell: (Etcd.KeyValue?) async throws -> Void
     ) async throws {
+        try await followLeader(of: election, onInterruption: { _ in }, tell)
+    }
+
+    package func followLeader(
+        of election: [UInt8], onInterruption: (KVClientError) -> Void,
+        _ tell: (Etcd.KeyValue?) async throws -> Void
+    ) async throws {
         var changes = leaderChanges(of: election).makeAsyncIterator()
-        while true { try await tell(try await changes.nextChange()) }
+        while true { try await tell(try await changes.nextChange(onInterruption: onInterruption)) }
     }
 
     static func candidates(_ election: [UInt8]) -> KeyRange {
@@ -165,13 +177,12 @@ extension KVClient {
         }
     }
 
-    private func acquire(_ name: [UInt8], _ value: [UInt8], lease: Int64, timeout: Duration?)
-        async throws -> LockHandle
-    {
-        guard let timeout else { return try await campaign(for: name, value, lease: lease) }
-        return try await Self.run {
-            try await self.campaign(for: name, value, lease: lease)
-        } unless: {
+    private func acquire(
+        _ name: [UInt8], lease: Int64, timeout: Duration?,
+        campaign: @escaping @Sendable () async throws -> LockHandle
+    ) async throws -> LockHandle {
+        guard let timeout else { return try await campaign() }
+        return try await Self.run(campaign) {
             try await Task.sleep(for: timeout)
             while true {
                 if let holder = try await self.leader(of: name), holder.lease != lease {
@@ -188,8 +199,8 @@ extension KVClient {
     private func waitUntilDeleted(_ lock: LockHandle) async throws -> LockLostError {
         // Most locks are released sooner, and need no watch.
         try await Task.sleep(for: .milliseconds(100))
-        var updates = follow(.key(lock.key)).makeAsyncIterator()
-        while let update = try? await updates.next() {
+        // While the server rejects the watch, the renewals still detect the end of the lease.
+        for await update in follow(.key(lock.key)).retryingRejections() {
             let isDeleted: Bool =
                 switch update {
                 case .state(let pairs, _): pairs.first?.createRevision != lock.fencingToken
@@ -198,20 +209,22 @@ extension KVClient {
                 }
             if isDeleted { return LockLostError(name: lock.name, cause: nil) }
         }
-        // The server has rejected the watch. The renewals still detect the end of the lease.
-        while true { try await Task.sleep(for: Self.longWait) }
+        throw CancellationError()
     }
 
     private func campaign(
-        for name: [UInt8], _ value: [UInt8], lease: Int64
+        for name: [UInt8], _ value: [UInt8], lease: Int64,
+        _ onInterruption: (KVClientError) -> Void
     ) async throws(KVClientError) -> LockHandle {
         var request = V3electionpb_CampaignRequest()
         request.name = Data(name)
         request.lease = lease
         request.value = Data(value)
+        var reported: Set<String> = []
         // A retry is safe: the same lease maps to the same place in the queue.
         let response: V3electionpb_CampaignResponse = try await call(
-            .campaign, request, effect: .reads, timeout: Self.longWait)
+            .campaign, request, effect: .reads, timeout: Self.longWait
+        ) { if reported.insert($0.cause).inserted { onInterruption($0) } }
         return LockHandle(
             name: name, key: Array(response.leader.key), fencingToken: response.leader.rev,
             leaseID: lease)

@@ -3,8 +3,8 @@
 // A `KVClient` holds one connection per endpoint, and all tasks of a program can share it. Requests
 // go to the endpoint that responded last, and fail over to the others.
 //
-// Guarantees. A request ends by its deadline. The client retries only reads, and writes that never
-// reached a server: a write with an unknown outcome throws `KVClientError` of the kind
+// Guarantees. A request ends by its deadline. The client retries only reads, and writes that no
+// server executed: a write with an unknown outcome throws `KVClientError` of the kind
 // `outcomeUnknown` and is not sent twice. A `Watch` delivers every revision once and in order,
 // across reconnections and failovers, and reports a compaction instead of leaving a gap. A
 // `LeaseSession` keeps a lease alive, grants a new one and registers again if it is lost, and

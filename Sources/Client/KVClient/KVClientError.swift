@@ -55,6 +55,16 @@ public struct KVClientError: Error, Equatable, Sendable, CustomStringConvertible
         return text
     }
 
+    /// Whether a member that is behind its cluster rejected the request without executing it.
+    package var isMemberBehind: Bool {
+        kind == .refused(.unavailable) && cause == "there is no connection available"
+    }
+
+    /// Whether another endpoint may serve the next request better.
+    var blamesEndpoint: Bool {
+        [.unreachable, .timedOut, .outcomeUnknown, .refused(.unavailable)].contains(kind)
+    }
+
     static let cancelledByCaller = KVClientError(.cancelled, cause: "the request was cancelled")
 }
 
@@ -84,8 +94,8 @@ enum FailedAttempt: Error, Equatable {
 
     static let unknownRemedy = "check whether the write was applied before you retry it"
 
-    /// Classifies an error. A write is retried only if it never reached a server. A read is retried
-    /// unless the server rejected the request itself.
+    /// Classifies an error. A write is retried only if it never reached a server, or was sent away
+    /// by a member that is behind. A read is retried unless the server rejected the request itself.
     init(_ error: GRPCCallError, effect: CallEffect, endpoint: String) {
         let detail = error.trailers.first { $0.name == "martlet-detail" }?.value ?? ""
         let cause =
@@ -108,6 +118,8 @@ enum FailedAttempt: Error, Equatable {
             }
             switch effect {
             case .reads: self = .retryable(failure(.refused(error.status.code)))
+            case .writes where failure(.refused(error.status.code)).isMemberBehind:
+                self = .retryable(failure(.refused(error.status.code)))
             case .writes:
                 self =
                     Self.wroteNothing(error.status)

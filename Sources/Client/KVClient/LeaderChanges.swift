@@ -10,14 +10,16 @@ public struct LeaderChanges: AsyncSequence, Sendable {
     /// One reader's position.
     public struct Iterator: AsyncIteratorProtocol {
         private let client: KVClient
-        private let election: [UInt8]
-        /// Nil until the first read.
-        private var watch: Watch?
+        private let candidates: KeyRange
+        private var updates: FollowedRange.Iterator
         private var leader: Etcd.KeyValue?
-        private var needsRead: Bool = true
+        private var isFirst: Bool = true
+        private var needsRead: Bool = false
 
         fileprivate init(_ changes: LeaderChanges) {
-            (client, election) = (changes.client, changes.election)
+            (client, candidates) = (changes.client, KVClient.candidates(changes.election))
+            updates = FollowedRange(client, WatchOptions(candidates), readsPairs: false)
+                .makeAsyncIterator()
         }
 
         /// The next element; nil if the task is cancelled.
@@ -35,35 +37,28 @@ public struct LeaderChanges: AsyncSequence, Sendable {
         }
 
         /// Like `next`, but a failed read or a cancellation throws.
-        mutating func nextChange() async throws(KVClientError) -> Etcd.KeyValue? {
-            let candidates = KVClient.candidates(election)
+        mutating func nextChange(
+            onInterruption: (KVClientError) -> Void = { _ in }
+        ) async throws(KVClientError) -> Etcd.KeyValue? {
             while true {
-                if let watch, !needsRead {
-                    needsRead = try await concernsLeader(watch)
-                    continue
+                if needsRead {
+                    let first: Etcd.KeyValue? = try await client.firstCandidate(candidates).kvs
+                        .first
+                    let isNews: Bool = isFirst || first != leader
+                    (leader, needsRead, isFirst) = (first, false, false)
+                    if isNews { return leader }
                 }
-                let response = try await client.firstCandidate(candidates)
-                let isNews = watch == nil || response.kvs.first != leader
-                (leader, needsRead) = (response.kvs.first, false)
-                if watch == nil {
-                    var options = WatchOptions(candidates)
-                    options.startRevision = response.header.revision + 1
-                    watch = client.watch(options)
+                switch try await updates.next() {
+                case .state: needsRead = true
+                // A candidate that queues behind a leader changes nothing.
+                case .changes(let events, _):
+                    needsRead = leader == nil || events.contains { $0.kv.key == leader?.key }
+                case .interrupted(let error):
+                    if isFirst { throw error }
+                    onInterruption(error)
+                case .resumed: break
+                case nil: throw .cancelledByCaller
                 }
-                if isNews { return leader }
-            }
-        }
-
-        /// Waits for the next watch update, and returns whether the leader may have changed.
-        private func concernsLeader(_ watch: Watch) async throws(KVClientError) -> Bool {
-            switch try await watch.next() {
-            // A candidate that queues behind a leader changes nothing.
-            case .events(let events, _):
-                return leader == nil || events.contains { $0.kv.key == leader?.key }
-            case .compacted(let revision):
-                await watch.restart(from: revision)
-                return true
-            case .established, .progress, .interrupted: return false
             }
         }
     }

@@ -103,7 +103,7 @@ extension KVClient {
     /// Makes one attempt at one endpoint. If the token is rejected, logs in and tries once more.
     func attempt(
         _ method: RPCMethod, _ message: [UInt8], effect: CallEffect, at index: Int,
-        timeout: Duration, waitLimit: Duration
+        timeout: Duration, waitLimit: Duration, requiresLeader: Bool
     ) async throws(FailedAttempt) -> [UInt8] {
         let deadline = ContinuousClock.now + timeout
         var token = try await login?.token(at: index, waitLimit: min(timeout, waitLimit))
@@ -112,7 +112,7 @@ extension KVClient {
             do throws(FailedAttempt) {
                 return try await pool.exchange(
                     method, message, token: token?.text, effect: effect, at: index,
-                    timeout: deadline - .now, waitLimit: waitLimit)
+                    timeout: deadline - .now, waitLimit: waitLimit, requiresLeader: requiresLeader)
             } catch {
                 guard let login, !isRenewed, error.cause.requiresLogin else { throw error }
                 isRenewed = true

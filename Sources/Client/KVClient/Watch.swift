@@ -48,7 +48,7 @@ public actor Watch {
     private var resumption: WatchResumption
     private var stream: GRPCClientStream?
     private var endpointIndex = 0
-    private var hasConnected = false
+    private var connection: GRPCClientConnection?
     private var backoff = Backoff()
     /// True from an interruption until the watch is established again. Only the first failure is
     /// reported.
@@ -74,6 +74,7 @@ public actor Watch {
                     continue
                 }
                 let response = try await receive(stream)
+                if response.created, isInterrupted { await client.pool.prefer(endpointIndex) }
                 if let update = try await takeRebuilt(response) { return update }
                 if let update = try take(response) { return update }
             } catch {
@@ -84,7 +85,7 @@ public actor Watch {
                 }
                 stream?.cancel()
                 stream = nil
-                endpointIndex = (endpointIndex + 1) % client.endpoints.count
+                await client.pool.avoid(endpointIndex)
                 if !isInterrupted {
                     isInterrupted = true
                     return .interrupted(error)
@@ -124,14 +125,14 @@ public actor Watch {
             try? await Task.sleep(for: backoff.next())
             if Task.isCancelled { throw .cancelledByCaller }
         }
-        if !hasConnected {
-            hasConnected = true
-            endpointIndex = await client.pool.preferred
-        }
-        let connection = try await client.pool.connection(endpointIndex)
+        endpointIndex = await client.pool.preferred
         let user = try await client.streamMetadata(at: endpointIndex, reading: options.range.start)
-        let opened = connection.openStream(
-            GRPCRequest(path: RPCMethod.watch.path, metadata: [("hasleader", "true")] + user))
+        let connection = try await client.pool.connection(endpointIndex)
+        self.connection = connection
+        var head: GRPCRequest = GRPCRequest(
+            path: RPCMethod.watch.path, metadata: [("hasleader", "true")] + user)
+        head.endsOnSilence = true
+        let opened = connection.openStream(head)
         var create = Etcdserverpb_WatchCreateRequest()
         create.key = Data(options.range.start)
         create.rangeEnd = Data(options.range.end)
@@ -214,11 +215,7 @@ public actor Watch {
     private var endpoint: Endpoint { client.endpoints[endpointIndex] }
 
     private func failure(_ error: GRPCCallError) async -> KVClientError {
-        if error.reach != .answered,
-            let connection = try? await client.pool.connection(endpointIndex)
-        {
-            await client.pool.discard(connection, endpointIndex)
-        }
+        if let connection { await client.pool.discard(connection, endpointIndex, after: error) }
         return FailedAttempt(error, effect: .reads, endpoint: endpoint.description).cause
     }
 }

@@ -3,9 +3,6 @@ import Logging
 import ServiceLifecycle
 
 extension KVConfigurationProvider: Service {
-    /// The delay before retrying after the server has rejected the watch.
-    private static let backoffAfterRejection = Duration.seconds(10)
-
     /// Applies changes from the store until the service group shuts down or the task is cancelled.
     ///
     /// It never fails: if the store is unavailable, the program keeps the last known configuration.
@@ -14,21 +11,10 @@ extension KVConfigurationProvider: Service {
     }
 
     /// Follows the store until the task is cancelled.
-    func follow(backoffAfterRejection: Duration = backoffAfterRejection) async {
-        while !Task.isCancelled {
-            do {
-                for try await update in followed {
-                    take(update)
-                    await report(update)
-                }
-            } catch {
-                setInterrupted(true)
-                options.logger.error(
-                    "the server rejected the watch; using the last known configuration",
-                    metadata: ["prefix": "\(prefix)", "error": "\(error)"])
-                // Retry, because a revoked permission may be granted again.
-                try? await Task.sleep(for: backoffAfterRejection)
-            }
+    func follow() async {
+        for await update in followed.retryingRejections() {
+            take(update)
+            await report(update)
         }
     }
 
@@ -56,6 +42,11 @@ extension KVConfigurationProvider: Service {
             noteConnection()
         case .changes(let events, _):
             if update({ $0.apply(events) }) { writeCache() }
+        case .interrupted(let error) where !error.isRetryable:
+            setInterrupted(true)
+            options.logger.error(
+                "the server rejected the watch; using the last known configuration",
+                metadata: ["prefix": "\(prefix)", "error": "\(error)"])
         case .interrupted(let error):
             setInterrupted(true)
             options.logger.warning(

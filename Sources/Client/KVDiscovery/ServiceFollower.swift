@@ -42,13 +42,14 @@ actor ServiceFollower {
     }
 
     private func followOverrides() async -> KVClientError? {
-        do throws(KVClientError) {
-            for try await update in client.follow(.prefix(keys.overridesPrefix(of: service))) {
+        let overrides: FollowedRange = client.follow(.prefix(keys.overridesPrefix(of: service)))
+        for await update in overrides.retryingRejections(backoff: .afterUsualRejection) {
+            if case .interrupted(let error) = update, !error.isRetryable {
+                guard error.kind == .refused(.permissionDenied) else { return error }
+                feed.forgoOverrides().map(report)
+            } else {
                 feed.takeOverrides(update).map(report)
             }
-        } catch {
-            guard error.kind == .refused(.permissionDenied) else { return error }
-            feed.forgoOverrides().map(report)
         }
         return nil
     }

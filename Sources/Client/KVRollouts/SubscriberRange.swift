@@ -26,6 +26,8 @@ public struct SubscriberRange: AsyncSequence, Sendable {
         /// Whether the stable values must be read again before the next update.
         private var needsReading = false
         private var interrupted: Set<Sources.Origin> = []
+        /// Whether the consumer has been told of an interruption, and not yet of its end.
+        private var isInterrupted: Bool = false
 
         fileprivate init(_ followed: SubscriberRange) {
             self.followed = followed
@@ -38,11 +40,21 @@ public struct SubscriberRange: AsyncSequence, Sendable {
         /// The next update; nil if the task is cancelled.
         public mutating func next() async throws(KVClientError) -> RangeUpdate? {
             while !Task.isCancelled {
+                // The consumer has the changes of a new state before it hears that it is current.
+                if isInterrupted, interrupted.isEmpty, hasDeliveredState, !needsReading {
+                    isInterrupted = false
+                    return .resumed
+                }
+                let failure: KVClientError?
                 if needsReading {
-                    if let interruption = try await readStable() { return interruption }
+                    failure = try await readStable()
                 } else {
                     guard let update = await updates.next() else { return nil }
-                    if let delivered = try take(update) { return delivered }
+                    failure = try take(update)
+                }
+                if let failure, !isInterrupted {
+                    isInterrupted = true
+                    return .interrupted(failure)
                 }
                 guard hasStable, hasRollouts, !needsReading else { continue }
                 if let delivered = await nextViewUpdate() { return delivered }
@@ -50,42 +62,38 @@ public struct SubscriberRange: AsyncSequence, Sendable {
             return nil
         }
 
-        /// Applies an update from one of the two watches. Returns an interruption or resumption to
-        /// deliver at once.
-        private mutating func take(_ update: Sources.Update) throws(KVClientError) -> RangeUpdate? {
+        /// Applies an update from one of the two watches. Returns the cause of an interruption.
+        private mutating func take(_ update: Sources.Update) throws(KVClientError) -> KVClientError?
+        {
+            interrupted.remove(update.origin)
             switch (update.origin, update.content) {
-            case (_, .failure(let error)): throw error
-            case (let origin, .success(.interrupted(let error))):
+            case (let origin, .interrupted(let error)):
+                guard error.isRetryable else { throw error }
                 interrupted.insert(origin)
-                return interrupted.count == 1 ? .interrupted(error) : nil
-            case (let origin, .success(.resumed)): return resumed(origin)
-            case (.stable, .success(.state(let pairs, let revision))):
+                return error
+            case (_, .resumed): break
+            case (.stable, .state(let pairs, let revision)):
                 view.replaceStable(with: pairs, revision: revision)
                 hasStable = true
-                return resumed(.stable)
-            case (.stable, .success(.changes(let events, let revision))):
+            case (.stable, .changes(let events, let revision)):
                 view.applyStable(events, revision: revision)
-            case (.rollouts, .success(.state(let pairs, _))):
+            case (.rollouts, .state(let pairs, _)):
                 // A known rollout may have ended before this state was read.
                 needsReading = needsReading || view.hasRollouts
                 view.replaceRollouts(with: pairs)
                 hasRollouts = true
-                return resumed(.rollouts)
-            case (.rollouts, .success(.changes(let events, _))):
+            case (.rollouts, .changes(let events, _)):
                 if view.applyRollouts(events) { needsReading = true }
             }
             return nil
         }
 
-        private mutating func resumed(_ origin: Sources.Origin) -> RangeUpdate? {
-            interrupted.remove(origin) != nil && interrupted.isEmpty && hasDeliveredState
-                ? .resumed : nil
-        }
-
         /// Returns the changes to the subscriber's view, if there are any.
         private mutating func nextViewUpdate() async -> RangeUpdate? {
             guard hasDeliveredState else {
-                hasDeliveredState = true
+                // A state tells the consumer that it is current.
+                guard interrupted.isEmpty else { return nil }
+                (hasDeliveredState, isInterrupted) = (true, false)
                 let pairs = view.all()
                 await followed.reports?.recordRange(followed.range)
                 await followed.reports?.recordDelivery(
@@ -99,18 +107,18 @@ public struct SubscriberRange: AsyncSequence, Sendable {
         }
 
         /// Reads the current stable values, which include the result of every rollout seen to end.
-        private mutating func readStable() async throws(KVClientError) -> RangeUpdate? {
+        /// Returns the cause of a transient failure.
+        private mutating func readStable() async throws(KVClientError) -> KVClientError? {
             do throws(KVClientError) {
                 let state = try await followed.client.state(of: followed.range)
                 view.replaceStable(with: state.pairs, revision: state.revision)
             } catch {
                 guard error.isRetryable else { throw error }
                 try? await Task.sleep(for: .seconds(1))
-                return interrupted.insert(.stable).inserted && interrupted.count == 1
-                    ? .interrupted(error) : nil
+                return error
             }
             needsReading = false
-            return resumed(.stable)
+            return nil
         }
     }
 }
@@ -123,7 +131,7 @@ private final class Sources: Sendable {
     }
     struct Update: Sendable {
         var origin: Origin
-        var content: Result<RangeUpdate, KVClientError>
+        var content: RangeUpdate
     }
 
     private let tasks: [Task<Void, Never>]
@@ -139,34 +147,20 @@ private final class Sources: Sendable {
         ]
         let tasks = ranges.map { origin, range in
             Task {
-                while !Task.isCancelled {
-                    do throws(KVClientError) {
-                        try await forward(followed.client.follow(range), as: origin, notices)
-                        return
-                    } catch {
-                        guard origin == .rollouts, error.kind == .refused(.permissionDenied) else {
-                            notices.yield(Update(origin: origin, content: .failure(error)))
-                            return
-                        }
+                let updates: RetriedRange<FollowedRange> = followed.client.follow(range)
+                    .retryingRejections(backoff: .afterUsualRejection)
+                for await var update in updates {
+                    if origin == .rollouts, case .interrupted(let error) = update,
+                        error.kind == .refused(.permissionDenied)
+                    {
                         followed.rolloutsDenied(error)
-                        let none = RangeUpdate.state([], revision: 0)
-                        notices.yield(Update(origin: origin, content: .success(none)))
-                        // Retry, because the permission may be granted later.
-                        try? await Task.sleep(for: .seconds(60))
+                        update = .state([], revision: 0)
                     }
+                    notices.yield(Update(origin: origin, content: update))
                 }
             }
         }
         return (stream, Sources(tasks))
-    }
-
-    private static func forward(
-        _ range: FollowedRange, as origin: Origin, _ notices: AsyncStream<Update>.Continuation
-    ) async throws(KVClientError) {
-        var iterator = range.makeAsyncIterator()
-        while let update = try await iterator.next() {
-            notices.yield(Update(origin: origin, content: .success(update)))
-        }
     }
 }
 

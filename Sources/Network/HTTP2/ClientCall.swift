@@ -9,6 +9,8 @@ public struct GRPCRequest: Sendable {
     public var metadata: [(name: String, value: String)]
     /// The timeout for the whole call, which is also sent to the server; nil for none.
     public var timeoutNanoseconds: Int64?
+    /// Whether the call fails after `GRPCClientConfiguration.silenceNanoseconds`.
+    package var endsOnSilence: Bool = false
 
     /// Creates a request for the method at `path`.
     public init(

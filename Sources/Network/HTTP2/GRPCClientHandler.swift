@@ -11,10 +11,13 @@ public struct GRPCClientConfiguration: Sendable {
     public var isSecure: Bool
     /// The value of the `user-agent` header.
     public var userAgent: String
-    /// The idle time after which a keepalive PING is sent; nil disables keepalive.
+    /// The idle time after which a keepalive probe is sent; nil disables keepalive.
     public var keepaliveIntervalNanoseconds: Int64?
-    /// The connection is closed if nothing arrives within this time after a keepalive PING.
+    /// The connection is closed if nothing arrives within this time after a keepalive probe.
     public var keepaliveTimeoutNanoseconds: Int64
+    /// If nothing arrives within this shorter time after a probe, the connection drains, and the
+    /// calls with `endsOnSilence` fail. The others go on, because the server may merely be busy.
+    package var silenceNanoseconds: Int64 = .max
     /// The maximum number of calls that are queued while the server allows no more streams.
     public var maximumWaitingCalls: Int
 
@@ -57,10 +60,13 @@ final class GRPCClientHandler: ChannelDuplexHandler {
     /// Whether new calls are rejected because the server or the owner is closing the connection.
     private var isDraining = false
     private var closedReason: GRPCStatus?
-    private var hasReceivedSinceCheck = false
+    private var receivedAt: NIODeadline = .now()
+    /// When the keepalive probe was sent; nil once anything has arrived after it.
+    private var probedAt: NIODeadline?
     private var keepalive: Scheduled<Void>?
 
-    private static let keepalivePing: UInt64 = 0x6b65_6570_616c_6976
+    /// A connection without calls is probed this many times less often.
+    private static let unusedIntervalFactor: Int64 = 4
 
     /// - Parameter ready: Completed by the server's first SETTINGS, or failed when the
     ///   connection ends.
@@ -87,7 +93,8 @@ final class GRPCClientHandler: ChannelDuplexHandler {
 
     private func activate() {
         flush()
-        scheduleKeepalive()
+        receivedAt = .now()
+        checkKeepalive()
     }
 
     func handlerRemoved(context: ChannelHandlerContext) {
@@ -105,9 +112,8 @@ final class GRPCClientHandler: ChannelDuplexHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        hasReceivedSinceCheck = true
-        core.engine.receive(
-            unwrapInboundIn(data), nowNanoseconds: NIODeadline.now().uptimeNanoseconds)
+        (receivedAt, probedAt) = (.now(), nil)
+        core.engine.receive(unwrapInboundIn(data), nowNanoseconds: receivedAt.uptimeNanoseconds)
         dispatchEvents()
     }
 
@@ -382,31 +388,41 @@ final class GRPCClientHandler: ChannelDuplexHandler {
 
     // MARK: Keepalive
 
-    private func scheduleKeepalive() {
+    private func checkKeepalive() {
         guard let interval = configuration.keepaliveIntervalNanoseconds, closedReason == nil
         else { return }
-        hasReceivedSinceCheck = false
-        let handler = NIOLoopBound(self, eventLoop: eventLoop)
-        keepalive = eventLoop.scheduleTask(in: .nanoseconds(interval)) {
-            handler.value.checkKeepalive()
+        let now: NIODeadline = .now()
+        let timeout: TimeAmount = .nanoseconds(configuration.keepaliveTimeoutNanoseconds)
+        guard let probedAt else {
+            let due: NIODeadline =
+                receivedAt + .nanoseconds(interval)
+                * (calls.isEmpty ? Self.unusedIntervalFactor : 1)
+            guard now >= due else {
+                return scheduleKeepalive(at: min(due, now + .nanoseconds(interval)))
+            }
+            // Every server acknowledges an empty SETTINGS frame (RFC 9113 section 6.5.3). etcd
+            // disconnects a client that sends PINGs less than 5 s apart, or without a call.
+            core.engine.outbound.writeSettingsFrame([])
+            self.probedAt = now
+            scheduleKeepalive(
+                at: now + min(timeout, .nanoseconds(configuration.silenceNanoseconds)))
+            return flush()
         }
+        let status: GRPCStatus = GRPCStatus(.unavailable, "the server does not respond")
+        guard now < probedAt + timeout else {
+            let channel: (any Channel)? = context?.channel
+            end(status)
+            channel?.close(promise: nil)
+            return
+        }
+        scheduleKeepalive(at: probedAt + timeout)
+        for (id, call) in calls where call.request.endsOnSilence { abandon(id, status) }
+        drain()
     }
 
-    private func checkKeepalive() {
-        guard closedReason == nil else { return }
-        guard !hasReceivedSinceCheck else { return scheduleKeepalive() }
-        core.engine.outbound.writePingFrame(Self.keepalivePing, acknowledge: false)
-        flush()
+    private func scheduleKeepalive(at deadline: NIODeadline) {
         let handler = NIOLoopBound(self, eventLoop: eventLoop)
-        let timeout = TimeAmount.nanoseconds(configuration.keepaliveTimeoutNanoseconds)
-        keepalive = eventLoop.scheduleTask(in: timeout) { handler.value.checkPingTimeout() }
-    }
-
-    private func checkPingTimeout() {
-        guard closedReason == nil else { return }
-        guard !hasReceivedSinceCheck else { return scheduleKeepalive() }
-        let channel = context?.channel
-        end(GRPCStatus(.unavailable, "the server does not respond"))
-        channel?.close(promise: nil)
+        keepalive?.cancel()
+        keepalive = eventLoop.scheduleTask(deadline: deadline) { handler.value.checkKeepalive() }
     }
 }

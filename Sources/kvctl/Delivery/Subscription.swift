@@ -27,22 +27,6 @@ struct Subscription: Sendable {
             rolloutsDenied: SubscriberOption.warnOfStableValues)
     }
 
-    /// Passes the current state and then each change to `take`, until the task is cancelled.
-    func follow(_ take: (ChangeBatch) async throws -> Void) async throws {
-        var tracker = KeyTracker()
-        for try await notice in updates {
-            switch notice {
-            case .state(let pairs, let revision):
-                try await take(tracker.replace(with: pairs, revision: revision))
-            case .changes(let events, let revision):
-                tracker.follow(events)
-                try await take(ChangeBatch(events: events, revision: revision))
-            case .interrupted(let error): Output.printError("\(error); retrying")
-            case .resumed: Output.note("kvctl: the watch resumed")
-            }
-        }
-    }
-
     /// Reports an applied revision. A failure, such as a missing permission, is only printed.
     func reportApplied(_ revision: Int64) async {
         await send { () throws(KVClientError) in try await reports.reportApplied(revision: revision)

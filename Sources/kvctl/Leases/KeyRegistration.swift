@@ -116,8 +116,12 @@ actor KeyRegistration {
         let name: String = String(rawBytes: pair.key).shellQuoted
         var isTakenOver: Bool = false
         await SlashHint.note(afterWriting: pair.key, client)
+        let warn: @Sendable (any Error) -> Void = {
+            Output.printError("\(name) will not be restored if it is deleted: \($0)")
+        }
         do {
-            for try await update in client.follow(.key(pair.key)) {
+            for await update in client.follow(.key(pair.key)).retryingRejections(onRejection: warn)
+            {
                 let current: Etcd.KeyValue?
                 switch update {
                 case .state(let pairs, _): current = pairs.first
@@ -140,8 +144,7 @@ actor KeyRegistration {
                 }
             }
         } catch {
-            guard !Task.isCancelled else { return }
-            Output.printError("\(name) will not be restored if it is deleted: \(error)")
+            if !Task.isCancelled { warn(error) }
         }
     }
 

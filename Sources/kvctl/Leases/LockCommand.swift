@@ -87,7 +87,8 @@ struct ElectCommand: AsyncParsableCommand {
         }
         let client: KVClient = try globals.makeClient()
         Task { await LockHolder.noteTwin(of: name, client) }
-        try await client.followLeader(of: name.rawBytes) { leader in
+        try await client.followLeader(of: name.rawBytes, onInterruption: LockHolder.report) {
+            leader in
             guard let leader else { return Output.note("kvctl: the election has no leader") }
             var response = Etcd.RangeResponse()
             response.kvs = [leader]

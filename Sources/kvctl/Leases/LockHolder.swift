@@ -44,7 +44,7 @@ struct LockHolder {
             do {
                 return try await client.withLock(
                     name.rawBytes, value: value, ttlSeconds: options.ttl.seconds,
-                    timeout: options.timeout?.duration
+                    timeout: options.timeout?.duration, onInterruption: Self.report
                 ) { lock in
                     isHolder.store(true, ordering: .relaxed)
                     guard command.isEmpty else { return try await runCommand(lock, supervisor) }
@@ -68,6 +68,10 @@ struct LockHolder {
                 return ExitStatus.success
             }
         }
+    }
+
+    static func report(_ interruption: KVClientError) {
+        Output.printError("\(interruption); retrying")
     }
 
     /// A leading slash makes it another lock, which excludes nobody who holds this one.

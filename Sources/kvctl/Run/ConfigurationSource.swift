@@ -17,7 +17,7 @@ struct ConfigurationState: Sendable {
 struct ConfigurationSource: Sendable {
     enum Update: Sendable {
         case state(ConfigurationState)
-        /// No endpoint is reachable. The source keeps retrying.
+        /// The member has failed, or has rejected a request. The source keeps retrying.
         case interrupted(KVClientError)
         case resumed
     }
@@ -51,10 +51,10 @@ struct ConfigurationSource: Sendable {
     // MARK: - The cluster
 
     /// Passes on the current state and then each new one, until the task is cancelled.
-    func follow(_ take: @escaping @Sendable (Update) -> Void) async throws {
-        guard prefixes.count == 1 else { return try await followSeveral(take) }
+    func follow(_ take: @escaping @Sendable (Update) -> Void) async {
+        guard prefixes.count == 1 else { return await followSeveral(take) }
         var values = PrefixValues(prefix: prefixes[0])
-        for try await update in updates(ofPrefix: 0) {
+        for await update in updates(ofPrefix: 0) {
             switch update {
             case .state(let pairs, let revision):
                 values.replace(with: pairs)
@@ -70,12 +70,12 @@ struct ConfigurationSource: Sendable {
 
     /// Separate watches deliver the parts of one transaction at different times. They therefore
     /// only trigger a read of all prefixes at one revision.
-    private func followSeveral(_ take: @escaping @Sendable (Update) -> Void) async throws {
+    private func followSeveral(_ take: @escaping @Sendable (Update) -> Void) async {
         let (triggers, trigger) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
-        try await withThrowingDiscardingTaskGroup { group in
+        await withDiscardingTaskGroup { group in
             for index in prefixes.indices {
                 group.addTask {
-                    for try await update in updates(ofPrefix: index) {
+                    for await update in updates(ofPrefix: index) {
                         if case .interrupted(let error) = update {
                             take(.interrupted(error))
                         } else {
@@ -84,26 +84,30 @@ struct ConfigurationSource: Sendable {
                     }
                 }
             }
+            var backoff: Backoff = .afterRejection
             for await _ in triggers {
                 do throws(KVClientError) {
                     take(.state(try await read()))
+                    backoff = .afterRejection
                 } catch {
-                    // `outOfRange`: the revision was compacted between two prefixes.
-                    guard error.isRetryable || error.kind == .refused(.outOfRange) else {
-                        throw error
-                    }
-                    if error.isRetryable { take(.interrupted(error)) }
-                    try await Task.sleep(for: Self.retryPause)
+                    guard !Task.isCancelled else { return }
+                    // The revision may have been compacted between two prefixes.
+                    let isCompacted: Bool = error.kind == .refused(.outOfRange)
+                    if !isCompacted { take(.interrupted(error)) }
+                    try? await Task.sleep(
+                        for: error.isRetryable || isCompacted ? Self.retryPause : backoff.next())
                     trigger.yield()
                 }
             }
         }
     }
 
-    private func updates(ofPrefix index: Int) -> ConfigurationRange {
-        subscriptions.isEmpty
+    private func updates(ofPrefix index: Int) -> RetriedRange<ConfigurationRange> {
+        let range: ConfigurationRange =
+            subscriptions.isEmpty
             ? .plain(client.follow(.prefix(prefixes[index])))
             : .subscriber(subscriptions[index].updates)
+        return range.retryingRejections()
     }
 
     /// Reads all prefixes at one revision.

@@ -9,7 +9,7 @@ final class ProgramEvents: Sendable {
         /// The cluster has become unreachable.
         case interrupted(KVClientError)
         /// The server has rejected the watch, as for a missing permission.
-        case rejected(any Error)
+        case rejected(KVClientError)
         /// The program with this start number has exited.
         case exited(start: Int)
         /// The program has run for the minimum uptime since the change with this number.
@@ -18,12 +18,9 @@ final class ProgramEvents: Sendable {
 
     private struct Pending {
         var state: ConfigurationState?
-        var isInterrupted: Bool = false
+        var interruption: KVClientError?
         var isFirst: Bool = true
     }
-
-    /// A revoked permission may be granted again.
-    private static let pauseAfterRejection: Duration = .seconds(10)
 
     let stream: AsyncStream<Event>
     private let continuation: AsyncStream<Event>.Continuation
@@ -38,16 +35,7 @@ final class ProgramEvents: Sendable {
     func send(_ event: Event) { continuation.yield(event) }
 
     /// Follows the source until the task is cancelled.
-    func follow(_ source: ConfigurationSource) async {
-        while !Task.isCancelled {
-            do {
-                try await source.follow(take)
-            } catch {
-                if !Task.isCancelled { send(.rejected(error)) }
-                try? await Task.sleep(for: Self.pauseAfterRejection)
-            }
-        }
-    }
+    func follow(_ source: ConfigurationSource) async { await source.follow(take) }
 
     func takeState() -> ConfigurationState? { pending.withLock { $0.state.take() } }
 
@@ -62,19 +50,23 @@ final class ProgramEvents: Sendable {
     @Sendable
     private func take(_ update: ConfigurationSource.Update) {
         pending.withLock { pending in
-            let wasInterrupted: Bool = pending.isInterrupted
-            pending.isInterrupted = false
+            let earlier: KVClientError? = pending.interruption.take()
             switch update {
             case .interrupted(let error):
-                pending.isInterrupted = true
-                if !wasInterrupted { send(.interrupted(error)) }
+                pending.interruption = error
+                if earlier?.isRetryable != error.isRetryable {
+                    send(error.isRetryable ? .interrupted(error) : .rejected(error))
+                }
                 return
             case .state(let state):
                 if pending.state == nil { announceChange(after: pending.isFirst ? nil : debounce) }
                 (pending.state, pending.isFirst) = (state, false)
             case .resumed: break
             }
-            if wasInterrupted { Output.note("kvctl: the cluster is reachable again") }
+            guard let earlier else { return }
+            Output.note(
+                earlier.isRetryable
+                    ? "kvctl: the cluster is reachable again" : "kvctl: the watch resumed")
         }
     }
 }

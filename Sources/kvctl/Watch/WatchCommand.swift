@@ -116,16 +116,22 @@ struct WatchCommand: AsyncParsableCommand {
         // The hint must not delay the start of the watch.
         let hint = Task { if !delivery.hasFiles { await range.noteNoMatch(client) } }
         defer { hint.cancel() }
-        guard command.isEmpty, !delivery.hasFiles else {
+        let feed: ChangeFeed = ChangeFeed(
+            client: client, options: options, subscriber: reader,
+            keepsState: !command.isEmpty || delivery.hasFiles)
+        if feed.keepsState {
             let runner = WatchRunner(
-                client: client, options: options, subscriber: reader,
-                delivery: delivery.hasFiles ? delivery : nil, emptyValues: emptyValues,
+                feed: feed, delivery: delivery.hasFiles ? delivery : nil, emptyValues: emptyValues,
                 command: command, runsInitially: initial, debounce: debounce?.duration,
                 onFailure: onError, checkEmptyStart: { try await checkEmptyStart(client) })
             return try await Supervisor.supervise(runner.run)
         }
-        guard let reader else { return try await show(client.watch(options)) }
-        try await show(reader)
+        try await feed.follow { batch, _ in
+            if !batch.events.isEmpty {
+                Output.write(globals.printer.watch(batch.events, revision: batch.revision))
+            }
+            await reader?.reportApplied(batch.revision)
+        }
     }
 
     /// Keeps a slip from emptying the files and restarting the application.
@@ -140,52 +146,6 @@ struct WatchCommand: AsyncParsableCommand {
         if let slip { throw CommandFailure.usage(slip) }
         Output.printError(
             "warning: no key matches \(range.key.shellQuoted), so the files are empty")
-    }
-
-    private func show(_ instance: Subscription) async throws {
-        try await instance.follow { batch in
-            if !batch.events.isEmpty {
-                Output.write(globals.printer.watch(batch.events, revision: batch.revision))
-            }
-            await instance.reportApplied(batch.revision)
-        }
-    }
-
-    private func show(_ watch: Watch) async throws {
-        var isInterrupted = false
-        while true {
-            switch try await watch.next() {
-            case .established(let endpoint, _):
-                if isInterrupted { Output.note("kvctl: the watch resumed at \(endpoint)") }
-                isInterrupted = false
-            case .events(let events, let revision):
-                Output.write(globals.printer.watch(events, revision: revision))
-            case .progress(let revision):
-                if progressNotify { Output.note("progress notify: \(revision)") }
-            case .interrupted(let error):
-                isInterrupted = true
-                Output.printError("\(error); retrying")
-            case .compacted(let revision):
-                if let rebuilt = await watch.rebuilt {
-                    try await showState(rebuilt, of: watch)
-                    continue
-                }
-                throw CommandFailure(
-                    "the requested revision is compacted; read the current state, then watch with "
-                        + "--rev \(revision) or later")
-            }
-        }
-    }
-
-    /// Prints all keys of a rebuilt cluster as events, and restarts the watch.
-    private func showState(_ rebuilt: KVClientError, of watch: Watch) async throws {
-        Output.note("kvctl: \(rebuilt.cause); printing its current keys")
-        var reader = StateReader(try globals.makeClient(), range.range)
-        let state = try await reader.readPersistently()
-        if !state.events.isEmpty {
-            Output.write(globals.printer.watch(state.events, revision: state.revision))
-        }
-        await watch.restart(from: state.revision + 1)
     }
 }
 

@@ -15,10 +15,7 @@ struct WatchRunner {
     /// A reload command rarely takes longer.
     fileprivate static let longRun: Duration = .seconds(10)
 
-    let client: KVClient
-    let options: WatchOptions
-    /// The rollout subscriber, with `--as`.
-    let subscriber: Subscription?
+    let feed: ChangeFeed
     /// The files to write before each run of the command.
     let delivery: DeliveryOptions?
     let emptyValues: PrefixValues
@@ -30,8 +27,10 @@ struct WatchRunner {
     /// Called before files are first written without any keys. It throws to prevent that.
     let checkEmptyStart: @Sendable () async throws -> Void
 
-    /// Runs until a termination signal arrives, the server rejects the watch, or the command fails
-    /// under the policy `stop`.
+    private var subscriber: Subscription? { feed.subscriber }
+
+    /// Runs until a termination signal arrives, the feed fails, or the command fails under the
+    /// policy `stop`.
     ///
     /// - Returns: the exit code.
     @Sendable
@@ -54,52 +53,16 @@ struct WatchRunner {
     // MARK: Watching
 
     private func follow(into queue: ChangeQueue) async {
-        do {
-            if let subscriber {
-                var isFirst = true
-                return try await subscriber.follow { batch in
-                    if !isFirst || runsInitially { await queue.enqueue(state: batch) }
-                    isFirst = false
+        do throws(KVClientError) {
+            try await feed.follow { batch, origin in
+                switch origin {
+                case .initialState: if runsInitially { await queue.enqueue(state: batch) }
+                case .history: await queue.enqueue(batch.events)
+                case .difference: await queue.enqueue(state: batch)
                 }
             }
-            var reader = StateReader(client, options.range)
-            var options = options
-            if options.startRevision == 0 {
-                let state = try await reader.readPersistently()
-                if runsInitially { await queue.enqueue(state: state) }
-                options.startRevision = state.revision + 1
-            }
-            let watch = client.watch(options)
-            var isInterrupted = false
-            while true {
-                switch try await watch.next() {
-                case .established(let endpoint, _):
-                    if isInterrupted { Output.note("kvctl: the watch resumed at \(endpoint)") }
-                    isInterrupted = false
-                case .events(let events, _):
-                    reader.follow(events)
-                    await queue.enqueue(events)
-                case .progress: break
-                case .interrupted(let error):
-                    isInterrupted = true
-                    Output.printError("\(error); retrying")
-                case .compacted(let revision):
-                    if let rebuilt = await watch.rebuilt {
-                        Output.note("kvctl: \(rebuilt.cause); reading the state again")
-                        reader.invalidate()
-                    } else {
-                        Output.note(
-                            "kvctl: revision \(revision) is compacted; reading the state again")
-                    }
-                    let state = try await reader.readPersistently()
-                    if !state.events.isEmpty { await queue.enqueue(state: state) }
-                    await watch.restart(from: state.revision + 1)
-                }
-            }
-        } catch let error as KVClientError {
-            await queue.fail(error)
         } catch {
-            await queue.fail(KVClientError(.invalidAnswer, cause: "\(error)"))
+            await queue.fail(error)
         }
     }
 

@@ -120,6 +120,24 @@ struct ConnectionPoolTests {
         try await client.range(.keys(.key([1]))).header.revision
     }
 
+    @Test(
+        "a write moves on only if it was not executed, and the next one in any case",
+        arguments: [
+            ("there is no connection available", true), (EtcdError.noLeader.message, true),
+            (EtcdError.timeoutDueToLeaderFailure.message, false),
+        ])
+    func sentAway(message: String, isRetried: Bool) async throws {
+        let first: TestServer = try await TestServer(revision: 1)
+        let second: TestServer = try await TestServer(revision: 2)
+        let client: KVClient = try client(first, second)
+        try await first.fallSilent(after: GRPCStatus(.unavailable, message))
+        let revision: Int64? = try? await client.put([1], [2]).header.revision
+        #expect(revision == (isRetried ? 2 : nil))
+        #expect(try await client.put([1], [2]).header.revision == 2)
+        await client.shutdown()
+        for server in [first, second] { try await server.stop() }
+    }
+
     @Test("concurrent requests share one connection, and other endpoints are not dialed")
     func shared() async throws {
         let first = try await TestServer(revision: 1)

@@ -418,7 +418,7 @@ struct LoopbackTests {
         }
     }
 
-    @Test("the connection is closed if the server does not acknowledge keepalive PINGs")
+    @Test("the connection is closed if the server does not acknowledge keepalive probes")
     func keepalive()
         async throws
     {

@@ -173,7 +173,7 @@ struct ConfigurationProviderTests {
         await #expect(throws: KVClientError.self) {
             _ = try await KVConfigurationProvider(alice, prefix: "/alice/")
         }
-        let following = Task { await provider.follow(backoffAfterRejection: .milliseconds(10)) }
+        let following = Task { await provider.follow() }
         try await eventually("the rejection is logged") {
             log.entries.contains { $0.level == .error }
         }

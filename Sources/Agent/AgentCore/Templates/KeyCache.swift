@@ -8,6 +8,7 @@ struct KeyCache: Sendable {
         /// The keys in sorted order, for prefix queries.
         var keys: [[UInt8]] = []
         var pairs: [[UInt8]: StoredPair] = [:]
+        var interruption: KVClientError?
     }
 
     /// The cached pairs, by watched prefix.
@@ -20,6 +21,11 @@ struct KeyCache: Sendable {
     /// shorter prefix does not show that.
     func isDenied(_ dependency: TemplateDependency) -> Bool {
         dependency.prefix.map(denied.contains) ?? false
+    }
+
+    /// Why the cached keys of a dependency may be stale; nil while their watch runs.
+    func interruption(of dependency: TemplateDependency) -> KVClientError? {
+        dependency.prefix.flatMap { range(covering: $0)?.interruption }
     }
 
     /// The prefixes to watch for those that templates read: without overlap, unless the one that
@@ -96,8 +102,11 @@ struct KeyCache: Sendable {
             return changed
         case .interrupted(let error):
             if !error.isRetryable { denied.insert(prefix) }
+            ranges[prefix]?.interruption = error
             return []
-        case .resumed: return []
+        case .resumed:
+            ranges[prefix]?.interruption = nil
+            return []
         }
     }
 

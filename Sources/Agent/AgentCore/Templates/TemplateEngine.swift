@@ -55,6 +55,8 @@ package actor TemplateEngine {
     private var templates: [String: Watched] = [:]
     private var keys = KeyCache()
     private var catalog: TemplateCatalog?
+    /// Why the catalog may be stale.
+    private var catalogInterruption: KVClientError?
     private var isAfterOutage: Bool = false
     private let labels: [String: String]
     private var followers: [[UInt8]: Task<Void, Never>] = [:]
@@ -120,6 +122,7 @@ package actor TemplateEngine {
         let (isFirst, hasOtherNodes) = (catalog == nil, catalog?.nodes != next.nodes)
         let hasSettled: Bool = isAfterOutage && !known.isAfterOutage
         (catalog, isAfterOutage) = (next, known.isAfterOutage)
+        catalogInterruption = known.interruption
         for (path, watched) in templates
         where isFirst || hasSettled && !watched.retained.isEmpty
             || watched.dependencies.contains(where: {
@@ -280,10 +283,14 @@ package actor TemplateEngine {
     }
 
     private func follow(_ prefix: [UInt8]) async {
-        let reports = SubscriberStatusReporter(
-            client, of: subscriber, range: String(decoding: prefix, as: UTF8.self))
+        let name: String = String(decoding: prefix, as: UTF8.self)
+        let reports = SubscriberStatusReporter(client, of: subscriber, range: name)
         reporting[prefix] = Reporting(reports: reports)
-        for await update in client.followForever(prefix, as: subscriber, reports, log: log) {
+        let updates: RetriedRange<SubscriberRange> =
+            client.follow(.prefix(prefix), as: subscriber, reports: reports) { [log] in
+                log.info("cannot read rollouts, so templates use the stable values: \($0)")
+            }.retryingRejections { [log] in log.error("cannot watch \(name): \($0)") }
+        for await update in updates {
             switch update {
             case .state(_, let revision), .changes(_, let revision):
                 reporting[prefix]?.values.recordUpdate(revision)
@@ -357,6 +364,14 @@ package actor TemplateEngine {
         package let text: String
     }
 
+    /// Why an installed file may differ from the store; nil if it does not.
+    private func doubt(about watched: Watched) -> String? {
+        guard watched.retained.isEmpty else { return Self.retentionText(watched.retained) }
+        return watched.dependencies
+            .compactMap { $0.readsNodes ? catalogInterruption : keys.interruption(of: $0) }
+            .map { "may be stale: \($0)" }.min()
+    }
+
     /// The status of all files, ordered by path.
     package var status: [Status] {
         get async {
@@ -368,18 +383,16 @@ package actor TemplateEngine {
                 }
                 let condition =
                     await deployers[watched.definition.reload]?.0.condition(of: path).0 ?? .waiting
+                let doubt: String? = doubt(about: watched)
                 let text: String
                 switch condition {
                 case .waiting: text = "not rendered yet"
                 case .due: text = "installing a new file"
-                case .upToDate:
-                    text =
-                        watched.retained.isEmpty
-                        ? "up to date" : Self.retentionText(watched.retained)
+                case .upToDate: text = doubt ?? "up to date"
                 case .installed: text = "installed; waiting for the reload command"
                 case .failed(let reason): text = reason
                 }
-                let isUpToDate: Bool = condition == .upToDate && watched.retained.isEmpty
+                let isUpToDate: Bool = condition == .upToDate && doubt == nil
                 status.append(Status(path: path, isUpToDate: isUpToDate, text: text))
             }
             return status

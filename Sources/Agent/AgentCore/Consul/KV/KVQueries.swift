@@ -42,14 +42,13 @@ actor KVQueries {
     private static let probeInterval: Duration = .seconds(1)
     private static let failedProbeInterval: Duration = .milliseconds(200)
     private static let probeTimeout: TimeAmount = .seconds(2)
-    /// A watch on a frozen member stays silent for ten seconds, which is too long for a lock's
+    /// A watch on a failed member stays silent for seconds, which is too long for a lock's
     /// holder. So results with a holder are also read again after each probe, unless they are
     /// larger than this.
     private static let maxPolledEntries: Int = 256
     private static let maxPolledBytes: Int = 2 << 20
     /// How long a `?stale` read waits for a leader.
     private static let leaderWait: Duration = .seconds(1)
-    private static let rolloutRetryInterval: Duration = .seconds(10)
     private static let livenessIntervals: [ExposedKeys.Interval] = [
         ExposedKeys.Interval(prefix: ConsulKeys.sessions),
         ExposedKeys.Interval(prefix: ConsulKeys.agents),
@@ -302,27 +301,13 @@ actor KVQueries {
     }
 
     private func watchRollouts() async {
-        while !Task.isCancelled {
-            let watch: Watch = store.client.watch(WatchOptions(.prefix(ReservedKeys.rollouts)))
-            do throws(KVClientError) {
-                following: while true {
-                    switch try await watch.next() {
-                    // Changes before the watch was established may have been missed.
-                    case .established: take(.gap)
-                    case .events(let events, _): take(.events(events))
-                    case .compacted: break following
-                    case .progress, .interrupted: break
-                    }
-                }
-            } catch {
-                if !Task.isCancelled {
-                    log.error(
-                        "cannot watch rollouts, so KV queries may get only stable values: \(error)")
-                }
-                signals.fireAll()
-                try? await Task.sleep(for: Self.rolloutRetryInterval)
-            }
-            await watch.cancel()
+        let updates: RetriedRange<FollowedRange> = FollowedRange(
+            store.client, WatchOptions(.prefix(ReservedKeys.rollouts)), readsPairs: false
+        ).retryingRejections { [log] in
+            log.error("cannot watch rollouts, so KV queries may get only stable values: \($0)")
+        }
+        for await update in updates {
+            if let notice = KVWatches.Notice(update) { take(notice) }
         }
     }
 

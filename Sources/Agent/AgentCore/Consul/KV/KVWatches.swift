@@ -9,6 +9,15 @@ actor KVWatches {
         case events([Etcd.Event])
         /// Changes may have been missed.
         case gap
+
+        init?(_ update: RangeUpdate) {
+            switch update {
+            case .changes(let events, _): self = .events(events)
+            case .state: self = .gap
+            case .interrupted(let error) where !error.isRetryable: self = .gap
+            case .interrupted, .resumed: return nil
+            }
+        }
     }
 
     /// One query's use of the watches.
@@ -95,9 +104,12 @@ actor KVWatches {
         let task = Task { [id = lastID] in
             var options: WatchOptions = WatchOptions(interval.range)
             options.startRevision = revision + 1
-            let watch: Watch = client.watch(options)
+            let updates: FollowedRange = FollowedRange(
+                client, options, startsWithState: false, readsPairs: false)
             do throws(KVClientError) {
-                try await follow(watch, notify)
+                for try await update in updates {
+                    if let notice = Notice(update) { await notify(notice) }
+                }
             } catch {
                 if !Task.isCancelled {
                     log.error(
@@ -105,24 +117,10 @@ actor KVWatches {
                 }
                 try? await Task.sleep(for: Self.retryInterval)
             }
-            await watch.cancel()
             guard watchers[interval]?.id == id else { return }
             watchers[interval] = nil
             await notify(.gap)
         }
         return Watcher(id: lastID, afterRevision: revision, task: task)
-    }
-
-    /// Returns when the watch's revision has been compacted.
-    private nonisolated func follow(
-        _ watch: Watch, _ notify: @Sendable (Notice) async -> Void
-    ) async throws(KVClientError) {
-        while true {
-            switch try await watch.next() {
-            case .events(let events, _): await notify(.events(events))
-            case .compacted: return
-            case .established, .progress, .interrupted: break
-            }
-        }
     }
 }

@@ -1,0 +1,56 @@
+/// A followed range that also survives rejections, because a missing permission may be granted
+/// later. It ends only when its task is cancelled.
+///
+/// A rejection arrives once, as an interruption whose error is not retryable. A new state ends it.
+package struct RetriedRange<Base: AsyncSequence & Sendable>: AsyncSequence, Sendable
+where Base.Element == RangeUpdate, Base.Failure == KVClientError {
+    fileprivate let base: Base
+    fileprivate let backoff: Backoff
+    fileprivate let onRejection: @Sendable (KVClientError) -> Void
+
+    package struct Iterator: AsyncIteratorProtocol {
+        private let range: RetriedRange
+        /// Nil after a rejection.
+        private var updates: Base.AsyncIterator?
+        private var backoff: Backoff
+
+        fileprivate init(_ range: RetriedRange) {
+            self.range = range
+            updates = range.base.makeAsyncIterator()
+            backoff = range.backoff
+        }
+
+        package mutating func next() async -> RangeUpdate? {
+            let isReported: Bool = updates == nil
+            while true {
+                if updates == nil {
+                    guard (try? await Task.sleep(for: backoff.next())) != nil else { return nil }
+                    updates = range.base.makeAsyncIterator()
+                }
+                do throws(KVClientError) {
+                    let update: RangeUpdate? = try await updates?.next(isolation: nil)
+                    // A state does not show that the server accepts the watch too.
+                    if case .changes = update { backoff = range.backoff }
+                    return update
+                } catch {
+                    updates = nil
+                    guard !isReported, !Task.isCancelled else { continue }
+                    range.onRejection(error)
+                    return .interrupted(error)
+                }
+            }
+        }
+    }
+
+    package func makeAsyncIterator() -> Iterator { Iterator(self) }
+}
+
+extension AsyncSequence where Self: Sendable, Element == RangeUpdate, Failure == KVClientError {
+    /// Starts the sequence again whenever it throws.
+    package func retryingRejections(
+        backoff: Backoff = .afterRejection,
+        onRejection: @escaping @Sendable (KVClientError) -> Void = { _ in }
+    ) -> RetriedRange<Self> {
+        RetriedRange(base: self, backoff: backoff, onRejection: onRejection)
+    }
+}
