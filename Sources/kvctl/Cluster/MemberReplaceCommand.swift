@@ -100,13 +100,21 @@ extension MemberCommand {
             do throws(KVClientError) {
                 return try await client.memberList()
             } catch {
-                guard error.kind != .invalidEndpoint else { throw error }
+                guard error.isRetryable else { throw error }
+                // A restore loses writes, and a wrong address or certificate fails here too.
+                var leaders: Set<UInt64> = []
+                for index in client.endpoints.indices {
+                    if let status = try? await client.status(at: index) {
+                        leaders.insert(status.leader)
+                    }
+                }
+                let remedy: String =
+                    leaders == [0]
+                    ? "If the quorum is lost permanently, restore a new cluster: kvctl snapshot restore --help"
+                    : "Find the cause with: kvctl doctor"
                 throw CommandFailure(lines: [
                     "\(error)",
-                    """
-                    Nothing was changed: replacing a member requires a quorum. If the quorum is lost \
-                    permanently, restore a new cluster: kvctl snapshot restore --help
-                    """,
+                    "Nothing was changed: replacing a member requires a quorum. \(remedy)",
                 ])
             }
         }

@@ -136,6 +136,24 @@ struct RestoreOnEveryMemberTests {
         }
     }
 
+    @Test("neither of two different sources is called free of client writes", .needs(.curl))
+    func newerSource() async throws {
+        let source: KvctlHarness = try await KvctlHarness()
+        let cluster: ProcessCluster = try ProcessCluster(size: 3)
+        for position in 0..<2 {
+            _ = try await source.client.put("k", "\(position)")
+            try #require(try source.kvctl("snapshot", "save", source.path("backup")).code == 0)
+            try restore(cluster, position, from: source.path("backup"))
+            try cluster.start(position)
+        }
+        for position in 0..<2 {
+            try await cluster.waitForReadiness(position, saying: "a different source")
+            let advice: String = try cluster.control("doctor", on: position).output
+            #expect(advice.contains("may have client writes"), "\(advice)")
+            #expect(advice.contains("save this member") && !advice.contains("no client writes"))
+        }
+    }
+
     @Test("a member restored beside a live majority serves nothing", .needs(.curl))
     func besideLiveCluster() async throws {
         let cluster = try await ProcessCluster.started(size: 3)

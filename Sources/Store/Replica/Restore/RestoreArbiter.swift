@@ -177,8 +177,12 @@ package struct RestoreArbiter: Sendable {
     }
 
     private var conflictNotice: String {
+        // A record counts only the writes since the restore. Either of two sources can hold more.
+        let hasOneSource: Bool = conflicts.allSatisfy { $0.conflict.hasSameSource }
         func writes(_ hasAny: Bool) -> String {
-            hasAny ? "has client writes that the other lacks" : "has no client writes"
+            if hasAny { return "has client writes that the other lacks" }
+            return hasOneSource
+                ? "has no client writes" : "may have client writes that the other lacks"
         }
         let others = conflicts.map { name, conflict in
             let cluster: String = "\(name) is in cluster \(String(conflict.clusterID, radix: 16))"
@@ -209,7 +213,7 @@ package struct RestoreArbiter: Sendable {
         }
         return """
             If the other cluster has a quorum and only this member's data was lost, keep that cluster: \
-            stop this member, move its data directory away, run `kvctl member replace \
+            save this member with `kvctl snapshot save FILE --allow-fenced`, stop it, move its data directory away, run `kvctl member replace \
             \(record.own?.name ?? "NAME")` there, and start it as that command says. Otherwise choose the cluster to keep, \
             which loses what only the other has. Save the other's \(discarding)
             """
