@@ -37,10 +37,14 @@ extension SnapshotCommand {
                 """, valueName: "source"), completion: .file())
         var source: String?
 
-        @Flag(help: "Also export a fenced member, or one in a restore conflict.")
-        var allowFenced: Bool = false
+        @OptionGroup var choice: SnapshotSource.Options
 
         @OptionGroup var globals: GlobalOptions
+
+        func validate() throws {
+            guard source != nil, choice.requireQuorum else { return }
+            throw ValidationError("--require-quorum needs a running cluster; omit it, or --from")
+        }
 
         func run() async throws {
             let output: OutputFile = try SnapshotCommand.openOutput(file)
@@ -94,22 +98,13 @@ extension SnapshotCommand {
 
         private func download() async throws -> SnapshotFile {
             let client: KVClient = try globals.makeClient()
-            return try await SnapshotSource(client: client, allowsFenced: allowFenced).first {
+            return try await SnapshotSource(client: client, options: choice).first {
                 (index: Int) in
                 let name: String = "the snapshot of \(client.endpoints[index])"
-                // After a linearizable read, the member has applied every acknowledged write.
-                let isCurrent: Bool = (try? await client.checkHealth(at: index)) != nil
                 let copy: Int32 = try ChildProcess.unnamedFile([])
                 defer { close(copy) }
                 try await SnapshotCommand.download(from: index, client) {
                     try FileIO.writeAll($0, to: copy, name: "a copy of \(name) in $TMPDIR")
-                }
-                if !isCurrent {
-                    Output.printError(
-                        """
-                        warning: no quorum confirmed that \(name) has every acknowledged write; if \
-                        the cluster still serves, export again from a healthy member
-                        """)
                 }
                 return try SnapshotFile(try InputFile(duplicating: copy, name: name))
             }

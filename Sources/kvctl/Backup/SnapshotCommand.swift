@@ -42,16 +42,16 @@ struct SnapshotCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Download a snapshot.",
             discussion: """
-                Downloads from the first of --endpoints that has a leader, or else, with a warning, \
-                from one that has none. Fenced members, and restored members that reject clients, \
-                are skipped. The file gets its final name only after it is complete, verified and \
-                synced.
+                Downloads from the first of --endpoints that a quorum confirms to have every \
+                acknowledged write, or else, with a warning, from the one that has the most. \
+                Fenced members, and restored members that reject clients, are skipped. The file \
+                gets its final name only after it is complete, verified and synced.
 
                 FILE can be - for standard output, or a pipe. The reader then gets the bytes as they \
                 arrive, so check the exit code, with `set -o pipefail` in a shell.
 
-                With --dir, the name is martlet-TIME-CLUSTER-rREVISION.snap, and the member must be \
-                in contact with a majority, so that a stale backup never replaces a current one. \
+                With --dir, the name is martlet-TIME-CLUSTER-rREVISION.snap, and --require-quorum is \
+                implied, so that a stale backup never replaces a current one. \
                 --keep removes older backups of the same cluster after the new one has been read \
                 back and verified. It leaves all other files alone.
                 """)
@@ -72,9 +72,7 @@ struct SnapshotCommand: AsyncParsableCommand {
                 "With --dir, keep only the newest N backups (default: all).", valueName: "n"))
         var keep: String?
 
-        @Flag(
-            help: "Also save a fenced member, or one in a restore conflict, to recover its writes.")
-        var allowFenced: Bool = false
+        @OptionGroup var choice: SnapshotSource.Options
 
         @OptionGroup var globals: GlobalOptions
 
@@ -82,7 +80,7 @@ struct SnapshotCommand: AsyncParsableCommand {
             switch (file, directory) {
             case (let file?, nil) where keep == nil:
                 try await save(to: file)
-            case (nil, _?) where allowFenced:
+            case (nil, _?) where choice.allowFenced:
                 throw CommandFailure.usage(
                     "--allow-fenced would displace current backups in --dir; save to FILE instead")
             case (nil, let directory?) where !directory.isEmpty:
@@ -115,7 +113,7 @@ struct SnapshotCommand: AsyncParsableCommand {
             let client = try globals.makeClient()
             var file: OutputFile = try SnapshotCommand.openOutput(path)
             var isUsed: Bool = false
-            let source = SnapshotSource(client: client, allowsFenced: allowFenced)
+            let source = SnapshotSource(client: client, options: choice)
             try await source.first(canRetry: { !file.hasStreamed }) { index in
                 if isUsed, case .file = file.destination {
                     file = try OutputFile(path, isPrivate: true)
@@ -134,9 +132,10 @@ struct SnapshotCommand: AsyncParsableCommand {
         private func backUp(into path: String, keeping count: Int?) async throws {
             let client = try globals.makeClient()
             let directory = try BackupDirectory(path)
-            let source = SnapshotSource(client: client, allowsFenced: false)
+            var choice: SnapshotSource.Options = choice
+            choice.requireQuorum = true
+            let source = SnapshotSource(client: client, options: choice)
             let name: BackupName = try await source.first { index in
-                _ = try await client.checkHealth(at: index)
                 let header: Etcd.ResponseHeader = try await client.status(at: index).header
                 let name = BackupName(
                     unixSeconds: time(nil), clusterID: header.clusterID, revision: header.revision)

@@ -1,14 +1,30 @@
+import ArgumentParser
 import ClientCommand
 import KVClient
 
 /// Chooses the member that a snapshot is downloaded from.
 struct SnapshotSource {
-    let client: KVClient
-    /// `--allow-fenced`.
-    let allowsFenced: Bool
+    struct Options: ParsableArguments {
+        @Flag(
+            help: "Also use a fenced member, or one in a restore conflict, to recover its writes.")
+        var allowFenced: Bool = false
 
-    /// Runs `download` on each endpoint in turn until it succeeds. Members with a leader come
-    /// first. Members of a fenced cluster, and restored members that reject clients, are skipped.
+        @Flag(help: "Fail instead of warning if no quorum confirms that the member is current.")
+        var requireQuorum: Bool = false
+
+        func validate() throws {
+            guard allowFenced, requireQuorum else { return }
+            throw ValidationError(
+                "no quorum confirms a fenced member; omit --allow-fenced or --require-quorum")
+        }
+    }
+
+    let client: KVClient
+    let options: Options
+
+    /// Runs `download` on each endpoint in turn until it succeeds. A linearizable read at that
+    /// endpoint shows that it has every acknowledged write. If none serves one, the member with the
+    /// most writes comes first. Fenced members, and restored ones that reject clients, are skipped.
     ///
     /// - Parameters:
     ///   - canRetry: false once part of a failed download has reached the reader.
@@ -41,7 +57,20 @@ struct SnapshotSource {
             }
         }
 
-        var leaderless: [(index: Int, clusterID: UInt64)] = []
+        /// Whether the member has every write that was acknowledged until now.
+        func confirm(_ index: Int) async throws -> Bool {
+            do throws(KVClientError) {
+                _ = try await client.checkHealth(at: index)
+                return true
+            } catch {
+                guard !ClusterExaminer.isLoginFailure(error) else { throw error }
+                fail(error)
+                return false
+            }
+        }
+
+        var unconfirmed: [(index: Int, status: Etcd.StatusResponse)] = []
+        var hasQuorum: Bool = false
         var fences: [UInt64: String] = [:]
         for index in client.endpoints.indices {
             let status: Etcd.StatusResponse
@@ -53,22 +82,40 @@ struct SnapshotSource {
                 continue
             }
             if let notice = status.fenceNotice { fences[status.header.clusterID] = notice }
-            let objection: String? = await objection(at: index, status, fences)
-            if let objection, !allowsFenced {
-                fail(rejection(index, objection))
-            } else if objection == nil, status.leader == 0 {
-                leaderless.append((index, status.header.clusterID))
-            } else if let value = try await attempt(index, warning: objection) {
-                return value
+            if let objection = await objection(at: index, status, fences) {
+                if !options.allowFenced {
+                    fail(rejection(index, objection))
+                } else if let value = try await attempt(index, warning: objection) {
+                    return value
+                }
+            } else if status.leader != 0, try await confirm(index) {
+                hasQuorum = true
+                if let value = try await attempt(index, warning: nil) { return value }
+            } else {
+                unconfirmed.append((index, status))
             }
         }
-        for (index, clusterID) in leaderless {
-            let stale: String = "it has no leader, so the snapshot may lack recent writes"
-            if let notice = fences[clusterID], !allowsFenced {
-                fail(rejection(index, notice))
-            } else if let value = try await attempt(index, warning: fences[clusterID] ?? stale) {
-                return value
+        unconfirmed.sort { $0.status.raftAppliedIndex > $1.status.raftAppliedIndex }
+        for (index, status) in unconfirmed {
+            var warning: String? = fences[status.header.clusterID]
+            if let notice = warning {
+                guard options.allowFenced else {
+                    fail(rejection(index, notice))
+                    continue
+                }
+            } else if status.leader == 0, try await confirm(index) {
+                // The read has waited for an election.
+                hasQuorum = true
+            } else {
+                guard !hasQuorum, !options.requireQuorum else { continue }
+                failure = nil
+                warning = """
+                    \(status.leader == 0 ? "it has no leader" : "no quorum confirmed its state"), so \
+                    the snapshot may lack recent writes; if the cluster still serves, add its other \
+                    members to --endpoints
+                    """
             }
+            if let value = try await attempt(index, warning: warning) { return value }
         }
         throw failure ?? CommandFailure.usage("no endpoint is configured; set --endpoints")
     }
