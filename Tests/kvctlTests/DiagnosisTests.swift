@@ -92,7 +92,11 @@ struct DiagnosisTests {
             $0.closedClientURLs = [ClosedPort(url: "http://10.0.0.2:2379", cause: "refused")]
         },
         Fault(.progress, "lags", remedy: "sudo systemctl restart martlet") {
-            $0.response?.missingEntries = 7
+            $0.response?.report.isBehind = true
+            $0.response?.readFailure = "there is no connection available"
+        },
+        Fault(.disks, "deleted data directory", remedy: "kvctl member replace n2") {
+            $0.response?.report.isDataDirectoryMissing = true
         },
         Fault(.alarms, "alarm", remedy: "kvctl alarm disarm") {
             $0.response?.alarms = [.init()]
@@ -291,11 +295,21 @@ struct DiagnosisTests {
         var cluster = Self.healthy
         cluster.members[1].response?.report.isDiskStalled = true
         cluster.members[1].response?.readFailure = "deadline exceeded"
-        cluster.members[1].response?.missingEntries = 4
+        cluster.members[1].response?.report.isBehind = true
         #expect(wrong(cluster).map(\.check) == [.progress, .disks])
         #expect(wrong(cluster).map(\.remedies.count) == [0, 2])
         cluster.members.removeLast()
         #expect(wrong(cluster).last?.remedies.count == 1)
+    }
+
+    @Test("a member without its directory is saved first, and replaced only by a majority")
+    func missingDirectories() {
+        var cluster: ClusterState = Self.healthy
+        for index in 0..<2 { cluster.members[index].response?.report.isDataDirectoryMissing = true }
+        let commands: [String] = [
+            "kvctl snapshot save backup.snap", "kvctl snapshot restore --help",
+        ]
+        #expect(wrong(cluster).map { $0.remedies.map(\.command) } == [commands, commands])
     }
 
     @Test("the memory check names the client memory budget of a member that has one")

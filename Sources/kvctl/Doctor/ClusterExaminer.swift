@@ -12,9 +12,6 @@ struct ClusterExaminer: Sendable {
     /// Caps the dial and request timeouts, because unresponsive members are expected here.
     private static let longestWait = Duration.seconds(2)
     private static let probeWait = TimeAmount.seconds(1)
-    /// How long a member may take to apply the entries that were committed before the examination.
-    private static let catchUpWait = Duration.seconds(1)
-    private static let catchUpPause = Duration.milliseconds(50)
     /// The number of clock readings per member. The one with the lowest latency is used.
     private static let clockReadings = 3
 
@@ -24,8 +21,6 @@ struct ClusterExaminer: Sendable {
     private struct EndpointReport: Sendable {
         var response: MemberResponse
         var members: [Etcd.Member]
-        /// Its commit index at the first request.
-        var committed: UInt64
 
         var clusterID: UInt64 { response.status.header.clusterID }
     }
@@ -54,7 +49,6 @@ struct ClusterExaminer: Sendable {
             .filter { known.insert(Self.address($0)).inserted }
         async let peerPorts = dial(members.flatMap(\.peerUrls))
         responses += await query(others)
-        await waitUntilApplied(&responses)
         var state = Self.state(
             members, responses, closedPeerURLs: await peerPorts, given: endpoints)
         let clusters: [ObservedCluster] = Self.clusters(responses)
@@ -161,46 +155,20 @@ struct ClusterExaminer: Sendable {
             } catch {
                 guard !Self.isLoginFailure(error) else { throw error }
                 response.readFailure = error.cause
+                // The member may have reached its verdict while the read waited.
+                if error.isMemberBehind { response.report.isBehind = true }
             }
         }
         if response.readFailure == nil || response.report.version != nil {
             response.alarms = try? await client.alarms().alarms
         }
-        return EndpointReport(
-            response: response, members: members ?? [], committed: first.raftIndex)
+        return EndpointReport(response: response, members: members ?? [])
     }
 
     private static func wallClock() -> UInt64 {
         var time = timespec()
         clock_gettime(CLOCK_REALTIME, &time)
         return UInt64(time.tv_sec) * 1_000_000 + UInt64(time.tv_nsec) / 1_000
-    }
-
-    /// Gives each member time to apply the highest commit index seen. Comparing applied indexes
-    /// directly would report lag whenever there is load.
-    private func waitUntilApplied(_ responses: inout Responses) async {
-        let commitIndexes: [UInt64: UInt64] = Dictionary(
-            responses.compactMap { try? $0.result.get() }.map { ($0.clusterID, $0.committed) },
-            uniquingKeysWith: max)
-        for (index, (endpoint, result)) in responses.enumerated() {
-            guard case .success(var report) = result,
-                let committed = commitIndexes[report.clusterID],
-                report.response.status.raftAppliedIndex < committed
-            else { continue }
-            let client = client(endpoint)
-            let deadline = ContinuousClock.now + Self.catchUpWait
-            while report.response.status.raftAppliedIndex < committed,
-                ContinuousClock.now < deadline
-            {
-                try? await Task.sleep(for: Self.catchUpPause)
-                guard let status = try? await client.status(at: 0) else { break }
-                report.response.status = status
-            }
-            await client.shutdown()
-            let applied = report.response.status.raftAppliedIndex
-            report.response.missingEntries = committed - min(applied, committed)
-            responses[index].result = .success(report)
-        }
     }
 
     /// Connects to the peer ports without sending anything, and returns those that are closed.

@@ -53,9 +53,6 @@ struct MemberResponse: Sendable {
     var clock: ClockReading?
     /// Why a linearizable read failed; nil if it succeeded.
     var readFailure: String?
-    /// The number of entries that were committed before the examination and that it has not
-    /// applied.
-    var missingEntries: UInt64 = 0
     /// Nil if the alarms could not be listed.
     var alarms: [Etcdserverpb_AlarmMember]?
 }

@@ -95,7 +95,9 @@ extension Diagnosis {
     var disks: [Finding] {
         var wrong: [Finding] = []
         for (member, response) in responding {
-            if response.report.isDiskStalled {
+            if response.report.isDataDirectoryMissing {
+                wrong.append(missingDirectory(of: member, response))
+            } else if response.report.isDiskStalled {
                 wrong.append(stalledDisk(of: member))
             } else if let sync = response.report.syncMicroseconds, sync >= Self.slowSyncMicroseconds
             {
@@ -125,6 +127,30 @@ extension Diagnosis {
         return summary(
             .disks, wrong, silent: silent,
             "all have enough free space; " + (text ?? "no recent writes"))
+    }
+
+    /// The process may hold the only copy of the data, so it is saved before anything stops it.
+    private func missingDirectory(of member: MemberState, _ response: MemberResponse) -> Finding {
+        let intact: Int = responding.count {
+            !$0.state.member.isLearner && !$0.response.report.isDataDirectoryMissing
+        }
+        let hasMajority: Bool = 2 * intact > cluster.members.count { !$0.member.isLearner }
+        let path: String = response.report.dataDirectory.map { " \($0.shellQuoted)" } ?? ""
+        return Finding(
+            check: .disks, verdict: .wrong, member: member.name,
+            text: "its data directory\(path) was deleted or moved; its data is lost when it stops",
+            remedies: [
+                Remedy("kvctl snapshot save backup.snap", if: "first, while it still runs"),
+                hasMajority
+                    ? Remedy(
+                        "kvctl member replace \(member.name.shellQuoted)",
+                        if: "if the directory cannot be moved back; stop the member before")
+                    : Remedy(
+                        "kvctl snapshot restore --help",
+                        if:
+                            "if a majority of the directories is lost; writes after the backup are lost too"
+                    ),
+            ])
     }
 
     /// A leader with a stalled disk transfers leadership automatically, so no remedy does that.

@@ -118,7 +118,7 @@ extension Diagnosis {
                 == true
         }
         guard isServing, !isCorrupt, response.status.restoreNotices.isEmpty,
-            !response.report.isDiskStalled
+            !response.report.isDiskStalled, !response.report.isBehind
         else { return nil }
         // etcd's learners never serve linearizable reads.
         if let failure = response.readFailure,

@@ -111,7 +111,7 @@ struct Diagnosis {
             }
             // If the member is up to date, its peers can reach the port even though this machine
             // cannot.
-            let keepsUp = response.status.leader != 0 && response.missingEntries == 0
+            let keepsUp = response.status.leader != 0 && !response.report.isBehind
             for port in member.closedPeerURLs { found.append(closed(port, of: member, keepsUp)) }
         }
         return found.isEmpty ? [ok(.ports, "all client and peer ports are open")] : found
@@ -143,23 +143,28 @@ struct Diagnosis {
         return urls.joined(separator: ",")
     }
 
+    /// Each member's own verdict, by which it also sends its clients away.
     private var progress: [Finding] {
-        let wrong = cluster.members.compactMap { member -> Finding? in
-            guard let missing = member.response?.missingEntries, missing > 0 else { return nil }
-            guard member.response?.report.isDiskStalled != true else {
+        let behind: String = "is behind its cluster, and sends its clients elsewhere"
+        let wrong = responding.compactMap { member, response -> Finding? in
+            guard response.report.isBehind else { return nil }
+            // `disks` has the remedies for these, and a restart would lose a deleted directory.
+            guard !response.report.isDiskStalled, !response.report.isDataDirectoryMissing else {
                 return Finding(
                     check: .progress, verdict: .wrong, member: member.name,
-                    text: "lags by \(missing) entries, because its disk has stalled")
+                    text: "\(behind); see its disk")
             }
             return Finding(
-                check: .progress, verdict: .wrong, member: member.name,
-                text: "lags by \(missing) entries",
+                check: .progress, verdict: .wrong, member: member.name, text: behind,
                 remedies: [
                     Remedy("kvctl doctor --watch", if: "if it has just started and is catching up"),
-                    Remedy(Self.restartCommand, on: member.host, if: "if the lag does not shrink"),
+                    Remedy(Self.restartCommand, on: member.host, if: "if it does not catch up"),
                 ])
         }
-        return wrong.isEmpty ? [ok(.progress, "all responding members are up to date")] : wrong
+        // An older member, or one without a leader, gives no verdict. Its failed read is reported.
+        let silent: [MemberState] = responding.filter { $0.response.readFailure != nil }.map(
+            \.state)
+        return summary(.progress, wrong, silent: silent, "all responding members are up to date")
     }
 
     // MARK: - Shared commands and findings

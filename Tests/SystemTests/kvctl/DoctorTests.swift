@@ -54,6 +54,19 @@ struct DoctorTests {
         #expect(now.code == 0 && faults(now.output).isEmpty, "\(now)")
     }
 
+    @Test("a deleted data directory is reported, and the advised backup works")
+    func deletedDataDirectory() async throws {
+        let harness: KvctlHarness = try await KvctlHarness()
+        // A member stops if its whole directory vanishes while it prepares the next log segment.
+        try FileManager.default.removeItem(atPath: harness.cluster.dataDirectory(0) + "/identity")
+        try await eventually("doctor reports it") {
+            let result = try harness.kvctl("doctor")
+            return result.code == 1 && result.output.contains("kvctl snapshot save")
+        }
+        #expect(try harness.kvctl("snapshot", "save", harness.path("backup")).code == 0)
+        #expect(try harness.kvctl("snapshot", "status", harness.path("backup")).code == 0)
+    }
+
     @Test("finds a stopped member, a hung member, a lost quorum and an unreachable cluster")
     func members() async throws {
         let cluster = try await ProcessCluster.started(size: 3, in: ramDisk)
