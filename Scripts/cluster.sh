@@ -546,11 +546,17 @@ drill() {
         exit 64
     fi
     local run=(env "PYTHONPATH=$root/Scripts" python3 -BP -m drill --dir "$dir" --bin "$(bin)" "$@")
-    local word builds=yes
+    local word builds=yes etcd=no
     [ -z "$bin" ] || builds=no
     for word; do
-        case $word in --bin | --bin=* | --etcd | --etcd=* | -h | --help) builds=no ;; esac
+        case $word in
+        --bin | --bin=* | -h | --help) builds=no ;;
+        --etcd | --etcd=*) etcd=yes ;;
+        clients | clients-*) agent=yes ;;
+        esac
     done
+    # The client drills run kvctl and kvagent against etcd too.
+    [ $etcd = no ] || [ $agent = yes ] || builds=no
     if [ $builds = yes ]; then
         "${run[@]}" --check-arguments
         (install_missing && build) || exit 2

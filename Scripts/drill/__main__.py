@@ -4,6 +4,7 @@ import argparse
 import asyncio
 import json
 import resource
+import shutil
 import signal
 import sys
 import tempfile
@@ -12,7 +13,7 @@ import traceback
 from pathlib import Path
 from typing import NoReturn
 
-from . import DrillError, Skipped, Unavailable, report, sites, timeline
+from . import DrillError, Skipped, Unavailable, clients, report, sites, timeline
 from .cluster import Cluster, Server
 from .faults import FAULTS, LAYOUT
 from .gateway import RequestFailed
@@ -40,22 +41,29 @@ def parse() -> argparse.Namespace:
         description="Injects faults into a scratch cluster under load, and checks its guarantees.",
         epilog="\n".join([
             "drills:", *(f"  {fault.name:17}{fault.description}" for fault in FAULTS),
+            "\nclient drills, run only by name, or all as `clients`:",
+            *(f"  {name:24}{each.description}" for name, each in clients.DRILLS.items()),
             "\nmeasurements on three sites, run only by name:",
             *(f"  {name:17}{description}" for name, (_, _, description) in MEASUREMENTS.items()),
             "\nexit codes: 0 guarantees held, 1 a guarantee was broken, 2 could not run, 64 invalid arguments",
         ]))
     parser.add_argument("names", nargs="*", metavar="NAME", help="drills to run (default: all), or one measurement")
     parser.add_argument("--etcd", type=Path, metavar="FILE", help="run the drills on this etcd program instead")
-    parser.add_argument("--seconds", type=float, metavar="N", help="how long each fault lasts (default: 6)")
+    parser.add_argument(
+        "--seconds", type=float, metavar="N",
+        help="how long each fault lasts (default: 6); in client drills, the time to react (default: 5)")
     parser.add_argument("--repeat", type=int, metavar="N", help="restarts or trials of a measurement (default: 32, 5)")
     parser.add_argument("--dir", type=Path, help="results go to DIR/drills (default: .martlet)")
     parser.add_argument("--bin", type=Path, metavar="DIR", help="use the programs there (default: build them)")
     parser.add_argument("--check-arguments", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_intermixed_args()
-    known = [fault.name for fault in FAULTS] + list(MEASUREMENTS)
+    known = [fault.name for fault in FAULTS] + ["clients", *clients.DRILLS, *MEASUREMENTS]
     for name in options.names:
         if name not in known:
             parser.error(f"there is no drill {name!r}; use {', '.join(known)}")
+    options.client_drills = [name for name in clients.DRILLS if {name, "clients"} & set(options.names)]
+    if options.client_drills and not all(name.startswith("clients") for name in options.names):
+        parser.error("client drills use another cluster; run them without the other names")
     if MEASUREMENTS.keys() & options.names:
         if len(options.names) > 1 or options.etcd or options.seconds is not None:
             parser.error("a measurement runs alone, without other names, --etcd or --seconds")
@@ -137,6 +145,14 @@ async def run(options: argparse.Namespace) -> int:
             held = await measure(server, directory, options.repeat or repeat)
         except (Unavailable, RequestFailed) as error:
             raise DrillError(f"the measurement failed: {error}; see the logs in {directory}") from error
+    elif options.client_drills:
+        etcdctl = shutil.which("etcdctl")
+        try:
+            held = await clients.run(
+                server, directory, options.client_drills, options.bin.absolute(), Path(etcdctl) if etcdctl else None,
+                options.seconds or clients.GOAL_SECONDS)
+        except (Unavailable, RequestFailed) as error:
+            raise DrillError(f"the drill could not run: {error}; see the logs in {directory}") from error
     else:
         held = await drill(server, title, directory, options)
     verdict = "All guarantees held" if held else "A guarantee was BROKEN"

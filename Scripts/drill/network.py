@@ -12,6 +12,8 @@ from collections.abc import Callable, Iterable
 from typing import cast
 
 MAX_QUEUED_BYTES = 4 << 20
+# A slow link trickles. Whole reads would arrive as bursts after seconds of silence.
+PACED_BYTES = 4 << 10
 
 
 class Network:
@@ -20,6 +22,8 @@ class Network:
         self.owner = owner
         self.jitter_seconds: tuple[float, float] | None = None
         self.cuts: set[tuple[str, str]] = set()
+        self.bytes_per_second: dict[str, float] = {}
+        """Limits each connection towards these members."""
         self.ends: set[_End] = set()
         self._latency = latency
         self._listeners: dict[str, asyncio.Server] = {}
@@ -38,6 +42,7 @@ class Network:
 
     def heal(self) -> None:
         self.cuts.clear()
+        self.bytes_per_second.clear()
         self.jitter_seconds = None
         for end in list(self.ends):
             end.flush()
@@ -106,7 +111,15 @@ class _End(asyncio.Protocol):
 
     def _enqueue(self, data: bytes | None) -> None:
         delay = self.network.delay(self.member, self.other.member) if self.other else 0
-        self._queue.append((time.monotonic() + delay, data))
+        due = time.monotonic() + delay
+        if data and self.other and (rate := self.network.bytes_per_second.get(self.other.member)):
+            due = max(due, self._queue[-1][0] if self._queue else 0)
+            for start in range(0, len(data), PACED_BYTES):
+                piece = data[start:start + PACED_BYTES]
+                due += len(piece) / rate
+                self._queue.append((due, piece))
+        else:
+            self._queue.append((due, data))
         if not self._timer:
             self.flush()
 

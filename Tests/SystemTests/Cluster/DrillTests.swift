@@ -69,6 +69,25 @@ final class DrillTests {
         #expect(!FileManager.default.fileExists(atPath: try output("data").path))
     }
 
+    @Test("clients leave a failed member, or say that they cannot", .needs(.etcdctl), .alone)
+    func clients() throws {
+        let names: [String] = ["stalled", "frozen", "cut-off"].map { "clients-\($0)" }
+        // The limit leaves room for a busy machine, and is below every other timeout of a client.
+        let result = try drill(
+            names + ["--seconds", "8"], programs: server.deletingLastPathComponent())
+        #expect(result.code == 0, "\(result.output)\(result.errors)")
+    }
+
+    @Test("clients that are too late fail the drill, with exit code 1")
+    func lateClients() throws {
+        let result = try drill(
+            ["clients-frozen", "--seconds", "0.5"], programs: server.deletingLastPathComponent())
+        #expect(result.code == 1, "\(result.output)\(result.errors)")
+        for client in ["kvctl run", "kvctl lock", "kvagent", "lone kvagent warns"] {
+            #expect(result.output.contains("BROKEN clients-frozen, \(client): "))
+        }
+    }
+
     @Test("a server that breaks every guarantee fails every check, with exit code 1")
     func broken() throws {
         let wrapper: URL = directory.appendingPathComponent("kvserver")
