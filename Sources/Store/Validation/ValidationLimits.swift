@@ -18,6 +18,8 @@ public enum ValidationLimits {
     /// The maximum number of instructions across a rule's compiled patterns, which bounds their
     /// memory.
     public static let patternInstructions = 100_000
+    /// The maximum number of nodes in a value that is read into a tree, which bounds its memory.
+    static let nodes: Int = 200_000
     /// The maximum size of a YAML value with its aliases expanded, in bytes.
     static let expandedBytes: Int = 3 * valueBytes
     /// The maximum number of distinct unknown keywords in a schema.

@@ -58,11 +58,19 @@ public struct ValidationRule: Sendable {
                         + "\(ValidationLimits.valueBytes)")
             }
             switch kind {
-            case .json: _ = try JSONNode.read(value)
-            case .yaml: return YAMLText.check(value)
-            case .yamlSchema(let schema): return YAMLInstance.check(value, schema)
-            case .properties: return Self.fault(in: value, DocumentReader.checkProperties)
-            case .env: return Self.fault(in: value, DocumentReader.checkDotenv)
+            case .json: try JSONText.check(value)
+            case .yaml:
+                try Self.limit("&", "anchors (&)", in: value)
+                return YAMLText.check(value)
+            case .yamlSchema(let schema):
+                try Self.limit("\n\r", "lines", in: value, to: ValidationLimits.nodes)
+                return YAMLInstance.check(value, schema)
+            case .properties:
+                try Self.limit("\n\r", "lines", in: value)
+                return Self.fault(in: value, DocumentReader.checkProperties)
+            case .env:
+                try Self.limit("\n\r$", "lines or references ($)", in: value)
+                return Self.fault(in: value, DocumentReader.checkDotenv)
             case .boolean: try ScalarValues.checkBoolean(value)
             case .duration: try ScalarValues.checkDuration(value)
             case .url: try ScalarValues.checkURL(value)
@@ -71,6 +79,7 @@ public struct ValidationRule: Sendable {
             case .choice(let choices): try ScalarValues.checkChoice(value, choices)
             case .pattern(let pattern): try ScalarValues.checkPattern(value, pattern)
             case .schema(let schema):
+                try JSONText.check(value, maxNodes: ValidationLimits.nodes)
                 if let failure = SchemaValidator.firstError(in: [try JSONNode.read(value)], schema)
                 {
                     throw failure
@@ -79,6 +88,17 @@ public struct ValidationRule: Sendable {
             return nil
         } catch {
             return error.located(inValue: value)
+        }
+    }
+
+    /// Bounds the parts that a parser keeps in memory, by counting each character that marks one.
+    private static func limit(
+        _ marks: String, _ parts: String, in value: [UInt8],
+        to most: Int = ValidationLimits.nodes / 2
+    ) throws(ValidationError) {
+        for mark in marks.utf8 where value.count(where: { $0 == mark }) > most {
+            throw ValidationError(
+                "the value has more than \(most) \(parts); split it over several keys")
         }
     }
 

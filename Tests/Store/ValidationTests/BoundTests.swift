@@ -35,7 +35,7 @@ struct BoundTests {
             (Self.doubling, "1"), ("pattern (a?){500}b", text),
             (
                 #"schema {"items": {"allOf": [{"minimum": 1}, {"minimum": 1}, {"minimum": 1}]}}"#,
-                "[\(repeated("1,", 300_000))1]"
+                "[\(repeated("1,", 190_000))1]"
             ), ("json", "\"\(repeated(text, 14))\""),
         ] {
             let fault = try #require(try ValidationRule(rule).check(Array(value.utf8)))
@@ -43,6 +43,27 @@ struct BoundTests {
                 fault.reason.contains("steps")
                     || fault.reason.contains("maximum for a validated value"), "\(fault)"
             )
+        }
+    }
+
+    @Test("a value whose tree would be too large is rejected, unless its rule needs no tree")
+    func nodes() throws {
+        let list: String = "[\(repeated("1,", 200_000))1]"
+        let aliases: String = "- &a [\(repeated("1,", 999))1]\n" + repeated("- *a\n", 200)
+        for (rule, value) in [
+            ("schema {}", list), ("yaml-schema {}", list), ("yaml-schema {}", aliases),
+            ("properties", repeated("a\r", 100_001)), ("env", repeated("a=\n", 100_001)),
+            ("env", "a=" + repeated("${b}", 100_001)), ("yaml", repeated("- &a\n", 100_001)),
+            ("yaml-schema {}", repeated("\n", 200_001)),
+        ] {
+            let fault: InvalidValueError? = try ValidationRule(rule).check(Array(value.utf8))
+            #expect(fault?.reason.contains("split it over several keys") == true, "\(rule)")
+        }
+        let largest: String = "[\(repeated("1,", 199_998))1]"
+        for (rule, value) in [
+            ("json", list), ("yaml", aliases), ("schema {}", largest), ("yaml-schema {}", largest),
+        ] {
+            #expect(try ValidationRule(rule).check(Array(value.utf8)) == nil, "\(rule)")
         }
     }
 

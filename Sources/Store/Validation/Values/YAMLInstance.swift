@@ -11,13 +11,24 @@ struct YAMLInstance {
     /// derive from those.
     private var offset: Int = 0
     /// The position in the YAML text of the node at each offset.
-    private var places: [Int: (line: Int, column: Int)] = [:]
+    private var places: [(offset: Int32, line: Int32, column: Int32)] = []
 
     /// Validates every document against the schema. A text without any document is null.
     static func check(_ value: [UInt8], _ schema: Schema) -> InvalidValueError? {
         var instance = YAMLInstance()
         var roots: [JSONNode] = []
         do throws(DocumentError) {
+            if let line = YAMLSize.line(
+                exceeding: ValidationLimits.nodes, in: try DocumentText.decode(value),
+                maxDepth: DocumentReader.maxDepth)
+            {
+                throw DocumentError(
+                    line: line,
+                    """
+                    the value has more than \(ValidationLimits.nodes) nodes once its aliases expand; \
+                    use fewer aliases, or split it over several keys
+                    """)
+            }
             for document in try DocumentReader.yamlDocuments(value) {
                 roots.append(try instance.convert(document, at: document))
             }
@@ -26,9 +37,9 @@ struct YAMLInstance {
         }
         if roots.isEmpty { roots = [JSONNode(content: .null, range: 0..<1)] }
         guard let failure = SchemaValidator.firstError(in: roots, schema) else { return nil }
-        let (line, column) = instance.places[failure.offset] ?? (1, 1)
+        let (_, line, column) = instance.places.first { $0.offset == failure.offset } ?? (0, 1, 1)
         return InvalidValueError(
-            position: TextPosition(line: line, column: column, path: failure.path),
+            position: TextPosition(line: Int(line), column: Int(column), path: failure.path),
             reason: failure.reason
         )
     }
@@ -40,7 +51,7 @@ struct YAMLInstance {
         -> JSONNode
     {
         let start = offset
-        places[start] = (place.line, place.column)
+        places.append((Int32(start), Int32(place.line), Int32(place.column)))
         offset += 2 + (node.text?.utf8.count ?? 0)
         guard offset <= ValidationLimits.expandedBytes else {
             throw DocumentError(line: place.line, "aliases expand to too many values; use fewer")
@@ -51,6 +62,7 @@ struct YAMLInstance {
             content = try Self.scalar(text, isPlain: isPlain, tag: tag, line: node.line)
         case .sequence(let nodes):
             var elements: [JSONNode] = []
+            elements.reserveCapacity(nodes.count)
             for node in nodes { elements.append(try convert(node, at: node)) }
             content = .array(elements)
         case .mapping(let entries): content = .object(try object(entries))
