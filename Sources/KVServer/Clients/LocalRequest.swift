@@ -92,9 +92,11 @@ extension MemberStatus {
     /// quota as both the database size and the size in use, so their difference, which prompts etcd
     /// operators to defragment, is 0.
     fileprivate func response(_ host: MemberDetails) -> [UInt8] {
+        // etcdctl divides by the size.
+        let size: Int64 = max(1, Int64(logicalBytes))
         var message = header()
         WireWriter.appendString(2, Version.etcdAPI, to: &message)
-        WireWriter.appendInt64(3, Int64(logicalBytes), to: &message)
+        WireWriter.appendInt64(3, size, to: &message)
         WireWriter.appendUInt64(4, leader ?? 0, to: &message)
         WireWriter.appendUInt64(5, commitIndex, to: &message)
         WireWriter.appendUInt64(6, term, to: &message)
@@ -102,7 +104,7 @@ extension MemberStatus {
         if leader == nil { WireWriter.appendString(8, EtcdError.noLeader.message, to: &message) }
         for alarm in alarms { WireWriter.appendString(8, alarm.text, to: &message) }
         if let restoreNotice { WireWriter.appendString(8, restoreNotice, to: &message) }
-        WireWriter.appendInt64(9, Int64(logicalBytes), to: &message)
+        WireWriter.appendInt64(9, size, to: &message)
         WireWriter.appendBool(10, isLearner, to: &message)
         WireWriter.appendString(11, Version.etcdAPI, to: &message)
         WireWriter.appendInt64(12, Int64(clamping: quotaBytes), to: &message)

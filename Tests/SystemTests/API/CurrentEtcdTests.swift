@@ -1,3 +1,4 @@
+import EtcdMessages
 import Foundation
 import ProcessSupport
 import Testing
@@ -5,6 +6,16 @@ import Testing
 /// Small things that scripts and tools written for etcd 3.7 rely on.
 @Suite("Behaviour of etcd 3.7", .serialized, .needs(.curl))
 struct CurrentEtcdTests {
+    @Test("an empty store has a size, because etcdctl divides by it")
+    func emptySize() async throws {
+        let cluster: ProcessCluster = try await ProcessCluster.started(size: 1)
+        let client: RawClient = try await cluster.connect()
+        let status: Etcdserverpb_StatusResponse = try await client.status()
+        #expect(status.dbSize > 0 && status.dbSizeInUse == status.dbSize)
+        await client.connection.close()
+        #expect(cluster.isRunning(0))
+    }
+
     @Test("AuthStatus needs no login", .needs(.etcdctl))
     func authStatus() async throws {
         let cluster = try await ProcessCluster.withUsers(size: 1)

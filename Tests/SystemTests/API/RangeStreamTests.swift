@@ -44,10 +44,13 @@ struct RangeStreamTests {
         let cluster = try await ProcessCluster.started(size: 1)
         let client = try await load(cluster)
         _ = try await client.commit(KVTransaction(then: [.delete(.prefix("p/105"))]))
+        _ = try await client.commit(KVTransaction(then: [.put("p/10001", "the newest")]))
         let options: [(inout Etcd.RangeRequest) -> Void] =
             [
                 { _ in }, { $0.keysOnly = true }, { $0.countOnly = true }, { $0.revision = 20 },
-                { ($0.sortOrder, $0.serializable) = (.ascend, true) },
+                { ($0.sortOrder, $0.serializable) = (.ascend, true) }, { $0.sortTarget = .mod },
+                { ($0.sortTarget, $0.limit) = (.version, 1_000) },
+                { ($0.sortTarget, $0.countOnly) = (.value, true) },
             ] + [1, 10, 11, 1_000, 2_900].map { limit in { $0.limit = limit } }
         for prefix in ["none/", "p/10000", "p/1000", "p/100", "p/"] {
             for option in options {
@@ -74,7 +77,7 @@ struct RangeStreamTests {
         let cluster = try await ProcessCluster.withUsers(size: 1)
         let cases: [((inout Etcd.RangeRequest) -> Void, GRPCStatusCode, String)] = [
             ({ $0.sortOrder = .descend }, .unimplemented, "custom sort orders"),
-            ({ $0.sortTarget = .mod }, .unimplemented, "custom sort orders"),
+            ({ ($0.sortTarget, $0.sortOrder) = (.mod, .ascend) }, .unimplemented, "custom sort"),
             ({ $0.minModRevision = 1 }, .unimplemented, "revision filters"),
             ({ $0.key = Data() }, .invalidArgument, "key is not provided"),
             ({ _ in }, .invalidArgument, "user name is empty"),

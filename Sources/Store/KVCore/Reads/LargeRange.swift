@@ -5,7 +5,7 @@ import EtcdWire
 /// Every later view has the same data at the range's revision, until a compaction passes it. Each
 /// step may therefore read from a different view, and no view is held while a client is slow. The
 /// range is scanned twice, because the response's length must precede its first byte. A
-/// `RangeStream` needs only one pass.
+/// `RangeStream` in key order needs only one pass.
 public struct LargeRange: Sendable {
     /// The result of one step.
     public enum Step: Sendable {
@@ -41,6 +41,7 @@ public struct LargeRange: Sendable {
     private let filter: StagedValueFilter?
 
     private var phase = Phase.measuring
+    private var isStream: Bool = false
     /// The part of the range that this pass has yet to visit.
     private var rest: KeyRange
     /// The number of keys in the range.
@@ -104,7 +105,7 @@ public struct LargeRange: Sendable {
         case .measuring: return measure(on: view, visits: visits)
         case .measured, .encoding:
             if options.isStreamable { return encode(on: view, visits: visits, bytes: bytes) }
-            return encodeSorted(bytes: bytes)
+            return isStream ? streamSorted(bytes: bytes) : encodeSorted(bytes: bytes)
         case .streaming: return stream(on: view, visits: visits, bytes: bytes)
         case .finished: preconditionFailure("a range was advanced after its last bytes")
         }
@@ -146,8 +147,24 @@ public struct LargeRange: Sendable {
 
     /// Call before the first step, for a request that has passed `RangeStream.check`.
     mutating func beginStream() {
-        precondition(phase == .measuring && count == 0 && !isSorted, "the range cannot be streamed")
-        phase = .streaming
+        precondition(phase == .measuring && count == 0, "the range has already begun")
+        isStream = true
+        if !isSorted { phase = .streaming }
+    }
+
+    /// A sort target without an order implies ascending order by that target, as in `Range`.
+    private mutating func streamSorted(bytes: Int) -> Step {
+        var out: [UInt8] = []
+        let message: WireWriter.OpenMessage = RangeStreamResponse.begin(to: &out)
+        let most: Int = encodedCount == 0 ? RangeStream.firstMessagePairs : .max
+        appendSorted(upTo: min(selected, most), bytes: bytes, to: &out)
+        if encodedCount == selected {
+            header.appendField(to: &out)
+            RangeResponse.appendTail(more: more, count: count, to: &out)
+            (phase, sorted) = (.finished, [])
+        }
+        WireWriter.endMessage(message, to: &out)
+        return .bytes(out, isLast: phase == .finished)
     }
 
     private mutating func stream(on view: StoreView?, visits: Int, bytes: Int) -> Step {
@@ -281,12 +298,16 @@ public struct LargeRange: Sendable {
 
     private mutating func encodeSorted(bytes: Int) -> Step {
         var out = beginBytes(bytes)
-        let first = encodedCount
-        while encodedCount < selected, out.count < bytes || encodedCount == first {
+        appendSorted(upTo: selected, bytes: bytes, to: &out)
+        return endBytes(out)
+    }
+
+    private mutating func appendSorted(upTo end: Int, bytes: Int, to out: inout [UInt8]) {
+        let first: Int = encodedCount
+        while encodedCount < end, out.count < bytes || encodedCount == first {
             sorted[encodedCount].storage.appendKeyValue(2, keysOnly: keysOnly, to: &out)
             encodedCount += 1
         }
-        return endBytes(out)
     }
 
     private mutating func beginBytes(_ bytes: Int) -> [UInt8] {

@@ -6,11 +6,11 @@ public enum RangeStream {
     /// As in etcd, the first message is small, so that a client can start at once.
     static let firstMessagePairs: Int = 10
 
-    /// Rejects what cannot be served in one pass, with etcd's errors.
+    /// Rejects what etcd does not stream, with its errors.
     public static func check(_ request: RangeRequest) throws(EtcdError) {
         try RequestValidation.check(request)
-        // A target other than the key implies ascending order by that target.
-        guard request.sortTarget == .key, request.sortOrder != .descend else {
+        let isKeyOrder: Bool = request.sortTarget == .key && request.sortOrder == .ascend
+        guard request.sortOrder == .none || isKeyOrder else {
             throw EtcdError(
                 code: .unimplemented, message: "RangeStream does not support custom sort orders")
         }
