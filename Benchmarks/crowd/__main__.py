@@ -2,6 +2,7 @@
 
 import argparse
 import contextlib
+import functools
 import gc
 import os
 import resource
@@ -16,8 +17,9 @@ from typing import NoReturn
 
 from compare import clusters
 
-from . import report, trial
-from .crowds import CROWDS
+from . import report, seeds, trial
+from .crowds import CROWDS, Crowd
+from .generated import Generated
 
 MISSED, CANNOT_RUN, USAGE, INTERRUPTED = 1, 2, 64, 130
 BENCHMARKS = Path(__file__).resolve().parents[1]
@@ -40,6 +42,9 @@ def parse() -> argparse.Namespace:
     parser.add_argument(
         "--only", action="append", choices=[crowd.name for crowd in CROWDS], metavar="NAME",
         help="this crowd (repeatable)")
+    parser.add_argument(
+        "--seeds", type=seeds.parse, metavar="LIST", help="generated crowds instead, on Martlet; for example 1-20,35")
+    parser.add_argument("--ignore-latency", action="store_true", help="with --seeds, for a busy machine")
     parser.add_argument("--system", choices=["martlet", "etcd"], help="only this system")
     parser.add_argument("--scale", type=float, default=1, metavar="N", help="N times as many clients in each crowd")
     parser.add_argument("--seconds", type=float, default=6, metavar="N", help="the duration of a crowd (default: 6)")
@@ -50,6 +55,13 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--base-port", type=int, default=21_700, metavar="PORT", help="the first of 30 ports")
     parser.add_argument("--check-arguments", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
+    if options.seeds:
+        for name in ("only", "system", "scale", "seconds", "budget", "etcd"):
+            if getattr(options, name) != parser.get_default(name):
+                parser.error(f"a seed decides the whole trial; leave out --{name}")
+        options.system = "martlet"
+    elif options.ignore_latency:
+        parser.error("--ignore-latency needs --seeds")
     if not 0 < options.scale <= 100:
         parser.error("--scale must be above 0 and at most 100")
     if not 1 <= options.seconds <= 3_600:
@@ -93,6 +105,10 @@ def make_clusters(options: argparse.Namespace, folder: Path) -> list[clusters.Cl
     return made
 
 
+def at_leader(crowd: type[Crowd], scale: float, cluster: clusters.Cluster) -> Crowd:
+    return crowd(cluster.leader.client_port, scale)
+
+
 def measure(options: argparse.Namespace, folder: Path, results: list[trial.Result]) -> None:
     raise_file_limit(int(max(crowd.usual_clients for crowd in options.crowds) * options.scale) + SPARE_FILES)
     contenders = make_clusters(options, folder)
@@ -101,7 +117,7 @@ def measure(options: argparse.Namespace, folder: Path, results: list[trial.Resul
             if crowd.is_martlet_only and cluster.kind == "etcd":
                 continue
             try:
-                result = trial.run(cluster, crowd, options.scale, options.seconds)
+                result = trial.run(cluster, functools.partial(at_leader, crowd, options.scale), options.seconds)
             except (OSError, ExceptionGroup) as error:
                 for member in cluster.members:
                     with contextlib.suppress(OSError):
@@ -124,6 +140,10 @@ def main() -> int:
     code = 0
     try:
         with tempfile.TemporaryDirectory(prefix="martlet-crowd-") as folder:
+            if options.seeds:
+                raise_file_limit(2 * Generated.usual_clients + SPARE_FILES)
+                cluster: clusters.Cluster = make_clusters(options, Path(folder))[0]
+                return 0 if seeds.run(cluster, options.seeds, not options.ignore_latency) else MISSED
             measure(options, Path(folder), results)
     except KeyboardInterrupt:
         code = INTERRUPTED

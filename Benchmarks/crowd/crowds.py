@@ -44,6 +44,12 @@ class Crowd:
     is_flood = False
     needs_authentication = False
     is_martlet_only = False
+    is_thorough: bool = False
+    """Whether the modest client also uses larger values, and the crowd stays until that client has finished."""
+    token: bytes = b""
+    """Root's, if the crowd needs authentication."""
+    killed: str | None = None
+    """The member that the crowd has killed on purpose."""
 
     def __init__(self, port: int, scale: float) -> None:
         self.port = port
@@ -144,13 +150,13 @@ class LargeEntries(Crowd):
 
 class Validation(Crowd):
     name = "validation"
-    description = "12 puts of 264 bytes of YAML with nested aliases, under a schema rule (Martlet only)"
+    description = "12 puts of 222 bytes of YAML with nested aliases, under a schema rule (Martlet only)"
     usual_clients = 12
     is_martlet_only = True
 
     # Each level refers eight times to the one before it.
     DOCUMENT = b"a0: &a0 [x]\n" + b"".join(
-        b"a%d: &a%d [%s]\n" % (level, level, b",".join(8 * [b"*a%d" % (level - 1)])) for level in range(1, 7))
+        b"a%d: &a%d [%s]\n" % (level, level, b",".join(8 * [b"*a%d" % (level - 1)])) for level in range(1, 6))
 
     async def prepare(self, admin: Connection) -> None:
         await admin.call(PUT, protobuf.put(b"martlet/rules/" + PREFIX, b'yaml-schema {"type":"object"}'))

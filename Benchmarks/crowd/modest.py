@@ -1,7 +1,7 @@
 """The modest client. It runs as a process of its own, so that the crowd's generator cannot delay it.
 
-Arguments: the member's port and a token. It prints a line when it is warm, measures until its
-standard input ends, and prints its `Figures` as JSON.
+Arguments: the member's port, a token, and whether to use larger values too (True or False).
+It prints a line when it is warm, measures until its standard input ends, and prints its `Figures` as JSON.
 """
 
 import asyncio
@@ -23,6 +23,10 @@ from .rpc import Connection, Stream, framed
 PREFIX = b"modest/"
 KEY, HELD_PREFIX, ABANDONED_PREFIX = PREFIX + b"key", PREFIX + b"held/", PREFIX + b"abandoned/"
 VALUE = b"v" * 100
+# Bulk work for the member, but within the smallest share of its memory.
+DOCUMENT: bytes = b"d" * 20_000
+DOCUMENT_KEY: bytes = PREFIX + b"document"
+DOCUMENTS_PER_SECOND: int = 5
 REQUESTS_PER_SECOND, RENEWALS_PER_SECOND, ABANDONED_PER_SECOND = 100, 2, 4
 TTL_SECONDS = 2
 TIMEOUT_SECONDS = 5.0
@@ -66,6 +70,7 @@ class ModestClient:
         self._lost: set[int] = set()
         self._renewals: Stream | None = None
         self._is_granting = False
+        self._has_document: bool = False
 
     async def _connection(self, purpose: str) -> Connection:
         if purpose not in self._connections or self._connections[purpose].is_closed:
@@ -76,8 +81,8 @@ class ModestClient:
         try:
             async with asyncio.timeout(TIMEOUT_SECONDS):
                 return Message(await (await self._connection(purpose)).call(method, request))
-        except OSError:
-            self._failures += 1
+        except OSError as error:
+            self._fail(f"{method} of {len(request)} bytes", error)
             return None
 
     async def _repeat(self, per_second: int, request: Request) -> None:
@@ -103,6 +108,30 @@ class ModestClient:
     async def _put(self, due: float) -> None:
         if response := await self._timed(PUT, protobuf.put(KEY, VALUE), due):
             self._acknowledged.add(response.revision)
+
+    async def _document(self, due: float) -> None:
+        """Writes a larger value, reads it, and gets it from a resumed watch on a new connection."""
+        if self._has_document:
+            return
+        self._has_document = True
+        if written := await self._call("documents", PUT, protobuf.put(DOCUMENT_KEY, DOCUMENT)):
+            await self._call("documents", RANGE, protobuf.get(DOCUMENT_KEY))
+            responses: asyncio.Queue[bytes] = asyncio.Queue()
+            try:
+                async with asyncio.timeout(TIMEOUT_SECONDS):
+                    with contextlib.closing(await Connection.open(self._port, self._token)) as connection:
+                        request: bytes = framed(protobuf.watch(DOCUMENT_KEY, written.revision))
+                        connection.stream(WATCH, responses.put_nowait).send(request)
+                        while DOCUMENT not in await responses.get():
+                            pass
+            except OSError as error:
+                self._fail("a resumed watch", error)
+        self._has_document = False
+
+    def _fail(self, what: str, error: OSError) -> None:
+        if not self._failures:
+            print(f"the modest client's first failure: {what}: {error!r}", file=sys.stderr)
+        self._failures += 1
 
     async def _watch(self, revision: int) -> None:
         while True:
@@ -160,7 +189,7 @@ class ModestClient:
         while time.monotonic() < deadline and (self._overdue(end) or self._acknowledged - self._watched):
             await asyncio.sleep(0.02)
 
-    async def run(self) -> Figures:
+    async def run(self, uses_documents: bool) -> Figures:
         for purpose in (RANGE, WATCH, "leases"):
             await self._connection(purpose)
         revision = Message(await (await self._connection(PUT)).call(PUT, protobuf.put(KEY, VALUE))).revision
@@ -170,6 +199,8 @@ class ModestClient:
             measured = [self._group.create_task(self._repeat(rate, request)) for rate, request in (
                 (REQUESTS_PER_SECOND, self._read), (REQUESTS_PER_SECOND, self._put),
                 (ABANDONED_PER_SECOND, self._abandon))]
+            if uses_documents:
+                measured.append(self._group.create_task(self._repeat(DOCUMENTS_PER_SECOND, self._document)))
             await asyncio.sleep(WARM_UP_SECONDS)
             self._start = time.monotonic()
             print("warm", flush=True)
@@ -190,4 +221,5 @@ class ModestClient:
 
 if __name__ == "__main__":
     gc.disable()
-    print(json.dumps(asdict(asyncio.run(ModestClient(int(sys.argv[1]), sys.argv[2].encode()).run()))))
+    client: ModestClient = ModestClient(int(sys.argv[1]), sys.argv[2].encode())
+    print(json.dumps(asdict(asyncio.run(client.run(uses_documents=sys.argv[3] == "True")))))

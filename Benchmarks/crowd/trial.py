@@ -7,7 +7,7 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -120,14 +120,34 @@ async def _term(members: list[Member], token: bytes) -> int | None:
     return max((status.number(6) for status in statuses if isinstance(status, Message)), default=None)
 
 
-async def _run_crowd(crowd: Crowd, seconds: float) -> float:
+async def _finish(client: subprocess.Popen[bytes]) -> bytes:
+    """Returns the modest client's output."""
+    assert client.stdin and client.stdout
+    client.stdin.close()
+    return await asyncio.to_thread(client.stdout.read)
+
+
+async def _outlast(crowd: Crowd, seconds: float, client: subprocess.Popen[bytes]) -> tuple[float, bytes]:
+    """A request that the crowd blocks then reaches its timeout, however short the trial is."""
+    async with asyncio.TaskGroup() as group:
+        running: asyncio.Task[None] = group.create_task(crowd.run())
+        await asyncio.sleep(seconds)
+        output: bytes = await _finish(client)
+        running.cancel()
+    return seconds, output
+
+
+async def _run_crowd(crowd: Crowd, seconds: float, client: subprocess.Popen[bytes]) -> tuple[float, bytes]:
     """Returns how long the crowd ran, but not before `seconds` have passed."""
     start = time.monotonic()
     with contextlib.suppress(TimeoutError):
         await asyncio.wait_for(crowd.run(), seconds if crowd.is_flood else BURST_PATIENCE * seconds)
     duration = time.monotonic() - start
     await asyncio.sleep(seconds - duration)
-    return duration
+    assert client.stdin
+    client.stdin.close()
+    crowd.close()
+    return duration, await _finish(client)
 
 
 async def _measure(cluster: Cluster, crowd: Crowd, seconds: float) -> Result:
@@ -137,29 +157,29 @@ async def _measure(cluster: Cluster, crowd: Crowd, seconds: float) -> Result:
             await crowd.prepare(admin)
             if crowd.needs_authentication:
                 root, token = await _enable_authentication(admin)
+                crowd.token = root
         # The followers apply the data before their memory is noted.
         for member in cluster.members:
             await _call(member, RANGE, protobuf.get(b"ready"), root)
         memory = MemoryWatch(cluster.members)
         await crowd.connect()
     first_term = await _term(cluster.members, root)
-    command = [sys.executable, "-B", "-m", modest.__name__, str(crowd.port), token.decode()]
+    command = [sys.executable, "-B", "-m", modest.__name__, str(crowd.port), token.decode(), str(crowd.is_thorough)]
     with memory.running(), subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as client:
         try:
-            assert client.stdin and client.stdout
+            assert client.stdout
             if not await asyncio.to_thread(client.stdout.readline):
                 raise OSError("the modest client did not start")
             cpu = time.process_time()
-            duration = await _run_crowd(crowd, seconds)
+            duration, output = await (_outlast if crowd.is_thorough else _run_crowd)(crowd, seconds, client)
             cpu = time.process_time() - cpu
-            client.stdin.close()
-            crowd.close()
-            if not (output := await asyncio.to_thread(client.stdout.read)):
+            if not output:
                 raise OSError("the modest client failed")
             last_term = await _term(cluster.members, root)
         finally:
             client.kill()
-    exited = [member.name for member in cluster.members if member.process and member.process.poll() is not None]
+    exited = [member.name for member in cluster.members
+              if member.process and member.process.poll() is not None and member.name != crowd.killed]
     incident = f"{', '.join(exited)} exited" if exited else None
     return Result(
         type(crowd), cluster.kind, modest.Figures(**json.loads(output)),
@@ -169,9 +189,9 @@ async def _measure(cluster: Cluster, crowd: Crowd, seconds: float) -> Result:
         "killed, because the machine ran out of memory" if memory.has_killed else incident)
 
 
-def run(cluster: Cluster, kind: type[Crowd], scale: float, seconds: float) -> Result:
+def run(cluster: Cluster, make: Callable[[Cluster], Crowd], seconds: float) -> Result:
     try:
         cluster.start_fresh()
-        return asyncio.run(_measure(cluster, kind(cluster.leader.client_port, scale), seconds))
+        return asyncio.run(_measure(cluster, make(cluster), seconds))
     finally:
         cluster.kill()
