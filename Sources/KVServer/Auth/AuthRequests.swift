@@ -56,9 +56,7 @@ final class AuthRequests {
         _ call: AuthRequestKind, _ message: [UInt8], by principal: Principal?,
         _ waiting: DeferredRequest
     ) {
-        replica.call(
-            .auth(call), message, by: principal, account: waiting.session.account,
-            from: waiting.session.origin, for: ResponseCallback(waiting.respond))
+        waiting.submit(.auth(call), message, by: principal, to: replica, waiting.respond)
     }
 
     private func propose(_ change: AuthChange, by principal: Principal?, _ waiting: DeferredRequest)
@@ -122,7 +120,8 @@ final class AuthRequests {
                     martlet: a password must have at most \(Bcrypt.maximumBytes) bytes and no NUL
                     """)
         }
-        let allowed = ResponseCallback { [unowned self] result in
+        waiting.submit(.auth(.permission), [], by: principal, to: replica) {
+            [unowned self] result in
             guard case .success = result else { return waiting.respond(result) }
             passwords.hash(password, for: principal?.name ?? [], waiting) { [unowned self] hash in
                 guard let hash else {
@@ -134,16 +133,13 @@ final class AuthRequests {
                 propose(change(hash), by: principal, waiting)
             }
         }
-        replica.call(
-            .auth(.permission), [], by: principal, account: waiting.session.account, for: allowed)
     }
 
     // MARK: - Login
 
     private func logIn(_ name: [UInt8], _ password: [UInt8], _ waiting: DeferredRequest) {
-        waiting.session.account.chargeRequest(password.count)
-        let known = ResponseCallback { [unowned self] result in
-            waiting.session.account.chargeRequest(-password.count)
+        waiting.submit(.auth(.password), name, by: nil, to: replica, heldBytes: password.count) {
+            [unowned self] result in
             switch result {
             case .failure: waiting.respond(result)
             case .success(let bytes):
@@ -153,7 +149,6 @@ final class AuthRequests {
                 logIn(name, password, record, waiting)
             }
         }
-        replica.call(.auth(.password), name, account: waiting.session.account, for: known)
     }
 
     private func logIn(

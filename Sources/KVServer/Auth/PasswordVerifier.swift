@@ -1,15 +1,18 @@
 import Crypto
+import KVCore
 import NIOCore
+import Replica
 import Synchronization
 
 /// Hashes and verifies passwords on a `FairWorker`, because each takes tens of milliseconds. Use it
 /// only on the event loop.
 ///
-/// Users take turns, so that an attacker who guesses one user's password does not delay other
-/// users. A correct password is cached, so a burst of logins as one user costs one bcrypt.
+/// Addresses take turns, and within each the users that it names, so that an attacker who guesses a
+/// password delays nobody else. A correct password is cached, so a burst of logins as one user
+/// costs one bcrypt.
 final class PasswordVerifier {
     private let cost: Int
-    private let worker: FairWorker<[UInt8], Void>
+    private let worker: FairWorker<Void>
     private let cache: PasswordCache = PasswordCache()
 
     init(loop: any EventLoop, cost: Int) {
@@ -53,7 +56,10 @@ final class PasswordVerifier {
         _ work: @escaping @Sendable () -> Output
     ) {
         let (cancellation, end) = call.beginJob(byteCount: byteCount)
-        worker.submit(for: user, unless: cancellation) { _ -> Output in
+        let group: UInt64 = call.session.account.id.group
+        let client: ClientID = ClientID(
+            group: group, connection: UInt64(truncatingIfNeeded: user.hashValue) ^ group)
+        worker.submit(for: client, unless: cancellation) { _ -> Output in
             work()
         } finish: { output in
             end()

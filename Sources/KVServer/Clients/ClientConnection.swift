@@ -6,18 +6,10 @@ import NIOCore
 ///
 /// Responses are buffered until `flush`. Output for a closed stream is dropped silently.
 protocol ClientConnection: AnyObject {
-    /// The per-connection state of `EtcdService`.
+    /// The `ClientSession`, while the connection is open.
     var attachment: AnyObject? { get set }
-    /// The common name of the client's certificate, if the client presented a valid one.
-    var certificateName: String? { get }
     /// False once nothing more can be sent.
     var isOpen: Bool { get }
-    /// The sizes of the unsent output and of the partially received requests.
-    var bufferedBytes: (unsent: Int, partial: Int) { get }
-    /// Stops or resumes reading from the client. Returns whether reading is now paused.
-    func pauseReading(_ isPaused: Bool) -> Bool
-    /// Starts or stops failing large requests before all of their bytes have arrived.
-    func rejectLargeRequests(_ rejects: Bool)
     /// True when all output has been written to the socket, except output that is blocked on the
     /// client.
     var hasSentAll: Bool { get }
@@ -68,17 +60,17 @@ protocol ClientConnection: AnyObject {
 }
 
 extension ClientConnection {
+    var session: ClientSession {
+        guard let session = attachment as? ClientSession else {
+            preconditionFailure("an open connection must have a session")
+        }
+        return session
+    }
+
     func finish(_ stream: StreamID, _ status: GRPCStatus) { finish(stream, status, trailers: []) }
 }
 
 extension GRPCServerConnection: ClientConnection {
-    var bufferedBytes: (unsent: Int, partial: Int) { (outputBytes, partialMessageBytes) }
-
-    func pauseReading(_ isPaused: Bool) -> Bool {
-        isReadingPaused = isPaused
-        return isPaused
-    }
-
     var isTranscoding: Bool { false }
     func measureMessage(_ stream: StreamID, _ piece: [UInt8]) {}
 }

@@ -8,7 +8,7 @@ import SocketTransport
 /// endpoints.
 final class ClientListener {
     private let loop: SocketLoop
-    private let service: EtcdService
+    private let services: ClientServices
     private let gateway: Gateway
     private let router: HTTPRouter
     private let connections: HTTPConnections
@@ -32,14 +32,14 @@ final class ClientListener {
         var limits = HTTP2Limits()
         limits.maximumMessageBytes = configuration.maxRequestBytes + Self.messageOverheadBytes
         self.limits = limits
-        let service = EtcdService(
+        services = ClientServices(
             replica: replica, host: host, requestObserver: journal, configuration: configuration,
-            rateLimiter: limits, logger: logger)
-        self.service = service
+            drainedBytes: limits.drainedBytes, logger: logger)
         gateway = Gateway(
-            service: service, maxMessageBytes: limits.maximumMessageBytes,
+            service: services.service, admission: services.admission,
+            maxMessageBytes: limits.maximumMessageBytes,
             drainedBytes: limits.drainedBytes)
-        connections = HTTPConnections(loop: loop)
+        connections = HTTPConnections(loop: loop, budget: services.sessions.budget)
         router = HTTPRouter(origins: Origins(allowed: configuration.allowedOrigins))
         // Health and metrics are served on both the client addresses and --listen-metrics-urls.
         let monitoringRouter = HTTPRouter()
@@ -47,17 +47,16 @@ final class ClientListener {
             HealthEndpoints(
                 replica: replica, host: host, detailsAccess: configuration.healthDetails
             ).register(at: router)
-            metrics.register(at: router, service: service)
+            metrics.register(at: router, services: services)
         }
         monitoring = MonitoringListener(
-            router: monitoringRouter, openFiles: openFiles, security: security, loop: loop,
+            router: monitoringRouter, connections: connections, openFiles: openFiles,
+            security: security, loop: loop,
             logger: logger)
         if configuration.servesJSON {
             gateway.register(at: router)
             WebUIEndpoints(replica: replica).register(at: router)
         }
-        replica.outlets = ReplicaLoop.Outlets(
-            leaderChanged: { service.leaderChanged($0) }, turnEnded: { service.turnEnded() })
     }
 
     /// A message may be this much larger than the largest request, as in etcd.
@@ -67,7 +66,7 @@ final class ClientListener {
     ///
     /// - Throws: The `SocketListener` error for the first address that cannot be bound.
     func listen(on endpoints: [Endpoint]) throws {
-        let (service, router, limits, logger) = (service, router, limits, logger)
+        let (service, router, limits, logger) = (services.service, router, limits, logger)
         let (connections, rotation) = (connections, rotation)
         servers = try SocketListener.all(
             of: endpoints, backlog: 1_024, openFiles: openFiles, security: security, loop: loop,
@@ -107,17 +106,17 @@ final class ClientListener {
     }
 
     /// Whether every accepted request has received its response.
-    var isIdle: Bool { service.isIdle }
+    var isIdle: Bool { services.isIdle }
 
     func stopAccepting() {
         for server in servers { server.close() }
         monitoring.close()
         gateway.isStopping = true
-        service.stopAccepting()
+        services.stopAccepting()
     }
 
     /// Flushes and closes every connection.
-    func close() { service.closeAll() }
+    func close() { services.close() }
 }
 
 extension GRPCServerHandler: DirectHandler {

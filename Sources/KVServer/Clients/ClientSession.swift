@@ -15,8 +15,8 @@ final class ClientSession {
     /// Traffic that has not been added to `usageRow` yet.
     @exclusivity(unchecked) var traffic: UsageTable.Traffic = UsageTable.Traffic()
     @exclusivity(unchecked) private var usageUser: Principal?
-    /// Password checks and value validations that are waiting for a worker thread.
-    var jobs: [StreamID: Cancellation] = [:]
+    /// The closure that cancels the current step of each `DeferredRequest`.
+    var deferredSteps: [StreamID: () -> Void] = [:]
     private let outbox: ClientOutbox
     private let ranges: RangeRequests
     var watches: [StreamID: WatchStream] = [:]
@@ -41,22 +41,16 @@ final class ClientSession {
     @exclusivity(unchecked) var isInOutbox = false
 
     init(
-        _ connection: any ClientConnection, by owner: Principal?, budget: MemoryBudget,
+        _ connection: any ClientConnection, by owner: Principal?, account: ClientAccount,
         usageTable: UsageTable, outbox: ClientOutbox, ranges: RangeRequests
     ) {
-        account = budget.openAccount(for: connection)
+        self.account = account
         self.usageTable = usageTable
         usageRow = usageTable.join(address: connection.remoteAddress, user: owner?.name ?? [])
         self.connection = connection
         self.certificatePrincipal = owner
         self.outbox = outbox
         self.ranges = ranges
-    }
-
-    /// Releases the account and the usage row after the connection has closed.
-    func close() {
-        account.close()
-        usageTable.leave(updatedUsageRow())
     }
 
     func updatedUsageRow() -> UsageTable.Row {
@@ -81,6 +75,7 @@ final class ClientSession {
         newest = (stream, principal)
         guard principal != usageUser else { return }
         usageUser = principal
+        account.assign(to: principal.name)
         usageTable.leave(updatedUsageRow())
         usageRow = usageTable.join(address: connection.remoteAddress, user: principal.name)
     }

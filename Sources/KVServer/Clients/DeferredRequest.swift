@@ -1,14 +1,51 @@
 import EtcdWire
 import HTTP2
 import KVCore
+import RaftCore
 import Replica
+
+/// Serves each request of a method as a `DeferredRequest`.
+final class DeferredRequests: RequestHandler {
+    private let serve: ([UInt8], RPCMethod, DeferredRequest) -> Void
+
+    init(_ serve: @escaping ([UInt8], RPCMethod, DeferredRequest) -> Void) { self.serve = serve }
+
+    func begin(
+        _ method: RPCMethod, _ stream: StreamID, _ head: RequestHead,
+        on connection: any ClientConnection
+    ) -> UInt64 {
+        UnaryStage.begun(timeoutMicroseconds: head.timeoutMicroseconds).number
+    }
+
+    /// Further messages on the stream are ignored.
+    func received(
+        _ message: [UInt8], isLast: Bool, on stream: StreamID, _ tag: StreamTag,
+        of session: ClientSession
+    ) {
+        guard case .begun(let timeout) = UnaryStage(tag.number) else { return }
+        session.connection.setTag(
+            stream, StreamTag(tag.method, UnaryStage.submitted(0).number).bits)
+        serve(
+            message, tag.method,
+            DeferredRequest(stream, tag.method, timeoutMicroseconds: timeout, of: session))
+    }
+
+    func ended(_ stream: StreamID, _ tag: StreamTag, of session: ClientSession) {
+        guard case .begun = UnaryStage(tag.number) else { return }
+        session.forget(stream)
+        session.finish(stream, .withoutMessage)
+    }
+
+    func cancel(_ stream: StreamID, _ tag: StreamTag, of session: ClientSession) -> Bool {
+        let cancelStep: (() -> Void)? = session.deferredSteps.removeValue(forKey: stream)
+        cancelStep?()
+        return false
+    }
+}
 
 /// A unary request that completes outside a turn of the replica, such as a login.
 struct DeferredRequest {
-    /// The tag number of a stream whose message has arrived. The client may half-close the stream
-    /// in a later frame.
-    private static let hasMessage: UInt64 = 1
-
+    private let timeoutMicroseconds: Microseconds?
     private let call: UnaryRequestTag
     let session: ClientSession
     /// The request's principal; nil if it is anonymous.
@@ -18,17 +55,39 @@ struct DeferredRequest {
 
     /// Takes over a request whose message has arrived, and discards the session's state for its
     /// stream.
-    init(_ stream: StreamID, _ method: RPCMethod, of session: ClientSession) {
+    init(
+        _ stream: StreamID, _ method: RPCMethod, timeoutMicroseconds: Microseconds?,
+        of session: ClientSession
+    ) {
+        self.timeoutMicroseconds = timeoutMicroseconds
         call = UnaryRequestTag(stream, method, began: session.connection.lastReadNanoseconds)
         self.session = session
         principal = session.principal(on: stream)
         session.forget(stream)
-        session.connection.setTag(stream, StreamTag(method, Self.hasMessage).bits)
     }
 
-    /// Handles the client's half-close. The request fails if its message has not arrived.
-    static func ended(_ stream: StreamID, _ tag: StreamTag, of session: ClientSession) {
-        if tag.number != hasMessage { session.finish(stream, .withoutMessage) }
+    /// Submits a step to the replica. If the client cancels the request, `take` is not called.
+    ///
+    /// - Parameter heldBytes: The size of what `take` retains.
+    func submit(
+        _ kind: ClientRequest.Kind, _ message: [UInt8], by principal: Principal?,
+        to replica: ReplicaLoop, heldBytes: Int = 0,
+        _ take: @escaping (Result<[UInt8], RequestFailure>) -> Void
+    ) {
+        guard session.connection.tag(of: call.stream) != nil else { return }
+        session.account.chargeRequest(heldBytes)
+        let callback: ResponseCallback = ResponseCallback { result in
+            session.deferredSteps[call.stream] = nil
+            session.account.chargeRequest(-heldBytes)
+            take(result)
+        }
+        let request: RequestID = replica.call(
+            kind, message, by: principal, account: session.account, from: session.origin,
+            timeoutMicroseconds: timeoutMicroseconds, for: callback)
+        session.deferredSteps[call.stream] = {
+            replica.cancel(request)
+            session.account.chargeRequest(-heldBytes)
+        }
     }
 
     /// Charges the account for a job that waits for a worker thread. The job is cancelled if the
@@ -37,12 +96,12 @@ struct DeferredRequest {
         let cancellation: Cancellation = Cancellation()
         if session.connection.tag(of: call.stream) == nil { cancellation.cancel() }
         let cost: Int = ClientAccount.cost(ofRequestBytes: byteCount)
-        session.jobs[call.stream] = cancellation
+        session.deferredSteps[call.stream] = { cancellation.cancel() }
         session.account.chargeRequest(cost)
         return (
             cancellation,
             {
-                session.jobs[call.stream] = nil
+                session.deferredSteps[call.stream] = nil
                 session.account.chargeRequest(-cost)
             }
         )

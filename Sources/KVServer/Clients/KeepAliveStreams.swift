@@ -6,7 +6,7 @@ import Replica
 
 /// Serves lease keep-alive streams. Each request gets one response, in the order in which the
 /// replica produces them.
-final class KeepAliveStreams {
+final class KeepAliveStreams: RequestHandler {
     private let replica: ReplicaLoop
     private let outbox: ClientOutbox
     @exclusivity(unchecked) private var streams = NumberedRing<KeepAliveStream>(firstNumber: 1)
@@ -17,7 +17,12 @@ final class KeepAliveStreams {
     }
 
     /// Registers a new stream and returns the number for its tag.
-    func begin(_ stream: StreamID, _ head: RequestHead, of session: ClientSession) -> UInt64 {
+    func begin(
+        _ method: RPCMethod, _ stream: StreamID, _ head: RequestHead,
+        on connection: any ClientConnection
+    ) -> UInt64 {
+        let session: ClientSession = connection.session
+        session.account.renewsLeases = true
         let number = streams.nextNumber
         return streams.append(
             KeepAliveStream(
@@ -26,30 +31,37 @@ final class KeepAliveStreams {
     }
 
     /// Submits a lease renewal to the replica.
-    func received(_ message: [UInt8], _ number: UInt64) {
-        guard let stream = streams[number] else { return }
-        stream.pendingCount += 1
-        stream.session.recordRenewal(message)
+    func received(
+        _ message: [UInt8], isLast: Bool, on stream: StreamID, _ tag: StreamTag,
+        of session: ClientSession
+    ) {
+        guard let renewals = streams[tag.number] else { return }
+        renewals.pendingCount += 1
+        session.recordRenewal(message)
         replica.call(
-            .leaseKeepAlive, message, by: stream.principal, account: stream.session.account,
-            timeoutMicroseconds: stream.timeoutMicroseconds, for: stream)
+            .leaseKeepAlive, message, by: renewals.principal, account: session.account,
+            timeoutMicroseconds: renewals.timeoutMicroseconds, for: renewals)
+        if isLast { ended(stream, tag, of: session) }
     }
 
     /// Handles the client's half-close. The stream ends once all pending renewals have a response.
-    func ended(_ number: UInt64) {
-        guard let stream = streams[number] else { return }
-        stream.isHalfClosed = true
-        stream.finishIfComplete()
+    func ended(_ stream: StreamID, _ tag: StreamTag, of session: ClientSession) {
+        guard let renewals = streams[tag.number] else { return }
+        renewals.isHalfClosed = true
+        renewals.finishIfComplete()
     }
 
     /// Removes a cancelled stream. Responses to its pending renewals are dropped.
-    func cancel(_ number: UInt64) { streams.remove(number)?.isFinished = true }
+    func cancel(_ stream: StreamID, _ tag: StreamTag, of session: ClientSession) -> Bool {
+        streams.remove(tag.number)?.isFinished = true
+        return false
+    }
 }
 
 /// One lease keep-alive stream.
 private final class KeepAliveStream: ReplicaCaller {
     private let stream: StreamID
-    let session: ClientSession
+    private let session: ClientSession
     /// The client's timeout for each renewal; nil if it set none.
     let timeoutMicroseconds: Microseconds?
     private let outbox: ClientOutbox

@@ -40,6 +40,7 @@ final class RangeStreams {
 
     private struct Open {
         var outlet: Outlet
+        let client: ClientID
         let isSorted: Bool
         /// Whether each chunk is a message of a `RangeStream`.
         let isStream: Bool
@@ -58,8 +59,8 @@ final class RangeStreams {
     /// Called after a chunk of a range has been passed to the connection.
     var buffered: ((RequestID) -> Void)?
 
-    /// Returns whether the memory budget allows another step.
-    var hasMemory: () -> Bool = { true }
+    /// Returns whether the memory budget allows another step for a connection.
+    var hasMemory: (_ connection: UInt64) -> Bool = { _ in true }
 
     /// The maximum number of steps submitted to the thread at a time. Their chunks arrive even if
     /// the memory budget has run out by then.
@@ -72,9 +73,10 @@ final class RangeStreams {
         niceness: Node.bulkNiceness, makeState: { RangeReaders() })
     private var open: [RequestID: Open] = [:]
     /// The queued steps, by connection. Steps of ranges that have ended are skipped.
-    private var nextSteps: FairQueue<ObjectIdentifier, RequestID> = FairQueue()
+    private var nextSteps: FairQueue<RequestID> = FairQueue()
     private var stepCount: Int = 0
-    private var isRetryScheduled: Bool = false
+    /// The connections whose steps wait for memory.
+    private var parked: [UInt64] = []
     /// Streams whose range has been passed to the connection in full but not yet read by the
     /// client.
     private var draining: [Outlet] = []
@@ -107,7 +109,7 @@ final class RangeStreams {
     func start(
         _ request: RequestID, _ range: LargeResponse, on view: StoreView, to stream: StreamID,
         of connection: any ClientConnection, timeoutMicroseconds: Microseconds?,
-        asStream isStream: Bool = false
+        client: ClientID = 0, asStream isStream: Bool = false
     ) {
         var range: LargeResponse = range
         if isStream { range.beginStream() }
@@ -115,7 +117,7 @@ final class RangeStreams {
         let timeout = timeoutMicroseconds.map { TimeAmount.microseconds(Int64($0)) }
         open[request] = Open(
             outlet: Outlet(connection: connection, stream: stream, progressAt: now),
-            isSorted: range.isSorted, isStream: isStream, startedAt: now,
+            client: client, isSorted: range.isSorted, isStream: isStream, startedAt: now,
             deadline: timeout.map { now + $0 } ?? .distantFuture)
         viewTakenAt = now
         thread.submit { [range] in $0.start(request, range, on: view) }
@@ -157,26 +159,28 @@ final class RangeStreams {
 
     /// Queues the next step of a range.
     private func queueStep(_ request: RequestID) {
-        guard let connection = open[request]?.outlet.connection else { return }
+        guard let client = open[request]?.client else { return }
         open[request]?.isReading = true
-        nextSteps.append(request, for: ObjectIdentifier(connection))
+        nextSteps.append(request, for: client)
         submitSteps()
     }
 
     private func submitSteps() {
-        while stepCount < stepsInFlight, !nextSteps.isEmpty {
-            guard hasMemory() else { return scheduleRetry() }
-            if let request = nextSteps.popFirst(), open[request] != nil { submitStep(of: request) }
+        while stepCount < stepsInFlight, let request = nextSteps.popFirst(skipping: parkIfShort) {
+            if open[request] != nil { submitStep(of: request) }
         }
     }
 
-    private func scheduleRetry() {
-        guard !isRetryScheduled else { return }
-        isRetryScheduled = true
+    private func parkIfShort(_ connection: UInt64) -> Bool {
+        guard !hasMemory(connection) else { return false }
+        parked.append(connection)
+        guard parked.count == 1 else { return true }
         loop.assumeIsolated().scheduleTask(in: MemoryBudget.reviewInterval) { [self] in
-            isRetryScheduled = false
+            for connection in parked { nextSteps.resume(connection) }
+            parked = []
             submitSteps()
         }
+        return true
     }
 
     private func submitStep(of request: RequestID) {

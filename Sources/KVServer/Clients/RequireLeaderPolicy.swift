@@ -13,15 +13,14 @@ final class RequireLeaderPolicy {
 
     private let loop: any EventLoop
     private let electionTimeout: TimeAmount
-    private let endStreams: () -> Void
+    /// Fails the open streams that require a leader.
+    var endStreams: () -> Void = {}
     /// The time at which the leader was lost; nil while there is a leader.
     private var lostAt: NIODeadline?
 
-    /// - Parameter endStreams: Fails the open streams that require a leader.
-    init(loop: any EventLoop, electionTimeout: TimeAmount, endStreams: @escaping () -> Void) {
+    init(loop: any EventLoop, electionTimeout: TimeAmount) {
         self.loop = loop
         self.electionTimeout = electionTimeout
-        self.endStreams = endStreams
         leaderChanged(to: nil)
     }
 

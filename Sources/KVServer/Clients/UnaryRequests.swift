@@ -4,32 +4,39 @@ import KVCore
 import RaftCore
 import Replica
 
-/// Handles the unary requests that the replica serves.
-struct UnaryRequests {
+/// Handles one kind of unary request that the replica serves.
+final class UnaryRequests: RequestHandler {
+    private let kind: ClientRequest.Kind
     private let replica: ReplicaLoop
     private let ranges: RangeRequests
     private let requestObserver: RequestObserver
 
-    init(replica: ReplicaLoop, ranges: RangeRequests, requestObserver: RequestObserver) {
+    init(
+        _ kind: ClientRequest.Kind, replica: ReplicaLoop, ranges: RangeRequests,
+        requestObserver: RequestObserver
+    ) {
+        self.kind = kind
         self.requestObserver = requestObserver
         self.replica = replica
         self.ranges = ranges
     }
 
     /// Returns the tag number for a new stream.
-    func begin(_ head: RequestHead) -> UInt64 {
+    func begin(
+        _ method: RPCMethod, _ stream: StreamID, _ head: RequestHead,
+        on connection: any ClientConnection
+    ) -> UInt64 {
         UnaryStage.begun(timeoutMicroseconds: head.timeoutMicroseconds).number
     }
 
     /// Submits the request's message to the replica. Further messages on the stream are ignored.
     func received(
-        _ message: [UInt8], _ kind: ClientRequest.Kind, on stream: StreamID, _ tag: StreamTag,
+        _ message: [UInt8], isLast: Bool, on stream: StreamID, _ tag: StreamTag,
         of session: ClientSession
     ) {
         let principal = session.takePrincipal(on: stream)
         let note = session.takeReason(on: stream)
         guard case .begun(let timeout) = UnaryStage(tag.number) else { return }
-        guard !session.account.isOverdrawn else { return session.reject(stream, .overdrawn) }
         if case .member(let change) = kind, let invalid = change.invalidURL(in: message) {
             let detail = "\"\(invalid)\" is not of the form http://HOST:PORT or https://HOST:PORT"
             return session.reject(stream, RequestFailure(.invalidMemberURLs, detail: detail))
@@ -58,19 +65,18 @@ struct UnaryRequests {
         session.finish(stream, .withoutMessage)
     }
 
-    /// Cancels a request and records the outcome.
-    func cancel(_ stream: StreamID, _ tag: StreamTag, of session: ClientSession) {
-        let status = GRPCStatus(.canceled)
-        guard case .submitted(let request) = UnaryStage(tag.number) else {
-            return requestObserver.ended(tag.method, status, stream, on: session.connection)
-        }
+    /// Cancels a submitted request, and records its outcome together with its start time.
+    func cancel(_ stream: StreamID, _ tag: StreamTag, of session: ClientSession) -> Bool {
+        guard case .submitted(let request) = UnaryStage(tag.number) else { return false }
         if let (call, context) = replica.cancel(request) ?? ranges.cancel(request) {
-            requestObserver.ended(UnaryRequestTag(bits: call), status, of: session, context)
+            requestObserver.ended(
+                UnaryRequestTag(bits: call), GRPCStatus(.canceled), of: session, context)
         }
+        return true
     }
 
     /// Resumes a large response after the client has read nearly all buffered bytes.
-    func drained(_ tag: StreamTag) {
+    func drained(_ stream: StreamID, _ tag: StreamTag, of session: ClientSession) {
         guard case .submitted(let request) = UnaryStage(tag.number) else { return }
         ranges.drained(request)
     }
@@ -121,7 +127,7 @@ final class RangeRequests {
         session.account.reserve(RangeStreams.chunkBytes)
         streams.start(
             range.request, range.range, on: range.view, to: call.stream, of: session.connection,
-            timeoutMicroseconds: range.timeoutMicroseconds,
+            timeoutMicroseconds: range.timeoutMicroseconds, client: session.account.id,
             asStream: call.method == .rangeStream)
     }
 

@@ -4,6 +4,44 @@ import KVCore
 import NIOCore
 import Replica
 
+/// Gives each watch request a `WatchStream`.
+final class WatchStreams: RequestHandler {
+    private let replica: ReplicaLoop
+    private let outbox: ClientOutbox
+    private let drainedBytes: Int
+
+    init(replica: ReplicaLoop, outbox: ClientOutbox, drainedBytes: Int) {
+        (self.replica, self.outbox, self.drainedBytes) = (replica, outbox, drainedBytes)
+    }
+
+    func begin(
+        _ method: RPCMethod, _ stream: StreamID, _ head: RequestHead,
+        on connection: any ClientConnection
+    ) -> UInt64 {
+        let session: ClientSession = connection.session
+        let watch: WatchStream = WatchStream(
+            stream, of: session, replica: replica, outbox: outbox, drainedBytes: drainedBytes)
+        session.watches[stream] = watch
+        return watch.id
+    }
+
+    func received(
+        _ message: [UInt8], isLast: Bool, on stream: StreamID, _ tag: StreamTag,
+        of session: ClientSession
+    ) {
+        session.watches[stream]?.received(message)
+    }
+
+    func cancel(_ stream: StreamID, _ tag: StreamTag, of session: ClientSession) -> Bool {
+        replica.closeWatch(tag.number)
+        return false
+    }
+
+    func drained(_ stream: StreamID, _ tag: StreamTag, of session: ClientSession) {
+        session.watches[stream]?.drained()
+    }
+}
+
 /// A client's watch stream. It stays open after a half-close, until the client cancels it or
 /// disconnects.
 final class WatchStream: ReplicaWatcher {
@@ -37,6 +75,7 @@ final class WatchStream: ReplicaWatcher {
         self.outbox = outbox
         self.drainedBytes = drainedBytes
         id = replica.openWatch(for: self)
+        replica.submit(.watchOpened(id, session.account.id))
     }
 
     /// Submits a client's watch request to the replica.
@@ -60,7 +99,7 @@ final class WatchStream: ReplicaWatcher {
         }
         guard !isPaused else { return }
         isPaused = true
-        replica.submit(.watchPaused(id))
+        replica.submitAfterPolling(.watchPaused(id))
     }
 
     /// Resumes the stream after the client has read nearly all buffered bytes.
@@ -68,7 +107,7 @@ final class WatchStream: ReplicaWatcher {
         guard backlog.isEmpty else { return scheduleStep() }
         guard isPaused else { return }
         isPaused = false
-        replica.submit(.watchResumed(id))
+        replica.submitAfterPolling(.watchResumed(id))
     }
 
     /// Schedules the next backlog step. It uses a timer, so that the loop polls its sockets between
@@ -102,9 +141,20 @@ final class WatchStream: ReplicaWatcher {
         backlog.send(.max, on: stream, of: session.connection)
     }
 
+    /// Frees the stream's memory if its client has fallen behind. The client then resumes the watch.
+    func endIfLagging(on connection: GRPCServerConnection) {
+        guard !hasEnded, !backlog.isEmpty || !hasDrained else { return }
+        let failure: RequestFailure = .overdrawnWatch
+        outbox.requestObserver.ended(
+            .watch, failure.loggedStatus, detail: failure.detail, stream, on: connection)
+        replica.closeWatch(id)
+        connection.refuse(stream)
+        session.forget(stream)
+    }
+
     private func reserveBacklog() {
         let held: Int = hasEnded ? 0 : backlog.heldBytes
-        session.account.reserve(held - reservedBytes)
+        session.account.chargeBacklog(held - reservedBytes)
         reservedBytes = held
     }
 

@@ -15,6 +15,7 @@ final class Gateway {
     static let maxMessages = 1_000
 
     private let service: EtcdService
+    private let admission: Admission
     private let drainedBytes: Int
     private let maxBodyBytes: Int
     /// Set during shutdown, to reject new requests.
@@ -22,13 +23,19 @@ final class Gateway {
 
     /// - Parameter maxMessageBytes: The maximum gRPC message size. A JSON body may be twice as
     ///   large, because base64 adds a third, and field names and whitespace add more.
-    init(service: EtcdService, maxMessageBytes: Int, drainedBytes: Int) {
+    init(service: EtcdService, admission: Admission, maxMessageBytes: Int, drainedBytes: Int) {
         self.service = service
+        self.admission = admission
         self.drainedBytes = drainedBytes
         maxBodyBytes = 2 * maxMessageBytes
     }
 
     func register(at router: HTTPRouter) {
+        router.identify = { [admission] account, headers in
+            for (name, token) in Self.metadata(of: headers) where name == "authorization" {
+                return admission.identify(account, by: token)
+            }
+        }
         for method in RPCMethod.allCases {
             let paths = [method.gatewayPath, method.legacyGatewayPath].compactMap(\.self)
             for path in Self.prefixes.flatMap({ prefix in paths.map { prefix + $0 } }) {
@@ -96,7 +103,7 @@ final class Gateway {
         }
         var metadata = Self.metadata(of: request.headers)
         if let token = handshake.token { metadata.append(("authorization", token)) }
-        let socket = WebSocket { [unowned self] socket in
+        let socket = WebSocket(account: exchange.account) { [unowned self] socket in
             let (name, call) = call(method, socket)
             guard call.open(metadata: metadata) else { return }
             socket.received = { text in

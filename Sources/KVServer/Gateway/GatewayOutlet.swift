@@ -5,8 +5,8 @@ import NIOHTTP1
 protocol GatewayOutlet: AnyObject {
     /// The client's address; nil once the connection is closed.
     var remoteAddress: SocketAddress? { get }
-    /// The common name of the client's certificate, if the client presented a valid one.
-    var certificateName: String? { get }
+    /// The account of the client's connection.
+    var account: ClientAccount { get }
     /// The number of bytes not yet written to the socket.
     var unsentBytes: Int { get }
     /// Whether a slow client is exempt from the stall timeout, because the sender applies

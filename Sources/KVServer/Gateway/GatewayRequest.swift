@@ -37,7 +37,6 @@ final class GatewayRequest: ClientConnection {
     /// drains.
     private var awaitsDrain = false
     var attachment: AnyObject?
-    var certificateName: String? { outlet.certificateName }
     private(set) var lastReadNanoseconds: UInt64 = 0
     /// Gateway traffic does not count as gRPC traffic.
     let receivedBytes: UInt64 = 0
@@ -73,7 +72,7 @@ final class GatewayRequest: ClientConnection {
         outlet.allowsSlowClient = method == .watch || method == .observe
         outlet.clientDisconnected = { [unowned self] in clientDisconnected() }
         outlet.becameWritable = { [unowned self] in notifyIfDrained() }
-        service.connectionOpened(self)
+        service.connectionOpened(self, charging: outlet.account)
         tag = service.requestStarted(Self.stream, head, on: self)
         return isOpen
     }
@@ -263,10 +262,6 @@ final class GatewayRequest: ClientConnection {
 
     var isOpen: Bool { state != .over }
     var remoteAddress: SocketAddress? { outlet.remoteAddress }
-    /// The HTTP layer bounds incomplete bodies itself.
-    var bufferedBytes: (unsent: Int, partial: Int) { (outlet.unsentBytes, 0) }
-    func pauseReading(_ isPaused: Bool) -> Bool { false }
-    func rejectLargeRequests(_ rejects: Bool) {}
     var hasSentAll: Bool { outlet.unsentBytes == 0 }
     func unsentBytes(_ stream: StreamID) -> Int { outlet.unsentBytes }
     func tag(of stream: StreamID) -> UInt64? { isOpen ? tag : nil }

@@ -11,6 +11,8 @@ final class WebSocket: ChannelDuplexHandler, GatewayOutlet {
 
     /// The maximum number of fragments in a message.
     private static let maxFragments = 1_024
+    /// The size of the header and the mask of a client's control frame.
+    private static let controlHeaderBytes: Int = 6
 
     /// Called when the upgrade is complete.
     private let opened: (WebSocket) -> Void
@@ -21,16 +23,32 @@ final class WebSocket: ChannelDuplexHandler, GatewayOutlet {
     /// A slow client is always allowed, because no later request waits on this connection.
     var allowsSlowClient = true
     private var context: ChannelHandlerContext?
-    var certificateName: String? { context?.channel.certificateName }
+    let account: ClientAccount
     private var isOver = false
     private var isReadDeferred = false
 
-    init(opened: @escaping (WebSocket) -> Void) { self.opened = opened }
+    init(account: ClientAccount, opened: @escaping (WebSocket) -> Void) {
+        (self.account, self.opened) = (account, opened)
+    }
+
+    /// Charges the bytes that the decoder and the aggregator hold until a message is complete.
+    private final class InputMeter: ChannelInboundHandler {
+        typealias InboundIn = ByteBuffer
+
+        private let account: ClientAccount
+
+        init(_ account: ClientAccount) { self.account = account }
+
+        func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+            account.chargeBody(unwrapInboundIn(data).readableBytes)
+            context.fireChannelRead(data)
+        }
+    }
 
     /// Returns the handlers to add to the connection's pipeline.
     func handlers(maxMessageBytes: Int) -> [any ChannelHandler] {
         [
-            WebSocketFrameEncoder(),
+            InputMeter(account), WebSocketFrameEncoder(),
             ByteToMessageHandler(WebSocketFrameDecoder(maxFrameSize: maxMessageBytes)),
             NIOWebSocketFrameAggregator(
                 minNonFinalFragmentSize: 0, maxAccumulatedFrameCount: Self.maxFragments,
@@ -45,6 +63,7 @@ final class WebSocket: ChannelDuplexHandler, GatewayOutlet {
 
     func handlerRemoved(context: ChannelHandlerContext) {
         self.context = nil
+        account.chargeBody(-account.partialBodyBytes)
         // Break the reference cycle: the receiving closure retains this object.
         received = { _ in }
     }
@@ -52,8 +71,12 @@ final class WebSocket: ChannelDuplexHandler, GatewayOutlet {
     // MARK: - Inbound
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard !isOver else { return }
         let frame = unwrapInboundIn(data)
+        // A control frame may arrive between the fragments of a message, which stay charged.
+        let frameBytes: Int =
+            frame.opcode.isControlOpcode ? Self.controlHeaderBytes + frame.length : .max
+        account.chargeBody(-min(frameBytes, account.partialBodyBytes))
+        guard !isOver else { return }
         switch frame.opcode {
         case .text, .binary: received(Array(frame.unmaskedData.readableBytesView))
         case .ping:

@@ -22,11 +22,14 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     private struct Incoming {
         let head: HTTPRequestHead
         let endpoint: HTTPRouter.Endpoint
-        let since: NIODeadline
         var body: [UInt8] = []
     }
 
+    /// The limit on the incomplete bodies of one HTTP/2 connection, as for its gRPC messages.
+    private static let maxIncomingBytes: Int = HTTP2Limits().maximumAssemblyBytes
+
     private let router: HTTPRouter
+    private let account: ClientAccount
     private let logger: Logger
     private let connections: HTTPConnections
     private var context: ChannelHandlerContext?
@@ -48,8 +51,9 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     /// Whether the headers of a request have arrived.
     @exclusivity(unchecked) private(set) var hasSeenRequest = false
 
-    init(router: HTTPRouter, logger: Logger, connections: HTTPConnections) {
+    init(router: HTTPRouter, account: ClientAccount, logger: Logger, connections: HTTPConnections) {
         self.router = router
+        self.account = account
         self.logger = logger
         self.connections = connections
     }
@@ -124,7 +128,10 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             guard announced ?? 0 <= endpoint.maxBodyBytes else {
                 return reject(head, tooLarge: endpoint.maxBodyBytes, context)
             }
-            incoming = Incoming(head: head, endpoint: endpoint, since: connections.now)
+            incoming = Incoming(head: head, endpoint: endpoint)
+            if announced ?? .max > MemoryBudget.lightBytes {
+                router.identify(account, head.headers)
+            }
             // curl sends `Expect: 100-continue` before a large body and waits a second for the
             // reply.
             if head.headers["expect"].contains(where: { $0.lowercased() == "100-continue" }) {
@@ -155,14 +162,21 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             return reject(request.head, tooLarge: limit, context)
         }
         incoming?.body.append(contentsOf: bytes.readableBytesView)
-        connections.chargeIncoming(bytes.readableBytes)
+        account.chargeBody(bytes.readableBytes)
+        if held > MemoryBudget.lightBytes && account.isOverdrawn
+            || account.partialBytes > Self.maxIncomingBytes
+        {
+            rejectIncoming(
+                .serviceUnavailable,
+                "this connection's requests exceed its share of memory; send fewer at a time")
+        }
     }
 
-    /// Removes the partly received request and releases its bytes from the shared limit.
+    /// Removes the partly received request and releases its bytes from the account.
     private func takeIncoming() -> Incoming? {
         guard let request = incoming else { return nil }
         incoming = nil
-        connections.chargeIncoming(-request.body.count)
+        account.chargeBody(-request.body.count)
         return request
     }
 
@@ -203,11 +217,8 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             .invalidArgument, "malformed HTTP request: \(error)", context)
     }
 
-    /// The start time of the partly received request; the distant future if there is none.
-    var incomingSince: NIODeadline { incoming?.since ?? .distantFuture }
-
     /// Rejects the partly received request, if any.
-    func rejectIncoming(_ status: HTTPResponseStatus, _ reason: String) {
+    private func rejectIncoming(_ status: HTTPResponseStatus, _ reason: String) {
         guard let context, let request = takeIncoming() else { return }
         reject(request.head, status, .unavailable, reason, context)
     }
@@ -216,7 +227,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         _ head: HTTPRequestHead, _ context: ChannelHandlerContext
     ) -> HTTPExchange {
         let exchange = HTTPExchange(
-            head, headers: router.origins.headers(for: head), context: context
+            head, headers: router.origins.headers(for: head), account: account, context: context
         ) { [unowned self] isLast in
             self.exchange = nil
             isOver = isLast

@@ -21,7 +21,7 @@ extension HTTPConnections {
             return try serveHTTP1(
                 router, on: channel, drainedBytes: drainedBytes, deadline: deadline, logger: logger)
         }
-        let service = HTTPOnlyService()
+        let service = HTTPOnlyService(budget: budget)
         let bound = NIOLoopBound(service, eventLoop: channel.eventLoop)
         let timer = channel.eventLoop.scheduleRepeatedTask(
             initialDelay: Self.idleLimit, delay: Self.idleLimit
@@ -55,8 +55,12 @@ extension HTTPConnections {
     ) -> ((any Channel) throws -> Void)? {
         guard (connection as? SocketChannel)?.isSecured == true else { return nil }
         return { [self] stream in
+            let owner: AnyObject? = stream.http2Connection?.attachment
+            guard let account = (owner as? ClientSession)?.account ?? owner as? ClientAccount else {
+                preconditionFailure("an open connection must have an account")
+            }
             try stream.pipeline.syncOperations.addHandler(
-                HTTPConnection(router: router, logger: logger, connections: self))
+                HTTPConnection(router: router, account: account, logger: logger, connections: self))
         }
     }
 }
@@ -65,6 +69,9 @@ extension HTTPConnections {
 private final class HTTPOnlyService: GRPCService {
     private(set) weak var connection: GRPCServerConnection?
     private var readCount = 0
+    private let budget: MemoryBudget
+
+    init(budget: MemoryBudget) { self.budget = budget }
 
     func wasIdleSinceLastCheck() -> Bool {
         guard let connection else { return true }
@@ -72,7 +79,10 @@ private final class HTTPOnlyService: GRPCService {
         return connection.openStreamCount == 0 && connection.readCount == readCount
     }
 
-    func connectionOpened(_ connection: GRPCServerConnection) { self.connection = connection }
+    func connectionOpened(_ connection: GRPCServerConnection) {
+        self.connection = connection
+        connection.attachment = budget.openAccount(for: connection)
+    }
 
     func requestStarted(
         _ stream: StreamID, _ head: RequestHead, on connection: GRPCServerConnection
@@ -91,5 +101,7 @@ private final class HTTPOnlyService: GRPCService {
     func streamDrained(_ stream: StreamID, tag: UInt64, on connection: GRPCServerConnection) {}
     func readBatchComplete(on connection: GRPCServerConnection) {}
     func connectionFailed(_ connection: GRPCServerConnection, _ error: HTTP2ConnectionError) {}
-    func connectionClosed(_ connection: GRPCServerConnection) {}
+    func connectionClosed(_ connection: GRPCServerConnection) {
+        (connection.attachment as? ClientAccount)?.close()
+    }
 }

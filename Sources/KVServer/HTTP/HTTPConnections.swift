@@ -2,13 +2,8 @@ import HTTP2
 import Logging
 import NIOCore
 
-/// The memory limit and timeouts shared by all HTTP/1.1 connections.
-///
-/// Clients keep idle connections open, and some send slowly. Neither may starve other clients, so
-/// the oldest incomplete request is rejected when the memory limit is reached.
+/// Sets up HTTP connections under the memory budget, and enforces their timeouts.
 final class HTTPConnections {
-    /// The limit on the bytes of incomplete requests, across all connections.
-    static let maxIncomingBytes = 64 << 20
     /// How long a connection may be idle between requests.
     static let idleLimit = TimeAmount.minutes(10)
     /// How long a request body or a response may make no progress.
@@ -16,14 +11,13 @@ final class HTTPConnections {
     private static let checkInterval = TimeAmount.seconds(10)
 
     private let loop: any EventLoop
-    private let maxIncomingBytes: Int
+    let budget: MemoryBudget
     private var connections: [ObjectIdentifier: HTTPConnection] = [:]
-    private var incomingBytes = 0
     private var isCheckScheduled = false
 
-    init(loop: any EventLoop, maxIncomingBytes: Int = HTTPConnections.maxIncomingBytes) {
+    init(loop: any EventLoop, budget: MemoryBudget) {
         self.loop = loop
-        self.maxIncomingBytes = maxIncomingBytes
+        self.budget = budget
     }
 
     var now: NIODeadline { loop.now }
@@ -38,8 +32,10 @@ final class HTTPConnections {
     ) throws {
         try channel.syncOptions?.setOption(
             .writeBufferWaterMark, value: .init(low: drainedBytes, high: drainedBytes))
+        let account: ClientAccount = try BudgetedSocket.account(for: channel, in: budget)
         try channel.pipeline.syncOperations.addHandler(WriteCoalescer())
-        let connection = HTTPConnection(router: router, logger: logger, connections: self)
+        let connection = HTTPConnection(
+            router: router, account: account, logger: logger, connections: self)
         deadline.isMet = { [weak connection] in connection?.hasSeenRequest == true }
         try ProtocolSniffer.addHTTP1Handlers(connection, to: channel)
     }
@@ -51,22 +47,6 @@ final class HTTPConnections {
 
     func remove(_ connection: HTTPConnection) {
         connections[ObjectIdentifier(connection)] = nil
-    }
-
-    /// Adjusts the total size of incomplete requests, and rejects the oldest while it exceeds the
-    /// limit.
-    func chargeIncoming(_ change: Int) {
-        incomingBytes += change
-        while incomingBytes > maxIncomingBytes {
-            let slowest = connections.values.min { $0.incomingSince < $1.incomingSince }
-            guard let slowest, slowest.incomingSince != .distantFuture else { return }
-            slowest.rejectIncoming(
-                .serviceUnavailable,
-                """
-                incomplete requests exceed \(maxIncomingBytes) bytes in total, and this one is the \
-                oldest; retry
-                """)
-        }
     }
 
     private func scheduleCheck() {

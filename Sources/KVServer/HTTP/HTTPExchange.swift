@@ -14,6 +14,8 @@ enum ChunkPart: Equatable {
 /// `end`. Use it only on the connection's event loop. Output is dropped once the client has
 /// disconnected.
 final class HTTPExchange {
+    /// The account of the request's connection.
+    let account: ClientAccount
     private let head: HTTPRequestHead
     /// Headers added to every response to this request, such as CORS headers.
     private let headers: [(name: String, value: String)]
@@ -39,9 +41,10 @@ final class HTTPExchange {
 
     init(
         _ head: HTTPRequestHead, headers: [(name: String, value: String)],
-        context: ChannelHandlerContext,
+        account: ClientAccount, context: ChannelHandlerContext,
         finished: @escaping (_ isLast: Bool) -> Void
     ) {
+        self.account = account
         self.head = head
         self.headers = headers
         self.context = context

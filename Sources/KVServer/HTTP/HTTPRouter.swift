@@ -20,6 +20,8 @@ final class HTTPRouter {
 
     /// The cross-origin policy for browser requests.
     let origins: Origins
+    /// Moves a connection to the share of the user that a request's headers name.
+    var identify: (ClientAccount, HTTPHeaders) -> Void = { _, _ in }
     private var endpoints: [String: Endpoint] = [:]
 
     init(origins: Origins = Origins()) { self.origins = origins }

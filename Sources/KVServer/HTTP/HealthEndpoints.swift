@@ -116,6 +116,7 @@ struct HealthEndpoints {
             ("status", .string(reason == nil ? "UP" : "DOWN")),
             ("timestamp", .string(WallClock.text)),
         ]
+        if reason != nil { replica.requestCounts.healthFailures += 1 }
         if let details { members.append(("details", details)) }
         exchange.respond(
             reason == nil ? .ok : .serviceUnavailable, JSON.object(members).text + "\n")

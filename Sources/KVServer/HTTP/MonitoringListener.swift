@@ -17,7 +17,8 @@ final class MonitoringListener {
     private var servers: [SocketListener] = []
 
     init(
-        router: HTTPRouter, openFiles: OpenFiles, security: ListenerSecurity?, loop: SocketLoop,
+        router: HTTPRouter, connections: HTTPConnections, openFiles: OpenFiles,
+        security: ListenerSecurity?, loop: SocketLoop,
         logger: Logger
     ) {
         self.loop = loop
@@ -25,7 +26,7 @@ final class MonitoringListener {
         self.openFiles = openFiles
         self.security = security
         self.logger = logger
-        connections = HTTPConnections(loop: loop)
+        self.connections = connections
     }
 
     /// Binds the addresses.

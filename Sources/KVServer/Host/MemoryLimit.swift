@@ -53,9 +53,15 @@ struct MemoryLimit: Equatable, Sendable {
         let dataBytes: UInt64 = dataBytes(beside: clientBytes)
         var settings = settings
         settings.history.memoryBudgetBytes = dataBytes
-        // Raise this count so that the memory budget throttles clients long before it is reached.
-        settings.maxPendingRequests = max(
-            settings.maxPendingRequests, 2 * (clientBytes / ClientAccount.cost(ofRequestBytes: 0)))
+        // The memory budget bounds the pending requests, and a count would reject any client's.
+        settings.maxPendingRequests = .max
+        let keptBytes: Int = MemoryBudget.keptBytes(of: clientBytes)
+        settings.scheduling.keptMemoryBytes = keptBytes
+        settings.scheduling.minShareBytes = MemoryBudget.lightBytes
+        // The budget learns of these events only after they have been sent.
+        settings.workLimits.watches.fanOutBytes = min(
+            settings.workLimits.watches.fanOutBytes, keptBytes)
+        settings.workLimits.watches.sentBytes = settings.workLimits.watches.streamBytes
         // A restart reads the log since the last snapshot into memory.
         settings.snapshotLogBytes = min(settings.snapshotLogBytes, Int(clamping: dataBytes / 2))
         if settings.store.quotaBytes > dataBytes {

@@ -325,6 +325,18 @@ final class ReplicaLoop: @unchecked Sendable {
         scheduleTurn()
     }
 
+    /// Queues an event for the next turn, but starts none before the loop has polled its sockets.
+    /// Sending one turn's output causes such events, and each turn has a new budget for more output.
+    func submitAfterPolling(_ event: consuming ReplicaEvent) {
+        // Earlier events already have a turn or a timer.
+        if events.isEmpty {
+            loop.scheduleTask(in: .nanoseconds(1)) {
+                if !self.events.isEmpty { self.scheduleTurn() }
+            }
+        }
+        events.append(event)
+    }
+
     private func scheduleTurn() {
         guard !isTurnScheduled else { return }
         isTurnScheduled = true

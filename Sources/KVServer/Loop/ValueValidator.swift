@@ -28,7 +28,7 @@ final class ValueValidator: @unchecked Sendable {
     @exclusivity(unchecked) private var prefixes: PrefixMap<Void> = PrefixMap()
     @exclusivity(unchecked) private var revision: Int64 = 0
     private var validations: [RequestID: Cancellation] = [:]
-    private lazy var worker: FairWorker<ClientID, CompiledRules> = FairWorker(loop: loop) {
+    private lazy var worker: FairWorker<CompiledRules> = FairWorker(loop: loop) {
         CompiledRules()
     }
 

@@ -18,23 +18,23 @@ struct MemberMetrics {
     /// Nil if tracing is disabled.
     let tracer: Tracer?
 
-    func register(at router: HTTPRouter, service: EtcdService) {
+    func register(at router: HTTPRouter, services: ClientServices) {
         router.on("/metrics") { _, exchange in
-            exchange.respond(.ok, type: MetricsText.type, text(service))
+            exchange.respond(.ok, type: MetricsText.type, text(services))
         }
     }
 
-    private func text(_ service: EtcdService) -> [UInt8] {
+    private func text(_ services: ClientServices) -> [UInt8] {
         var text = MetricsText()
         let status = replica.status
         add(status, to: &text)
         addSizes(status, to: &text)
-        addContents(status, service, to: &text)
-        addTraffic(service, to: &text)
-        addOverload(status, service.budget, to: &text)
+        addContents(status, services, to: &text)
+        addTraffic(services, to: &text)
+        addOverload(status, services.sessions.budget, to: &text)
         addPlacement(to: &text)
         Self.add(replica.requestCounts, to: &text)
-        text.add(.lastBackup, service.downloads.lastCompletionSeconds)
+        text.add(.lastBackup, services.downloads.lastCompletionSeconds)
         text.add(.exportedSpans, tracer?.exportedSpans)
         text.add(.droppedSpans, tracer?.droppedSpans)
         text.add(.certificateExpiry, host.certificates().map { (["use": $0.use], $0.notAfter) })
@@ -59,6 +59,11 @@ struct MemberMetrics {
         text.add(
             .knownPeers,
             status.members.map { (["Local": id, "Remote": String($0.id, radix: 16)], 1) })
+        text.add(
+            .activePeers,
+            peers.meters.map {
+                (["Local": id, "Remote": String($0.peer, radix: 16)], $0.meter.isActive ? 1 : 0)
+            })
         text.add(.buildInfo, [(["version": Release.version, "commit": Release.commit ?? ""], 1)])
         text.add(.clusterVersion, UInt64(status.clusterVersion))
         text.add(.term, status.term)
@@ -74,13 +79,13 @@ struct MemberMetrics {
     }
 
     private func addContents(
-        _ status: MemberStatus, _ service: EtcdService, to text: inout MetricsText
+        _ status: MemberStatus, _ services: ClientServices, to text: inout MetricsText
     ) {
         let counts: MemberCounts = replica.counts
         text.add(.keys, UInt64(counts.keys))
         text.add(.leases, UInt64(counts.leases))
         text.add(.watches, UInt64(counts.watches))
-        text.add(.watchStreams, UInt64(service.watchStreamCount))
+        text.add(.watchStreams, UInt64(services.sessions.watchStreamCount))
         text.add(.currentRevision, UInt64(clamping: status.revision))
         text.add(.compactedRevision, UInt64(clamping: counts.compactedRevision))
         text.add(.authRevision, counts.authRevision)
@@ -112,11 +117,11 @@ struct MemberMetrics {
         text.add(.openFileLimit, machine.openFileLimit)
     }
 
-    private func addTraffic(_ service: EtcdService, to text: inout MetricsText) {
-        let traffic = service.traffic
+    private func addTraffic(_ services: ClientServices, to text: inout MetricsText) {
+        let traffic = services.sessions.traffic
         text.add(.clientSentBytes, traffic.sentBytes)
         text.add(.clientReceivedBytes, traffic.receivedBytes)
-        text.add(.connections, UInt64(service.connectionCount))
+        text.add(.connections, UInt64(services.sessions.connectionCount))
         let meters = peers.meters.map { (id: String($0.peer, radix: 16), meter: $0.meter) }
         text.add(.peerSentBytes, meters.map { (["To": $0.id], $0.meter.sentBytes) })
         text.add(.peerReceivedBytes, meters.map { (["From": $0.id], $0.meter.receivedBytes) })
@@ -131,7 +136,7 @@ struct MemberMetrics {
         text.add(.clientMemory, UInt64(budget.usedBytes))
         text.add(.clientMemoryLimit, UInt64(budget.limitBytes))
         text.add(.throttledConnections, UInt64(budget.throttledCount))
-        text.add(.evictedConnections, budget.evictionCount)
+        text.add(.evictedConnections, budget.evictions.count)
         text.add(.queuedRequests, UInt64(status.queuedRequests))
         text.add(.diskStalled, status.isDiskStalled)
     }
@@ -152,6 +157,17 @@ struct MemberMetrics {
     /// Adds every series even while it is zero, as etcd does. Queries compute open requests as
     /// started minus handled, and return nothing if either series is missing.
     private static func add(_ counts: RequestCounts, to text: inout MetricsText) {
+        text.add(.ranges, counts.endedCount(.range, .ok) + counts.endedCount(.rangeStream, .ok))
+        text.add(.healthFailures, counts.healthFailures)
+        text.add(
+            .clientRequests,
+            [true, false].map { (isUnary: Bool) -> (MetricsText.Labels, UInt64) in
+                let count: UInt64 = methods.filter { $0.isUnary == isUnary }
+                    .reduce(0) { $0 + counts.startedCount($1.method) }
+                return (
+                    ["client_api_version": "unknown", "type": isUnary ? "unary" : "stream"], count
+                )
+            })
         text.add(
             .requestsStarted, methods.map { ($0.labels, counts.startedCount($0.method)) })
         text.add(

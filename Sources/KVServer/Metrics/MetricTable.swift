@@ -26,6 +26,10 @@ extension Metric {
     static let proposalsFailed = Metric(
         .counter, "etcd_server_proposals_failed_total",
         "Writes that were cancelled, timed out, or failed with no leader or an unknown outcome.")
+    static let clientRequests: Metric = Metric(
+        .counter, "etcd_server_client_requests_total", "Unary requests and streams started.")
+    static let healthFailures: Metric = Metric(
+        .counter, "etcd_server_health_failures", "Requests to /health that reported a failure.")
     static let quota = Metric(
         .gauge, "etcd_server_quota_backend_bytes",
         "Space quota in bytes, above which writes are rejected; absent if there is no quota.")
@@ -51,6 +55,8 @@ extension Metric {
     static let authRevision: Metric = Metric(
         .gauge, "etcd_debugging_auth_revision", "The revision of users and roles.")
     static let puts: Metric = Metric(.counter, "etcd_mvcc_put_total", "Keys written.")
+    static let ranges: Metric = Metric(
+        .counter, "etcd_mvcc_range_total", "Range requests served, excluding transactions.")
     static let deletions: Metric = Metric(.counter, "etcd_mvcc_delete_total", "Keys deleted.")
     static let slowWatches: Metric = Metric(
         .gauge, "etcd_debugging_mvcc_slow_watcher_total", "Watches that are behind the store.")
@@ -84,6 +90,8 @@ extension Metric {
 
     static let knownPeers: Metric = Metric(
         .gauge, "etcd_network_known_peers", "The members that this member knows; always 1.")
+    static let activePeers: Metric = Metric(
+        .gauge, "etcd_network_active_peers", "Whether this member is connected to another member.")
     static let peerSentBytes = Metric(
         .counter, "etcd_network_peer_sent_bytes_total",
         "Bytes sent to another member, excluding snapshots.")
@@ -170,7 +178,7 @@ extension Metric {
         "Connections that are paused because they exceed their share of the memory budget.")
     static let evictedConnections: Metric = Metric(
         .counter, "martlet_client_connections_evicted_total",
-        "Stalled connections that were closed because the memory budget was full.")
+        "Slow connections that were closed or lost their watches to a full memory budget.")
     static let queuedRequests: Metric = Metric(
         .gauge, "martlet_requests_queued", "Requests queued by the scheduler.")
     static let diskStalled: Metric = Metric(

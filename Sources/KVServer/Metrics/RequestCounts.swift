@@ -29,6 +29,8 @@ final class RequestCounts {
     private let boundsInTicks: [UInt64]
     /// The start of the loop's current turn, in nanoseconds of the system clock.
     @exclusivity(unchecked) var turnBegan: UInt64 = 0
+    /// The requests to `/health` that found the member unhealthy.
+    var healthFailures: UInt64 = 0
 
     init() {
         let count = methodCount * Offset.count

@@ -1,3 +1,4 @@
+import KVCore
 import NIOCore
 import Replica
 
@@ -7,35 +8,61 @@ final class ClientAccount {
     /// A request's fixed overhead: its stream, and its entries in tables and queues.
     private static let requestOverheadBytes: Int = 1 << 10
 
-    let id: ClientID
+    /// Its group is the connection's most recent user, or else its address.
+    @exclusivity(unchecked) private(set) var id: ClientID
+    private let anonymousID: ClientID
     private let budget: MemoryBudget
     /// Nil once the connection is closed.
-    @exclusivity(unchecked) private(set) var connection: (any ClientConnection)?
+    @exclusivity(unchecked) private(set) var connection: (any BudgetedConnection)?
 
     /// The bytes of requests in progress. These end by their deadlines, whatever the client does.
     @exclusivity(unchecked) private(set) var requestBytes: Int = 0
-    /// The bytes of partly received requests.
-    @exclusivity(unchecked) private(set) var partialBytes: Int = 0
+    @exclusivity(unchecked) private(set) var requestCount: Int = 0
+    /// The bytes of partly received gRPC messages.
+    @exclusivity(unchecked) private(set) var partialMessageBytes: Int = 0
+    /// The bytes of partly received HTTP bodies and WebSocket messages.
+    @exclusivity(unchecked) private(set) var partialBodyBytes: Int = 0
     /// The bytes of responses that the client has not read yet.
     @exclusivity(unchecked) private(set) var unsentBytes: Int = 0
     /// The bytes reserved for responses that are being produced in chunks.
-    private(set) var reservedBytes: Int = 0
+    @exclusivity(unchecked) private(set) var reservedBytes: Int = 0
+    /// The bytes of watch messages that have not been passed to the connection yet.
+    @exclusivity(unchecked) private(set) var backlogBytes: Int = 0
 
     /// The time since which the budget has seen no progress on the connection's buffered input or
     /// output. Any progress resets it to the distant future.
     var stalledSince: NIODeadline = .distantFuture
+    /// The time since which the connection has exceeded its share, at its client's pace.
+    var slowSince: NIODeadline = .distantFuture
+    /// Ends the watch streams whose client lags, if the connection can go on without them.
+    var endSlowWatches: () -> Void = {}
     /// Whether the connection has ever opened a keep-alive stream.
     var renewsLeases: Bool = false
     var throttle: MemoryBudget.Throttle = MemoryBudget.Throttle()
 
-    init(id: ClientID, connection: any ClientConnection, budget: MemoryBudget) {
-        (self.id, self.connection, self.budget) = (id, connection, budget)
+    init(number: UInt64, connection: any BudgetedConnection, budget: MemoryBudget) {
+        anonymousID = Self.id(of: connection.remoteAddress?.ipAddress, connection: number)
+        (id, self.connection, self.budget) = (anonymousID, connection, budget)
     }
 
+    /// Hashes are seeded for each process, so a client cannot choose another's group.
+    private static func id(of group: some Hashable, connection: UInt64) -> ClientID {
+        ClientID(group: UInt64(truncatingIfNeeded: group.hashValue), connection: connection)
+    }
+
+    /// Moves the connection to an authenticated user's share, or for an empty name to its address's.
+    func assign(to user: [UInt8]) {
+        id = user.isEmpty ? anonymousID : Self.id(of: user, connection: id.connection)
+        budget.changed(self, by: 0)
+    }
+
+    var partialBytes: Int { partialMessageBytes + partialBodyBytes }
     var inputBytes: Int { requestBytes + partialBytes }
-    var outputBytes: Int { unsentBytes + reservedBytes }
+    var outputBytes: Int { unsentBytes + reservedBytes + backlogBytes }
     var heldBytes: Int { inputBytes + outputBytes }
 
+    /// Whether reading must go on, for lease renewals or for the window updates of unsent responses.
+    var mustBeRead: Bool { (renewsLeases || unsentBytes > 0) && connection?.isMultiplexed == true }
     /// Whether the member as a whole is short of memory.
     var isUnderPressure: Bool { budget.isUnderPressure }
     /// Whether the connection's new requests are rejected.
@@ -50,6 +77,21 @@ final class ClientAccount {
     @inline(__always)
     func chargeRequest(_ bytes: Int) {
         requestBytes += bytes
+        requestCount &+= bytes.signum()
+        budget.changed(self, by: bytes)
+    }
+
+    /// Charges part of an HTTP body or a WebSocket message, or with a negative amount releases it.
+    func chargeBody(_ bytes: Int) {
+        partialBodyBytes += bytes
+        stalledSince = .distantFuture
+        budget.changed(self, by: bytes)
+    }
+
+    /// Charges watch messages, or with a negative amount releases them.
+    func chargeBacklog(_ bytes: Int) {
+        backlogBytes += bytes
+        if bytes < 0 { stalledSince = .distantFuture }
         budget.changed(self, by: bytes)
     }
 
@@ -62,16 +104,16 @@ final class ClientAccount {
     /// Updates the account from the current size of the connection's buffers.
     func measure() {
         let (unsent, partial): (Int, Int) = connection?.bufferedBytes ?? (0, 0)
-        guard unsent != unsentBytes || partial != partialBytes else { return }
-        let change: Int = unsent - unsentBytes + partial - partialBytes
-        if unsent < unsentBytes || partial != partialBytes { stalledSince = .distantFuture }
+        guard unsent != unsentBytes || partial != partialMessageBytes else { return }
+        let change: Int = unsent - unsentBytes + partial - partialMessageBytes
+        if unsent < unsentBytes || partial != partialMessageBytes { stalledSince = .distantFuture }
         budget.unsentChanged(by: unsent - unsentBytes)
-        (unsentBytes, partialBytes) = (unsent, partial)
+        (unsentBytes, partialMessageBytes) = (unsent, partial)
         budget.changed(self, by: change)
     }
 
     func close() {
-        connection = nil
+        (connection, endSlowWatches) = (nil, {})
         measure()
         budget.closed(self)
     }

@@ -1,3 +1,4 @@
+import KVCore
 import NIOCore
 import Replica
 import Synchronization
@@ -11,14 +12,14 @@ final class Cancellation: Sendable {
     func cancel() { flag.store(true, ordering: .relaxed) }
 }
 
-/// A thread for work that is too costly for the event loop. It serves keys round-robin, one job at
+/// A thread for work that is too costly for the event loop. Clients take turns, one job at
 /// a time. The queue is unbounded, so callers must charge queued work to the memory budget.
 ///
 /// `@unchecked Sendable`: `pendingCount` is used only on the event loop.
-final class FairWorker<Key: Hashable & Sendable, State>: @unchecked Sendable {
+final class FairWorker<State>: @unchecked Sendable {
     private let loop: any EventLoop
     private let thread: WorkThread<State>
-    private let jobs: Mutex<FairQueue<Key, WorkThread<State>.Work>> = Mutex(FairQueue())
+    private let jobs: Mutex<FairQueue<WorkThread<State>.Work>> = Mutex(FairQueue())
     private var pendingCount: Int = 0
 
     init(loop: any EventLoop, makeState: @escaping @Sendable () -> State) {
@@ -32,10 +33,10 @@ final class FairWorker<Key: Hashable & Sendable, State>: @unchecked Sendable {
 
     func close() { thread.close() }
 
-    /// Runs `work` in the key's turn, then calls `finish` on the event loop with the result, or
+    /// Runs `work` in the client's turn, then calls `finish` on the event loop with the result, or
     /// with nil if the job was cancelled.
     func submit<Output: Sendable>(
-        for key: Key, unless cancellation: Cancellation,
+        for client: ClientID, unless cancellation: Cancellation,
         _ work: @escaping @Sendable (inout State) -> Output, finish: @escaping (Output?) -> Void
     ) {
         pendingCount += 1
@@ -47,7 +48,7 @@ final class FairWorker<Key: Hashable & Sendable, State>: @unchecked Sendable {
                 finish.value(output)
             }
         }
-        jobs.withLock { $0.append(job, for: key) }
+        jobs.withLock { $0.append(job, for: client) }
         // The thread runs one job for each submission, but not necessarily this one.
         thread.submit { [self] state in jobs.withLock { $0.popFirst() }?(&state) }
     }

@@ -220,6 +220,7 @@ final class PeerLink {
         switch PeerWelcome(frame) {
         case .welcome(_, _, let profile, let record):
             isEstablished = true
+            meter.isActive = true
             lastWorking = endpoint
             isKnownToBeGone = false
             attempts = 0
@@ -263,6 +264,7 @@ final class PeerLink {
         meter.failures += 1
         if isEstablished {
             isEstablished = false
+            meter.isActive = false
             report(.disconnected)
             attempts = 0
             if !endpoints.contains(endpoint) { endpoint = endpoints[0] }

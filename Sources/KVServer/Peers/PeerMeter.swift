@@ -1,5 +1,7 @@
 /// The traffic counters and round-trip times of the link to one peer.
 struct PeerMeter {
+    /// Whether the link is established.
+    var isActive: Bool = false
     var sentBytes: UInt64 = 0
     var receivedBytes: UInt64 = 0
     /// The number of failed connection attempts, lost connections and dropped frames.

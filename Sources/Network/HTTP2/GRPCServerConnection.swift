@@ -113,8 +113,8 @@ public final class GRPCServerConnection {
     /// The bytes of partly received messages.
     public var partialMessageBytes: Int { core.engine.assemblyBytes }
 
-    /// While set, reading stops after the next read, so that TCP applies backpressure to the
-    /// client.
+    /// While set, no further frame is handled and reading stops after the next read, so that TCP
+    /// applies backpressure to the client.
     public var isReadingPaused: Bool {
         get { isPaused }
         set {
@@ -201,6 +201,13 @@ public final class GRPCServerConnection {
     /// Resets a stream whose client has stopped reading. The service gets no more events for it.
     public func reset(_ stream: StreamID) {
         core.engine.resetStream(stream, .enhanceYourCalm)
+        flush()
+    }
+
+    /// Resets a stream so that its client sees UNAVAILABLE, even in the middle of a message. The
+    /// request must be safe to repeat. The service gets no more events for it.
+    package func refuse(_ stream: StreamID) {
+        core.engine.resetStream(stream, .refusedStream)
         flush()
     }
 

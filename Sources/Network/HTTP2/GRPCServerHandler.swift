@@ -21,6 +21,9 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
     private let rotation: ReadRotation?
     @exclusivity(unchecked) private var messagesInRead: Int = 0
     @exclusivity(unchecked) private var awaitsTurn: Bool = false
+    /// Whether a pause has interrupted the handling of received frames. One read can hold thousands
+    /// of requests, which take far more memory once they are in progress.
+    @exclusivity(unchecked) private var holdsFrames: Bool = false
 
     /// Creates the handler for one connection. The service may be shared within the event loop.
     ///
@@ -114,6 +117,13 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
 
     private func resumeReading(_ context: ChannelHandlerContext) {
         if isReadDeferred, shouldRead() { context.read() }
+        guard holdsFrames, !connection.isReadingPaused else { return }
+        // The service resumes a connection in the middle of other work, which must finish first.
+        context.eventLoop.assumeIsolated().execute { [self] in
+            dispatchEvents()
+            readEnded()
+            connection.resumeReading?()
+        }
     }
 
     /// Closes the connection after a socket error.
@@ -154,7 +164,7 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
     }
 
     private func awaitTurn(in rotation: ReadRotation) {
-        guard let loop = connection.channel?.eventLoop else { return }
+        guard !awaitsTurn, let loop = connection.channel?.eventLoop else { return }
         awaitsTurn = true
         rotation.join(on: loop) {
             self.awaitsTurn = false
@@ -166,6 +176,7 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
     package func shouldRead() -> Bool {
         isReadDeferred =
             !connection.core.engine.isWritable || connection.isReadingPaused || awaitsTurn
+            || holdsFrames
         return !isReadDeferred
     }
 
@@ -183,6 +194,10 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
         isDispatching = true
         defer { isDispatching = false }
         while connection.isOpen {
+            holdsFrames =
+                connection.isReadingPaused && connection.core.engine.body == nil
+                && connection.core.engine.drained.isEmpty
+            if holdsFrames { return }
             let event = connection.core.nextEvent()
             if let plain, plain.handle(event) { continue }
             switch consume event {

@@ -11,7 +11,7 @@ final class PlainHTTPChannel: Channel, ChannelCore, @unchecked Sendable {
     private(set) var isActive = true
     private(set) lazy var pipeline = ChannelPipeline(channel: self)
     private let id: StreamID
-    private let streams: PlainHTTPStreams
+    fileprivate let streams: PlainHTTPStreams
     private let closed: EventLoopPromise<Void>
 
     init(_ id: StreamID, of streams: PlainHTTPStreams, parent: any Channel) {
@@ -126,4 +126,11 @@ final class PlainHTTPChannel: Channel, ChannelCore, @unchecked Sendable {
     func read0() {}
     func channelRead0(_ data: NIOAny) {}
     func errorCaught0(error: any Error) {}
+}
+
+extension Channel {
+    /// The HTTP/2 connection of which this channel is a stream, if it is one.
+    package var http2Connection: GRPCServerConnection? {
+        (self as? PlainHTTPChannel)?.streams.connection
+    }
 }

@@ -24,7 +24,7 @@ public enum Bound: Int, CaseIterable, Sendable {
     case retainedBytes, tailBytes, watchCatchUp, leaseShards, watchMessages
     case willShards, turnWork, writeWindow, applyBacklog, unappliedBytes
     // Queues that are compacted when most of their elements have been removed.
-    case ringSetAside, ringShortened, tailShortened, inflightShortened, watchQueueShortened
+    case ringSetAside, ringShortened, tailShortened, inflightShortened
     case deadlinesSwept, leaseDeadlinesSwept, cancelledReadsSwept
 
     private static let seen = Atomic<UInt64>(0)

@@ -127,8 +127,12 @@ public enum ReplicaEvent: Sendable {
     case clientPaused(ClientID)
     /// The paused client has read its responses or disconnected.
     case clientResumed(ClientID)
-    /// Whether the memory budget is exhausted. Large reads and watch catch-up wait while it is.
+    /// Whether the memory budget is full. Responses beyond their client's share wait while it is.
     case memoryFull(Bool)
+    /// Whether the client is among those that divide the memory budget; see `MemoryShares`.
+    case clientHoldsMemory(ClientID, Bool)
+    /// The client has opened a watch stream.
+    case watchOpened(WatchStreamID, ClientID)
     /// A message arrived on a watch stream of this user.
     case watch(WatchStreamID, [UInt8], Principal? = nil)
     /// The stream's client is slow, so its events must be held back.

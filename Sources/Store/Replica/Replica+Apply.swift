@@ -56,7 +56,7 @@ extension Replica {
         let (wasAudited, number) = (node.store.isAuthEnabled, node.store.changeCount)
         let earlierWork: Int = node.store.visitedKeys &+ node.responseWork
         // Only the member that responds reads anything for the response.
-        let bounds = envelope.origin.boot == node.boot ? node.settings.directRange : .nothing
+        let bounds = envelope.origin.boot == node.boot ? node.responseBounds : .nothing
         guard
             let result = node.store.apply(
                 envelope, index: index, term: term, bounds, keyLimit: keyLimit)

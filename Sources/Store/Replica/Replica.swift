@@ -25,8 +25,6 @@ import RaftCore
 
 /// Identifies a client's request. The shell assigns it and never reuses it.
 public typealias RequestID = UInt64
-/// Identifies a client's connection. 0 is used for the server's own requests.
-public typealias ClientID = UInt64
 /// Identifies a client's watch stream. The shell assigns it and never reuses it.
 public typealias WatchStreamID = UInt64
 
@@ -147,9 +145,17 @@ public struct Replica: ~Copyable {
         case .requests(let requests):
             for request in requests { accept(request) }
         case .cancelled(let request): cancel(request)
-        case .clientPaused(let client): node.queue.pause(client)
-        case .clientResumed(let client): node.queue.resume(client)
-        case .memoryFull(let isFull): node.queue.isMemoryFull = isFull
+        case .clientPaused(let client): node.queue.pause(client.connection)
+        case .clientResumed(let client):
+            node.queue.resume(client.connection)
+            watches.allowancesGrew()
+        case .memoryFull(let isFull):
+            node.queue.isMemoryFull = isFull
+            if !isFull { watches.allowancesGrew() }
+        case .clientHoldsMemory(let client, let holds):
+            node.queue.shares.set(client, holds: holds)
+            if !holds { watches.allowancesGrew() }
+        case .watchOpened(let stream, let client): watches.open(stream, for: client)
         case .watch(let stream, let bytes, let principal):
             watches.accept(bytes, stream: stream, by: principal, &node, &reads, corruption)
         case .watchPaused(let stream):

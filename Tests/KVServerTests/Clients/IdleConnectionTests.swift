@@ -107,8 +107,9 @@ private final class SilentService: GRPCService {
             known
             ?? ClientSession(
                 connection, by: nil,
-                budget: MemoryBudget(limitBytes: 1 << 30, loop: loop, logger: Logger(label: "test"))
-                { _ in },
+                account: MemoryBudget(
+                    limitBytes: 1 << 30, loop: loop, logger: Logger(label: "test")
+                ) { _ in }.openAccount(for: connection),
                 usageTable: UsageTable(loop: loop), outbox: outbox, ranges: ranges)
         known = session
         return session

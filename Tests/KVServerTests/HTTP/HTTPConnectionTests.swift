@@ -27,20 +27,17 @@ struct HTTPConnectionTests {
     }
 
     init() {
-        connections = HTTPConnections(loop: loop, maxIncomingBytes: 100)
+        connections = HTTPConnections(loop: loop)
         let exchanges = exchanges
-        router.on("/body", [.POST], maxBodyBytes: 1_000) { _, exchange in exchange.respond(.ok, "")
+        router.on("/body", [.POST], maxBodyBytes: 1 << 20) { _, exchange in
+            exchange.respond(.ok, "")
         }
         router.on("/stream", [.POST]) { _, exchange in exchanges.all.append(exchange) }
     }
 
     private func connect() throws -> EmbeddedChannel {
         let channel = EmbeddedChannel(loop: loop)
-        try channel.pipeline.syncOperations.configureHTTPServerPipeline(
-            withPipeliningAssistance: false, withErrorHandling: false)
-        try channel.pipeline.syncOperations.addHandler(
-            HTTPConnection(
-                router: router, logger: Logger(label: "test"), connections: connections))
+        try connections.serve(router, on: channel)
         try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
         return channel
     }
@@ -94,28 +91,25 @@ struct HTTPConnectionTests {
         #expect(try readResponse(channel).hasSuffix("at last"))
     }
 
-    @Test("the oldest incomplete request is rejected when request bodies exceed the memory limit")
+    @Test("a body beyond its share waits for a pass, and is released when it ends or is abandoned")
     func crowd() throws {
-        var channels: [EmbeddedChannel] = []
-        for _ in 0..<4 {
-            let channel = try connect()
-            try send(begin("/body", String(repeating: "x", count: 30), of: 40), channel)
-            channels.append(channel)
-            loop.advanceTime(by: .seconds(1))
+        let channels: [EmbeddedChannel] = try (0..<4).map { _ in try connect() }
+        for channel in channels {
+            try send(begin("/body", String(repeating: "x", count: 200_000), of: 200_001), channel)
         }
-        #expect(try readResponse(channels[0]).hasPrefix("HTTP/1.1 503 Service Unavailable"))
-        for channel in channels[1...] {
-            #expect(try readResponse(channel) == "")
-            try send("0123456789", channel)
-            #expect(try readResponse(channel).hasPrefix("HTTP/1.1 200 OK"))
-        }
-        // A client that disconnects releases its bytes from the limit.
-        for _ in 0..<9 {
-            let channel = try connect()
-            try send(begin("/body", String(repeating: "x", count: 30), of: 40), channel)
-            #expect(try readResponse(channel) == "")
-            try channel.close().wait()
-        }
+        #expect(connections.budget.usedBytes == 800_000)
+        let reads: Reads = Reads()
+        try channels[3].pipeline.syncOperations.addHandler(reads, position: .first)
+        channels[3].pipeline.read()
+        #expect(reads.count == 0)
+        loop.advanceTime(by: MemoryBudget.reviewInterval)
+        #expect(reads.count == 0, "a large body is read in its own turn")
+        loop.advanceTime(by: .nanoseconds(1))
+        #expect(reads.count == 1)
+        try send("x", channels[3])
+        #expect(try readResponse(channels[3]).hasPrefix("HTTP/1.1 200 OK"))
+        for channel in channels[..<3] { try channel.close().wait() }
+        #expect(connections.budget.usedBytes == 0)
     }
 
     @Test("a pipelined request waits until the connection is writable") func order() throws {

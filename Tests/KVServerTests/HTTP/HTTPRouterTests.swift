@@ -13,12 +13,7 @@ struct HTTPRouterTests {
     private let channel = EmbeddedChannel()
 
     private func connect() throws {
-        try channel.pipeline.syncOperations.configureHTTPServerPipeline(
-            withPipeliningAssistance: false, withErrorHandling: false)
-        try channel.pipeline.syncOperations.addHandler(
-            HTTPConnection(
-                router: router, logger: Logger(label: "test"),
-                connections: HTTPConnections(loop: channel.eventLoop)))
+        try HTTPConnections(loop: channel.eventLoop).serve(router, on: channel)
         try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
     }
 

@@ -16,12 +16,7 @@ struct OriginTests {
         let router = HTTPRouter(origins: Origins(allowed: allowed))
         router.on("/call", [.GET, .POST]) { _, exchange in exchange.respond(.ok, "served") }
         let channel = EmbeddedChannel(loop: loop)
-        try channel.pipeline.syncOperations.configureHTTPServerPipeline(
-            withPipeliningAssistance: false, withErrorHandling: false)
-        try channel.pipeline.syncOperations.addHandler(
-            HTTPConnection(
-                router: router, logger: Logger(label: "test"),
-                connections: HTTPConnections(loop: loop)))
+        try HTTPConnections(loop: loop).serve(router, on: channel)
         try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
         let head = ["\(method) /call HTTP/1.1", "host: db:2379", "content-length: 0"] + headers
         try channel.writeInbound(ByteBuffer(string: head.joined(separator: "\r\n") + "\r\n\r\n"))

@@ -1,4 +1,4 @@
-import HTTP2
+import KVCore
 import Logging
 import NIOCore
 import NIOEmbedded
@@ -21,6 +21,7 @@ final class MemoryBudgetTests {
         case .clientPaused(let client): pausedClients.insert(client)
         case .clientResumed(let client): pausedClients.remove(client)
         case .memoryFull(let isFull): isFullForReplica = isFull
+        case .clientHoldsMemory: break
         default: Issue.record("unexpected event")
         }
     }
@@ -69,8 +70,8 @@ final class MemoryBudgetTests {
 
     @Test("a full budget closes the heaviest stalled connections, but none that makes progress")
     func eviction() {
-        let (reading, _) = connect(unsent: 7 * Self.mebibyte)
-        let stalled = [6, 2, 2].map { connect(unsent: $0 * Self.mebibyte).0 }
+        let (reading, _) = connect(unsent: 4 * Self.mebibyte)
+        let stalled = [6, 2, 1].map { connect(unsent: $0 * Self.mebibyte).0 }
         #expect(isFullForReplica)
         for second in 1...3 {
             if second <= 2 { #expect(stalled.allSatisfy { $0.isOpen }) }
@@ -78,12 +79,13 @@ final class MemoryBudgetTests {
             pass(.seconds(1))
         }
         #expect(reading.isOpen && stalled.map(\.isOpen) == [false, true, true])
-        #expect(!isFullForReplica && budget.evictionCount == 1)
+        #expect(!isFullForReplica && budget.evictions.count == 1)
     }
 
     @Test("partial requests that together fill the budget finish a few at a time")
     func uploads() {
         var open = (0..<40).map { _ in connect(partial: Self.mebibyte / 2) }
+        pass(MemoryBudget.reviewInterval)
         for _ in 0..<40 {
             pass(MemoryBudget.reviewInterval)
             if budget.isFull { #expect(open.count { !$0.0.isReadingPaused } == 8) }
@@ -94,7 +96,7 @@ final class MemoryBudgetTests {
                 return true
             }
         }
-        #expect(open.isEmpty && budget.evictionCount == 0)
+        #expect(open.isEmpty && budget.evictions.count == 0)
     }
 
     @Test("lease renewals are never paused, but are rejected beyond a quarter of the budget")
@@ -120,12 +122,56 @@ final class MemoryBudgetTests {
         let (connection, account) = connect()
         account.reserve(16 * Self.mebibyte)
         account.chargeRequest(16 * Self.mebibyte)
-        #expect(budget.isFull && budget.allowsOutput)
+        #expect(budget.isFull && budget.allowsOutput(on: account.id.connection))
         connection.bufferedBytes.unsent = 8 * Self.mebibyte
         account.measure()
-        #expect(!budget.allowsOutput)
-        connection.close()
-        #expect(budget.isFull && budget.allowsOutput)
+        #expect(!budget.allowsOutput(on: account.id.connection))
+        let (_, modest) = connect()
+        modest.reserve(RangeStreams.chunkBytes)
+        #expect(budget.allowsOutput(on: modest.id.connection))
+        connection.bufferedBytes.unsent = 0
+        account.measure()
+        #expect(budget.isFull && budget.allowsOutput(on: account.id.connection))
+    }
+
+    @Test("a user's share does not shrink with another's connections")
+    func groups() {
+        for _ in 0..<100 { _ = connect(unsent: Self.mebibyte / 4) }
+        let (connection, account) = connect(partial: Self.mebibyte)
+        #expect(budget.isFull && connection.isReadingPaused)
+        account.assign(to: Array("modest".utf8))
+        #expect(!connection.isReadingPaused)
+        pass(.seconds(10))
+        #expect(connection.isOpen && budget.evictions.count > 0)
+    }
+
+    @Test("no upload beyond its share finishes while complete requests fill the budget")
+    func stalledCommits() {
+        let (waiting, account) = connect()
+        account.chargeRequest(13 * Self.mebibyte)
+        let (uploading, _) = connect(partial: 3 * Self.mebibyte)
+        pass(.seconds(1))
+        #expect(uploading.isReadingPaused)
+        #expect(!waiting.isReadingPaused, "the cancellation of its only request must be noticed")
+        account.chargeRequest(-13 * Self.mebibyte)
+        pass(MemoryBudget.reviewInterval)
+        #expect(!uploading.isReadingPaused)
+    }
+
+    @Test("slow watchers that keep others waiting lose their streams, except the oldest")
+    func slowWatchers() {
+        let watchers: [(BufferingConnection, ClientAccount)] = (0..<3).map { _ in connect() }
+        for (_, account) in watchers.reversed() {
+            account.chargeBacklog(13 * Self.mebibyte)
+            account.endSlowWatches = { account.chargeBacklog(-account.backlogBytes) }
+            pass(.seconds(3))
+        }
+        pass(.seconds(3))
+        #expect(budget.evictions.count == 0)
+        budget.evictions.isWorkWaiting = { true }
+        pass(.seconds(10))
+        #expect(watchers.map { $0.1.backlogBytes > 0 } == [false, false, true])
+        #expect(watchers.allSatisfy { $0.0.isOpen })
     }
 
     @Test("a full usage table replaces idle rows, and merges further clients into one row")
@@ -150,17 +196,12 @@ final class MemoryBudgetTests {
 }
 
 /// A stub connection whose buffer sizes the test sets.
-private final class BufferingConnection: ClientConnection {
+private final class BufferingConnection: BudgetedConnection {
     var bufferedBytes: (unsent: Int, partial: Int) = (0, 0)
     var isReadingPaused = false
     var isRejecting = false
     var isOpen = true
     var closed: () -> Void = {}
-
-    func pauseReading(_ isPaused: Bool) -> Bool {
-        isReadingPaused = isPaused
-        return isPaused
-    }
 
     func rejectLargeRequests(_ rejects: Bool) { isRejecting = rejects }
 
@@ -169,23 +210,6 @@ private final class BufferingConnection: ClientConnection {
         closed()
     }
 
-    var attachment: AnyObject?
-    let certificateName: String? = nil
-    let hasSentAll = true
     let remoteAddress: SocketAddress? = nil
-    let (lastReadNanoseconds, receivedBytes, sentBytes): (UInt64, UInt64, UInt64) = (0, 0, 0)
-    let isTranscoding = false
-    func unsentBytes(_ stream: StreamID) -> Int { 0 }
-    func tag(of stream: StreamID) -> UInt64? { nil }
-    func setTag(_ stream: StreamID, _ tag: UInt64) {}
-    func sendUnary(_ stream: StreamID, _ message: [UInt8]) {}
-    func measureMessage(_ stream: StreamID, _ piece: [UInt8]) {}
-    func beginMessage(_ stream: StreamID, byteCount: Int) -> Bool { true }
-    func continueMessage(_ stream: StreamID, _ bytes: [UInt8]) -> Bool { true }
-    func sendMessage(_ stream: StreamID, _ message: [UInt8]) -> Bool { true }
-    func finish(_ stream: StreamID, _ status: GRPCStatus, trailers: [(name: String, value: String)])
-    {}
-    func reset(_ stream: StreamID) {}
-    func flush() {}
-    func shutDownGracefully() {}
+    let isMultiplexed: Bool = true
 }

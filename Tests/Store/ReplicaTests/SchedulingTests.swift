@@ -76,6 +76,30 @@ struct SchedulingTests {
         #expect(streams.allSatisfy { cluster.watchedKeys($0).count == 20 })
     }
 
+    @Test("a crowd delays neither another group's catch-up, nor a small read in its own group")
+    func crowd() throws {
+        let (cluster, leader) = try started {
+            ($0.scheduling.turnWork, $0.scheduling.turnPauseMicroseconds) = (400, 1_000)
+        }
+        _ = cluster.put("big", String(repeating: "v", count: 10_000), on: leader)
+        cluster.run(microseconds: 100_000)
+        var reads: [RequestID] = []
+        for number: UInt64 in 1...501 {
+            let isModest: Bool = number == 501
+            let client: ClientID = ClientID(group: isModest ? 2 : 1, connection: number)
+            cluster.deliver(.watchOpened(number, client), to: leader)
+            cluster.watch("k", from: 2, stream: number, on: leader)
+            cluster.client = ClientID(group: 1, connection: number)
+            var (range, body): (RangeRequest, [UInt8]) = (RangeRequest(), [])
+            (range.key, range.serializable) = (Array((isModest ? "k1" : "big").utf8)[...], true)
+            range.encode(into: &body)
+            reads.append(cluster.call(.range, body, on: leader))
+        }
+        cluster.run(microseconds: 50_000)
+        #expect(cluster.watchedKeys(501).count == 20 && cluster.watchedKeys(500).isEmpty)
+        #expect(cluster.succeeded(reads[500]) && cluster.responses[reads[499]] == nil)
+    }
+
     @Test("a paused client waits until it resumes, cancels, or reaches its deadline")
     func pausedClient() throws {
         let (cluster, leader) = try started()
@@ -96,7 +120,7 @@ struct SchedulingTests {
         #expect(cluster.nodes[leader].status?.queuedRequests == 0)
     }
 
-    @Test("a full memory budget delays large reads and catch-up, but not small reads or writes")
+    @Test("a full memory budget delays large reads, but not small reads, writes or events")
     func memoryFull() throws {
         let (cluster, leader) = try started()
         cluster.deliver(.memoryFull(true), to: leader)
@@ -105,9 +129,38 @@ struct SchedulingTests {
         cluster.watch("k", from: 2, stream: 1, on: leader)
         cluster.run(microseconds: 500_000)
         #expect(small.allSatisfy { cluster.succeeded($0) })
-        #expect(cluster.responses[large] == nil && cluster.watchedKeys(1).isEmpty)
+        #expect(cluster.responses[large] == nil && cluster.watchedKeys(1).count == 20)
         cluster.deliver(.memoryFull(false), to: leader)
         #expect(cluster.succeeded(large) && cluster.watchedKeys(1).count == 20)
+    }
+
+    @Test("a full memory budget serves the reads and events that fit into their client's share")
+    func shares() throws {
+        let (cluster, leader) = try started { $0.scheduling.keptMemoryBytes = 100_000 }
+        let crowd: [ClientID] = (1...50).map { ClientID(group: 1, connection: $0) }
+        let modest: ClientID = ClientID(group: 2, connection: 51)
+        for client in crowd { cluster.deliver(.clientHoldsMemory(client, true), to: leader) }
+        cluster.deliver(.memoryFull(true), to: leader)
+        for (stream, client) in [(1, crowd[0]), (2, modest), (3, crowd[1])]
+            as [(WatchStreamID, ClientID)]
+        {
+            cluster.deliver(.watchOpened(stream, client), to: leader)
+        }
+        for stream: WatchStreamID in [1, 2] {
+            cluster.watch("k", from: 2, stream: stream, on: leader)
+        }
+        cluster.run(microseconds: 100_000)
+        _ = cluster.put("k-large", String(repeating: "v", count: 5_000), on: leader)
+        cluster.run(microseconds: 100_000)
+        cluster.watch("k", from: 2, stream: 3, on: leader)
+        let lists: [RequestID] = [crowd[0], modest].map { list(cluster, client: $0, on: leader) }
+        cluster.run(microseconds: 100_000)
+        #expect(cluster.responses[lists[0]] == nil && cluster.succeeded(lists[1]))
+        #expect(cluster.watchedKeys(1).count == 20 && cluster.watchedKeys(2).count == 21)
+        #expect(cluster.watchedKeys(3).count < 21)
+        for client in crowd { cluster.deliver(.clientHoldsMemory(client, false), to: leader) }
+        cluster.run(microseconds: 100_000)
+        #expect([1, 3].allSatisfy { cluster.watchedKeys($0) == cluster.watchedKeys(2) })
     }
 
     @Test("a small write waits for one bulk write of each member", arguments: [0, 1])
@@ -214,14 +267,17 @@ struct SchedulingTests {
         #expect(isTakenAgain)
     }
 
-    @Test("keys take turns in a fair queue, and a parked key keeps its order")
+    @Test("groups take turns, then their connections, and a parked connection keeps its order")
     func fairQueue() {
-        var queue = FairQueue<Character, String>()
-        for item in ["a1", "a2", "a3", "b1", "c1", "c2"] { queue.append(item, for: item.first!) }
-        var order: [String] = []
-        while let item = queue.popFirst(skipping: { $0 == "c" }) { order.append(item) }
-        queue.resume("c")
+        var queue: FairQueue<UInt64> = FairQueue()
+        // The digits are the group, the connection and the item.
+        for item: UInt64 in [111, 112, 121, 131, 241, 242, 351, 352] {
+            queue.append(item, for: ClientID(group: item / 100, connection: item / 10))
+        }
+        var order: [UInt64] = []
+        while let item = queue.popFirst(skipping: { $0 == 35 }) { order.append(item) }
+        queue.resume(35)
         while let item = queue.popFirst() { order.append(item) }
-        #expect(order == ["a1", "b1", "a2", "a3", "c1", "c2"])
+        #expect(order == [111, 241, 121, 242, 131, 112, 351, 352])
     }
 }

@@ -77,11 +77,38 @@ struct MonitoringTests {
         let cluster = try await ProcessCluster.started(size: 1)
         let text = try metrics(of: cluster.clientPorts[0])
         let result = try run(Self.program("promtool"), ["check", "metrics"], input: text)
-        // etcd's names for its gauges of keys and watches end in `_total`.
+        // etcd's names for its gauges of keys and watches end in `_total`, and one counter's does not.
         let problems = (result.output + result.errors).split(separator: "\n").filter {
             !($0.hasPrefix("etcd_debugging_mvcc_") && $0.hasSuffix(#""_total" suffix"#))
+                && !$0.hasPrefix("etcd_server_health_failures counter")
         }
         #expect(problems == [])
+    }
+
+    @Test("peers, ranges, requests and failed health checks have etcd's metrics", .needs(.curl))
+    func etcdCounts() async throws {
+        let cluster: ProcessCluster = try await ProcessCluster.started(size: 2)
+        let port: Int = cluster.clientPorts[0]
+        let client: RawClient = try await cluster.connect()
+        let before: String = try metrics(of: port)
+        func activePeers() throws -> [Character?] {
+            try metrics(of: port).split(separator: "\n")
+                .filter { $0.hasPrefix("etcd_network_active_peers{Local=") }.map(\.last)
+        }
+        #expect(try activePeers() == ["1"])
+        #expect(try await client.count(prefix: "k") == 0)
+        cluster.kill9(1)
+        try await eventually("the peer is inactive") { try activePeers() == ["0"] }
+        #expect(try ProcessCluster.probe(port, "/health").body.contains("DOWN"))
+        let after: String = try metrics(of: port)
+        for series in [
+            "etcd_mvcc_range_total", "etcd_server_health_failures",
+            #"etcd_server_client_requests_total{client_api_version="unknown",type="unary"}"#,
+        ] {
+            let earlier: Double = try #require(value(series, in: before))
+            #expect(value(series, in: after) == earlier + 1, "\(series)")
+        }
+        await client.connection.close()
     }
 
     @Test("each request is counted once, whatever its outcome", .needs(.curl))

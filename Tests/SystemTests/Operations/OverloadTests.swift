@@ -183,6 +183,80 @@ struct OverloadTests {
         await client.connection.close()
     }
 
+    @Test("a watcher that fills the budget loses its stream, but not its connection", .needs(.curl))
+    func laggingWatcher() async throws {
+        let cluster = try await ProcessCluster.started(size: 1, extraArguments: Self.smallBudget)
+        let (client, watcher): (RawClient, RawClient) = try await (
+            cluster.connect(), cluster.connect()
+        )
+        for number in 0..<20 { try await client.put("big/\(number)", bytes: Self.megabyte) }
+        var request: Etcdserverpb_WatchRequest = Etcdserverpb_WatchRequest()
+        request.createRequest.key = Data("big/".utf8)
+        request.createRequest.rangeEnd = Data("big0".utf8)
+        (request.createRequest.prevKv, request.createRequest.fragment) = (true, true)
+        let stream: GRPCClientStream = watcher.connection.openStream(
+            GRPCRequest(path: RPCMethod.watch.path))
+        try await stream.send(try request.serializedBytes())
+        _ = try await stream.receive()
+        try await Self.call(.deleteRange, Self.list("big/"), by: client)
+        try await eventually("the watcher is evicted", limit: Self.patience) {
+            try Self.metric("martlet_client_connections_evicted_total", of: cluster) == 1
+        }
+        let error: GRPCCallError? = await #expect(throws: GRPCCallError.self) {
+            while try await stream.receive() != nil {}
+        }
+        #expect(error?.status.code == .unavailable)
+        #expect(try await watcher.count(prefix: "big/") == 0)
+        try await Self.waitUntilMemoryIsReleased(cluster)
+        for client in [client, watcher] { await client.connection.close() }
+    }
+
+    @Test("a disconnect cancels a waiting request, over gRPC and JSON", .needs(.curl))
+    func disconnects() async throws {
+        let cluster: ProcessCluster = try await ProcessCluster.started(size: 2)
+        cluster.kill9(1)
+        func abandon(_ method: RPCMethod, count: Double, _ close: () async -> Void) async throws {
+            let names: [Substring] = method.path.split(separator: "/")
+            let series: String = """
+                grpc_server_handled_total{grpc_type="unary",grpc_service="\(names[0])",\
+                grpc_method="\(names[1])",grpc_code="Canceled"}
+                """
+            try await eventually("\(method) waits") {
+                try Self.metric("martlet_client_memory_bytes", of: cluster) > 1_000
+            }
+            await close()
+            try await eventually(series) { try Self.metric(series, of: cluster) == count }
+            #expect(try Self.metric("martlet_client_memory_bytes", of: cluster) == 0, "\(method)")
+        }
+        let requests: [(RPCMethod, String, String)] = [
+            (.put, "kv/put", #"{"key":"YQ=="}"#), (.authRoleAdd, "auth/role/add", #"{"name":"a"}"#),
+            (.authenticate, "auth/authenticate", #"{"name":"a","password":"b"}"#),
+        ]
+        for (method, path, body) in requests {
+            let json: GatewayClient = try await GatewayClient.connect(port: cluster.clientPorts[0])
+            try await json.send("/v3/" + path, body)
+            try await abandon(method, count: 1) { await json.close() }
+            let client: RawClient = try await cluster.connect()
+            // Field 1 is the key or the name.
+            async let response: [UInt8]? = try? Self.call(method, [0x0a, 1, 0x61], by: client)
+            try await abandon(method, count: 2) { await client.connection.close() }
+            #expect(await response == nil)
+        }
+    }
+
+    @Test("generated crowds meet the goals other than latency", .needs(.python3), .alone)
+    func generatedCrowds() throws {
+        let ports: Set<Int> = Set(try Ports.free(100))
+        let base: Int = try #require(ports.sorted().first { ports.isSuperset(of: $0..<$0 + 22) })
+        let result = try run(
+            Repository.url("Benchmarks/crowd.sh").path,
+            [
+                "--bin", PythonScript.programs, "--base-port", "\(base)", "--ignore-latency",
+                "--seeds", "10,26,135,155",
+            ], limitSeconds: 300)
+        #expect(result.code == 0, "\(result.errors)\(result.output)")
+    }
+
     @Test("a second snapshot download waits for the first")
     func snapshots() async throws {
         let cluster = try await ProcessCluster.started(size: 1)

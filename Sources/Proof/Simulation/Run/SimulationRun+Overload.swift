@@ -1,4 +1,5 @@
 import EtcdWire
+import KVCore
 import RaftCore
 import Replica
 

@@ -38,13 +38,15 @@ extension WatchHub {
     /// Delivers the changes since the last call to the synced watchers. Call this before any of
     /// them is compacted. If they take more than one step, the hub is busy afterwards.
     public mutating func publish(
-        changesOf store: borrowing Store, into deliveries: inout [WatchDelivery]
+        changesOf store: borrowing Store, allowance: Allowance? = nil,
+        into deliveries: inout [WatchDelivery]
     ) {
         precondition(review == nil, "the store must not change during a review")
         revision = store.revision
         var visits: Int = limits.visits
         while publishedRevision < revision {
-            guard match(in: store, &visits), deliverMatches(&visits, into: &deliveries) else {
+            guard match(in: store, &visits), deliverMatches(&visits, allowance, into: &deliveries)
+            else {
                 return Bound.watchPublishing.reached()
             }
         }
@@ -121,11 +123,11 @@ extension WatchHub {
 
     /// Returns true once the revision is published.
     private mutating func deliverMatches(
-        _ visits: inout Int, into deliveries: inout [WatchDelivery]
+        _ visits: inout Int, _ allowance: Allowance?, into deliveries: inout [WatchDelivery]
     ) -> Bool {
         while matches.deliveredCount < matches.served.count {
             guard visits > 0 else { return false }
-            deliverMatches(of: matches.served[matches.deliveredCount], into: &deliveries)
+            deliverMatches(of: matches.served[matches.deliveredCount], allowance, into: &deliveries)
             matches.deliveredCount += 1
             visits -= 1
         }
@@ -138,11 +140,15 @@ extension WatchHub {
     }
 
     private mutating func deliverMatches(
-        of watcher: Watcher, into deliveries: inout [WatchDelivery]
+        of watcher: Watcher, _ allowance: Allowance?, into deliveries: inout [WatchDelivery]
     ) {
         guard watcher.isSynced, !watcher.isCanceled else { return }
         let stream: WatchStream = watcher.stream
         guard !stream.isPaused else { return fallBehind(watcher) }
+        if let allowance, watcher.batch.byteCount > allowance(watcher.client) {
+            watcher.neededBytes = watcher.batch.byteCount
+            return fallBehind(watcher)
+        }
         let isStreamServed: Bool = stream.publishedBytes(inTurn: turn) >= limits.streamBytes
         guard !isStreamServed, publishedBytes < limits.fanOutBytes else {
             (isStreamServed ? Bound.watchStream : .watchFanOut).reached()
@@ -160,6 +166,7 @@ extension WatchHub {
     /// Makes a watcher catch up, beginning with the revision that is being published.
     private mutating func fallBehind(_ watcher: Watcher) {
         desynchronize(watcher, from: publishedRevision + 1)
+        watcher.isFarBehind = matches.byteCount >= limits.streamBytes
         enqueue(watcher)
     }
 

@@ -16,8 +16,12 @@ import EtcdWire
 /// It is `@unchecked Sendable` because it has one owner at a time, and its watchers are reachable
 /// only through it, so they move between threads together.
 public struct WatchHub: ~Copyable, @unchecked Sendable {
+    /// Returns the size of the largest batch that a client may get while memory is short. A watcher
+    /// with a larger one waits for `allowancesGrew`.
+    public typealias Allowance = (ClientID) -> Int
+
     /// Whether watchers wait for `catchUp`.
-    public var needsCatchUp: Bool { queueStart < queue.count || suspended != nil }
+    public var needsCatchUp: Bool { !queue.isEmpty || suspended != nil }
 
     /// Whether closed streams wait for `sweep`.
     public var needsSweep: Bool { !closedStreams.isEmpty }
@@ -47,10 +51,13 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
     private(set) var index = WatchIndex()
     /// All watchers, including those of closed streams.
     var watchers: WatcherList = WatcherList()
-    private var queue: [Watcher] = []
-    private var queueStart = 0
+    private var queue: FairQueue<Watcher> = FairQueue()
     /// The watcher whose replay stopped within a revision. It is served before the queue.
     private var suspended: Watcher?
+    /// The allowance with which that replay began, and may finish.
+    private var suspendedAllowance: Int = 0
+    /// Queued watchers that are set aside, because their next batch exceeds their allowance.
+    private var deferred: [Watcher] = []
     /// Bytes published to all streams since the owner took deliveries.
     var publishedBytes = 0
     /// Events matched since the owner took deliveries.
@@ -93,7 +100,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
     /// appended to `deliveries`.
     public mutating func create(
         stream: UInt64, _ request: WatchCreateRequest, by principal: Principal? = nil,
-        store: borrowing Store, into deliveries: inout [WatchDelivery]
+        client: ClientID = 0, store: borrowing Store, into deliveries: inout [WatchDelivery]
     ) -> CreateResult {
         func refuse(_ reason: String) -> CreateResult {
             self.reject(stream: stream, reason, into: &deliveries)
@@ -117,6 +124,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
             stream: state, id: id, request: request, by: principal, range: range,
             next: request.startRevision == 0 ? revision + 1 : request.startRevision)
         watcher.stagedValues = stagedValues
+        watcher.client = client
         deliver(.created, to: watcher, into: &deliveries)
         state.add(watcher, at: revision)
         watchers.add(watcher)
@@ -191,14 +199,22 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
         for watcher in state.ordered where !watcher.isSynced { enqueue(watcher) }
     }
 
+    /// Lets the watchers that have exceeded their allowance try again.
+    public mutating func allowancesGrew() {
+        for watcher in deferred { append(watcher) }
+        deferred = []
+    }
+
     // MARK: Work in steps
 
     /// Continues a publication or a review, and then the progress notifications.
-    public mutating func step(store: borrowing Store, into deliveries: inout [WatchDelivery]) {
+    public mutating func step(
+        store: borrowing Store, allowance: Allowance? = nil, into deliveries: inout [WatchDelivery]
+    ) {
         if review != nil {
             reviewSome(in: store, into: &deliveries)
         } else if publishedRevision < revision {
-            publish(changesOf: store, into: &deliveries)
+            publish(changesOf: store, allowance: allowance, into: &deliveries)
         }
         sendDueProgress(into: &deliveries)
     }
@@ -207,6 +223,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
 
     private mutating func synchronize(_ watcher: Watcher) {
         watcher.isSynced = true
+        watcher.isFarBehind = false
         watcher.stream.unsyncedCount -= 1
         index.insert(watcher)
     }
@@ -223,23 +240,24 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
     mutating func enqueue(_ watcher: Watcher) {
         guard !watcher.isQueued else { return }
         watcher.isQueued = true
-        queue.append(watcher)
+        append(watcher)
+    }
+
+    /// A client's watchers that are far behind take turns as a group of their own. They then do not
+    /// delay one that needs a single short turn, even behind the same proxy.
+    private mutating func append(_ watcher: Watcher) {
+        queue.append(watcher, for: watcher.isFarBehind ? ~watcher.client : watcher.client)
+    }
+
+    private mutating func setAside(_ watcher: Watcher) {
+        watcher.neededBytes = max(watcher.neededBytes, watcher.batch.byteCount)
+        (watcher.batch, watcher.suspendedAt, watcher.isQueued) = (EventBatch(), nil, true)
+        deferred.append(watcher)
     }
 
     private mutating func dequeue() -> Watcher? {
-        if let watcher = suspended.take() {
-            watcher.isQueued = false
-            return watcher
-        }
-        guard queueStart < queue.count else { return nil }
-        let watcher = queue[queueStart]
-        watcher.isQueued = false
-        queueStart += 1
-        if queueStart > 64 && queueStart * 2 > queue.count {
-            Bound.watchQueueShortened.reached()
-            queue.removeFirst(queueStart)
-            queueStart = 0
-        }
+        let watcher: Watcher? = suspended.take() ?? queue.popFirst()
+        watcher?.isQueued = false
         return watcher
     }
 
@@ -310,7 +328,8 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
 
     /// Replays missed events to unsynced watchers, about `maxBytes` in total.
     public mutating func catchUp(
-        store: borrowing Store, maxBytes: Int, into deliveries: inout [WatchDelivery]
+        store: borrowing Store, maxBytes: Int, allowance: Allowance? = nil,
+        into deliveries: inout [WatchDelivery]
     ) -> CatchUpResult {
         guard !isBusy else { return .more }
         var bytes = 0
@@ -327,20 +346,36 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
                 cancel(watcher, compactedAt: store.compactedRevision, into: &deliveries)
                 continue
             }
+            let allowed: Int = max(
+                allowance?(watcher.client) ?? .max,
+                watcher.suspendedAt == nil ? 0 : suspendedAllowance)
+            guard watcher.neededBytes <= allowed else {
+                scanned += 1
+                setAside(watcher)
+                continue
+            }
+            // A batch ends with a whole revision, for which half of the allowance is left.
             var turn = CatchUpTurn(
-                watcher: watcher, through: revision, limits, byteLimit: maxBytes - bytes,
+                watcher: watcher, through: revision, limits,
+                byteLimit: min(maxBytes - bytes, allowed / 2 + 1),
                 scanLimit: limits.changes - scanned)
             store.replay(&turn, limits)
             bytes += turn.bytes
+            watcher.isFarBehind = turn.bytes >= limits.rowBytes || watcher.isFarBehind
             scanned += max(1, turn.scanned)
+            guard watcher.batch.byteCount <= allowed else {
+                setAside(watcher)
+                continue
+            }
             guard watcher.suspendedAt == nil else {
                 // Serve it first in the next round, so that only one watcher holds a partial
                 // revision.
                 watcher.isQueued = true
-                suspended = watcher
+                (suspended, suspendedAllowance) = (watcher, allowed)
                 break
             }
             watcher.nextRevision = turn.nextRevision
+            watcher.neededBytes = 0
             if !watcher.batch.isEmpty {
                 deliverBatch(of: watcher, through: turn.nextRevision - 1, into: &deliveries)
             }

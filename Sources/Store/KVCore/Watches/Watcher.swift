@@ -35,6 +35,12 @@ final class Watcher {
     var batch: EventBatch = EventBatch()
     /// The number of the change at which a replay that stopped within a revision resumes.
     var suspendedAt: Int?
+    /// The size that its next batch is known to reach, after one exceeded its allowance.
+    var neededBytes: Int = 0
+    /// The connection in whose turns and within whose allowance it catches up.
+    var client: ClientID = 0
+    /// Whether it is known to have much to catch up on.
+    var isFarBehind: Bool = false
 
     init(
         stream: WatchStream, id: Int64, request: WatchCreateRequest, by principal: Principal?,

@@ -31,6 +31,14 @@ extension NodeState {
         guard let request = read.request else {
             preconditionFailure("a queued read must have a request ID")
         }
+        var lane: RequestQueue.Lane = lane
+        // Turns count requests, so a small value must not take them with large ones.
+        if lane == .smallReads, case .range(let range) = read.kind,
+            let bytes = responseBytes(of: [.range(range.value)], by: read.principal, upTo: .max),
+            isBulk(Work.of(bytes: bytes))
+        {
+            lane = .bulkReads
+        }
         queue.add(.read(read), to: lane, request: request, client: read.client, deadline: deadline)
     }
 
@@ -41,22 +49,54 @@ extension NodeState {
         enqueue(read, in: kind.lane ?? .bulkReads, deadline: deadline(of: request))
     }
 
-    /// False if the response to a read is known to be small.
-    func mayBeLarge(_ read: PendingRead) -> Bool {
-        guard case .range(let range) = read.kind else { return read.kind.lane == .bulkReads }
-        let small: RangeBounds = RangeBounds(
+    /// The size up to which a write's response is built at once. The shell paces a larger one.
+    var responseBounds: RangeBounds {
+        guard queue.isMemoryFull else { return settings.directRange }
+        return RangeBounds(
             visits: settings.directRange.visits,
-            bytes: min(
-                settings.directRange.bytes, settings.scheduling.smallRequestWork * Work.bytesPerUnit
-            ))
-        do throws(EtcdError) {
-            // The last key-value may exceed the bounds.
-            let outcome: RangeOutcome? = try store.range(
-                range.value, within: small, by: read.principal)
-            return outcome.map { isBulk(Work.of(bytes: $0.encodedSizeBound)) } ?? true
-        } catch {
-            return false
+            bytes: min(settings.directRange.bytes, settings.scheduling.minShareBytes))
+    }
+
+    /// False if the response to a read is known to fit into its client's share of a full budget.
+    func mayBeLarge(_ read: PendingRead) -> Bool {
+        let allowance: Int = queue.allowance(of: read.client, settings.scheduling)
+        // A response in steps holds one chunk that is being read and one that is being sent.
+        let fitsInSteps: Bool =
+            queue.shares.share(of: read.client, in: settings.scheduling.keptMemoryBytes) / 2
+            > settings.directRange.bytes
+        let operations: [RequestOperation]
+        if case .range(let range) = read.kind {
+            operations = [.range(range.value)]
+        } else if case .txn(let txn) = read.kind {
+            operations = txn.value.success + txn.value.failure
+        } else {
+            return read.kind.lane == .bulkReads && !fitsInSteps
         }
+        return responseBytes(of: operations, by: read.principal, upTo: allowance)
+            .map { $0 > allowance } ?? !fitsInSteps
+    }
+
+    /// Returns nil if the ranges are too large to be measured at once.
+    private func responseBytes(
+        of operations: [RequestOperation], by principal: Principal?, upTo limit: Int
+    ) -> Int? {
+        let bounds: RangeBounds = RangeBounds(
+            visits: settings.directRange.visits / max(1, operations.count),
+            bytes: min(settings.directRange.bytes, limit))
+        var total: Int = 0
+        for operation in operations {
+            guard case .range(let range) = operation else { return nil }
+            do throws(EtcdError) {
+                // The last key-value may exceed the bounds.
+                guard let outcome = try store.range(range, within: bounds, by: principal) else {
+                    return nil
+                }
+                total += outcome.encodedSizeBound
+            } catch {
+                continue
+            }
+        }
+        return total
     }
 }
 

@@ -3,13 +3,13 @@ import RaftCore
 
 /// Admitted requests that wait for their turn: reads for the `TurnBudget`, writes for their window.
 ///
-/// Each lane serves clients in rotation. A request enters only if it cannot run at once, and leaves
+/// Clients take turns in each lane. A request enters only if it cannot run at once, and leaves
 /// when it runs, when its client cancels it, or at its deadline.
 struct RequestQueue {
     enum Lane: Int, CaseIterable {
         case smallReads
         case bulkReads
-        /// Reads that were found to have a large response while the memory budget was used up.
+        /// Reads whose response exceeded their client's share while the memory budget was full.
         case awaitingMemory
         case smallWrites
         case bulkWrites
@@ -25,13 +25,14 @@ struct RequestQueue {
         let job: Job
     }
 
-    /// Set by the shell while the memory budget is used up. Nothing large is read meanwhile.
+    /// Set by the shell while the memory budget is full.
     var isMemoryFull: Bool = false
+    var shares: MemoryShares = MemoryShares()
     private var items: DeadlineTable<Item> = DeadlineTable(firstNumber: 1)
     private var numbers: [RequestID: UInt64] = [:]
     /// Each lane's queue of numbers in `items`. The numbers of removed requests are skipped.
-    private var lanes: [FairQueue<ClientID, UInt64>] = Lane.allCases.map { _ in FairQueue() }
-    /// Clients that must read their responses before they get more.
+    private var lanes: [FairQueue<UInt64>] = Lane.allCases.map { _ in FairQueue() }
+    /// Connections that must read their responses before they get more.
     private var paused: Set<ClientID> = []
 
     var count: Int { items.count }
@@ -42,7 +43,15 @@ struct RequestQueue {
     @inline(__always)
     func isClear(_ lane: Lane, for client: ClientID) -> Bool {
         (count == 0 || lanes[lane.rawValue].isEmpty) && !isBlocked(lane)
-            && (paused.isEmpty || !paused.contains(client))
+            && (paused.isEmpty || !paused.contains(client.connection))
+    }
+
+    /// Returns the size of the largest response that a client gets while the memory budget is full.
+    func allowance(of client: ClientID, _ settings: SchedulingSettings) -> Int {
+        guard !paused.contains(client.connection) else { return 0 }
+        return max(
+            shares.share(of: client, in: settings.keptMemoryBytes), settings.minShareBytes,
+            settings.smallRequestWork * Work.bytesPerUnit)
     }
 
     /// Whether `popFirst` may find a request.

@@ -16,6 +16,10 @@ public struct SchedulingSettings: Sendable {
     public var maxUnappliedBytes: Int = 64 << 20
     /// The maximum total size of the watch requests that wait for a permission check.
     public var maxHeldWatchBytes: Int = 1 << 20
+    /// The memory that clients divide among themselves while the budget is full.
+    public var keptMemoryBytes: Int = 0
+    /// The smallest share of that memory.
+    public var minShareBytes: Int = 0
 
     /// Creates the default settings.
     public init() {}

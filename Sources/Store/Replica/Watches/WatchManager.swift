@@ -12,6 +12,7 @@ struct WatchManager: ~Copyable {
     private var watchersAreBehind = false
     private var held: HeldWatchRequests = HeldWatchRequests()
     private var progressDeadline: Microseconds
+    private var clients: [WatchStreamID: ClientID] = [:]
 
     init(_ node: borrowing NodeState) {
         hub = WatchHub(revision: node.store.revision, limits: node.settings.workLimits.watches)
@@ -25,7 +26,7 @@ struct WatchManager: ~Copyable {
     func watcherCount(on stream: WatchStreamID) -> Int { hub.watcherCount(on: stream) }
 
     func nextDeadline(_ node: borrowing NodeState) -> Microseconds {
-        if !outbox.isEmpty || mayCatchUp(node) { return min(progressDeadline, node.nextTurn) }
+        if !outbox.isEmpty || mayCatchUp { return min(progressDeadline, node.nextTurn) }
         return hub.needsSweep || hub.needsStep
             ? min(progressDeadline, node.now + Replica.backgroundStepMicroseconds)
             : progressDeadline
@@ -33,11 +34,26 @@ struct WatchManager: ~Copyable {
 
     /// Whether lagging watchers may catch up now. Waiting costs no memory, because their events
     /// stay in the history.
-    private func mayCatchUp(_ node: borrowing NodeState) -> Bool {
-        watchersAreBehind && !outbox.isBacklogged && !hub.isBusy && !node.queue.isMemoryFull
+    private var mayCatchUp: Bool { watchersAreBehind && !outbox.isBacklogged && !hub.isBusy }
+
+    /// While the memory budget is full, a stream gets only what fits into its client's share.
+    @inline(__always)
+    private func allowance(_ node: borrowing NodeState) -> WatchHub.Allowance? {
+        guard node.queue.isMemoryFull else { return nil }
+        let (queue, settings): (RequestQueue, SchedulingSettings) = (
+            node.queue, node.settings.scheduling
+        )
+        return { queue.allowance(of: $0, settings) }
+    }
+
+    mutating func allowancesGrew() {
+        hub.allowancesGrew()
+        if hub.needsCatchUp { watchersAreBehind = true }
     }
 
     // MARK: - Streams
+
+    mutating func open(_ stream: WatchStreamID, for client: ClientID) { clients[stream] = client }
 
     mutating func pause(_ stream: WatchStreamID) { hub.pause(stream: stream) }
 
@@ -49,6 +65,7 @@ struct WatchManager: ~Copyable {
     mutating func close(_ stream: WatchStreamID) {
         hub.closeStream(stream)
         _ = held.remove(stream)
+        clients[stream] = nil
     }
 
     /// Runs on the timer rather than on each close, because a connection closes many streams at
@@ -126,7 +143,8 @@ struct WatchManager: ~Copyable {
                 return isCertain
             }
             _ = hub.create(
-                stream: stream, create, by: principal, store: node.store, into: &outbox.deliveries)
+                stream: stream, create, by: principal, client: clients[stream] ?? 0,
+                store: node.store, into: &outbox.deliveries)
             watchersAreBehind = true
         case .cancel(let id): hub.cancel(stream: stream, watchID: id, into: &outbox.deliveries)
         case .progress: hub.progress(stream: stream, into: &outbox.deliveries)
@@ -177,7 +195,7 @@ struct WatchManager: ~Copyable {
             hub.advance(to: node.store.revision)
         } else if node.store.revision > hub.revision {
             let earlier: Int = outbox.deliveries.count
-            hub.publish(changesOf: node.store, into: &outbox.deliveries)
+            hub.publish(changesOf: node.store, allowance: allowance(node), into: &outbox.deliveries)
             node.budget.spend(outbox.deliveries.count - earlier, on: .apply)
             noteWork(&node)
         }
@@ -191,7 +209,7 @@ struct WatchManager: ~Copyable {
     /// See `WatchHub.step`.
     mutating func step(_ node: inout NodeState) {
         guard hub.needsStep else { return }
-        hub.step(store: node.store, into: &outbox.deliveries)
+        hub.step(store: node.store, allowance: allowance(node), into: &outbox.deliveries)
         noteWork(&node)
     }
 
@@ -208,11 +226,11 @@ struct WatchManager: ~Copyable {
 
     mutating func deliver(_ node: inout NodeState) {
         guard watchersAreBehind || !outbox.isEmpty, node.budget.allows(.watches) else { return }
-        if mayCatchUp(node) {
+        if mayCatchUp {
             watchersAreBehind =
                 hub.catchUp(
                     store: node.store, maxBytes: node.budget.share * Work.bytesPerUnit,
-                    into: &outbox.deliveries)
+                    allowance: allowance(node), into: &outbox.deliveries)
                 == .more
             node.budget.spend(Work.of(keys: hub.scannedChanges), on: .watches)
             if watchersAreBehind { Bound.watchCatchUp.reached() }

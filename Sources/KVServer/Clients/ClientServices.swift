@@ -1,0 +1,116 @@
+import EtcdWire
+import Logging
+import NIOCore
+import Replica
+
+/// Creates and connects the components that serve clients, and shuts them down.
+final class ClientServices {
+    let service: EtcdService
+    let admission: Admission
+    let sessions: ClientSessions
+    let downloads: SnapshotDownloads
+    private let replica: ReplicaLoop
+    private let ranges: RangeRequests
+    private let passwords: PasswordVerifier
+    private let idleConnections: IdleConnections
+
+    init(
+        replica: ReplicaLoop, host: HostMonitor, requestObserver: RequestObserver,
+        configuration: ServerConfiguration, drainedBytes: Int, logger: Logger
+    ) {
+        let loop: any EventLoop = replica.loop
+        let budget: MemoryBudget = MemoryBudget(
+            limitBytes: configuration.clientMemoryBytes, loop: loop, logger: logger
+        ) { replica.submitAfterPolling($0) }
+        budget.evictions.isWorkWaiting = {
+            replica.status.queuedRequests > 0 || replica.counts.slowWatches > 0
+        }
+        let outbox: ClientOutbox = ClientOutbox(
+            nodeName: configuration.name, requestObserver: requestObserver)
+        let tokens: TokenAuthenticator = TokenAuthenticator(
+            replica: replica, provider: configuration.auth.tokenProvider,
+            ttl: configuration.auth.tokenTTL)
+        let requireLeader: RequireLeaderPolicy = RequireLeaderPolicy(
+            loop: loop,
+            electionTimeout: .microseconds(
+                Int64(configuration.replica.raft.electionTimeoutMicroseconds)))
+        self.replica = replica
+        ranges = Self.ranges(of: replica, within: budget, drainedBytes: drainedBytes)
+        passwords = PasswordVerifier(loop: loop, cost: configuration.auth.bcryptCost)
+        downloads = SnapshotDownloads(
+            sendsEtcdFormat: configuration.sendsEtcdSnapshots, budgetBytes: budget.limitBytes,
+            logger: logger)
+        sessions = ClientSessions(
+            budget: budget, usageTable: UsageTable(loop: loop), outbox: outbox, ranges: ranges)
+        idleConnections = IdleConnections(loop: loop, logger: logger) { [sessions] in sessions.all }
+        admission = Admission(
+            tokens: tokens, requireLeader: requireLeader,
+            rateLimiter: RateLimiter(configuration.rateLimits, loop: loop),
+            certificatesNameUsers: configuration.tls.certificatesNameUsers)
+        let auth: AuthRequests = AuthRequests(
+            replica: replica, passwords: passwords, tokens: tokens)
+        let details: StatusDetails = StatusDetails(
+            replica: replica, host: host, sessions: sessions,
+            emptyPasswords: EmptyPasswordScan(replica: replica, logger: logger))
+        service = EtcdService(
+            sessions: sessions, admission: admission, outbox: outbox, logger: logger
+        ) {
+            [ranges, downloads] route -> any RequestHandler in
+            switch route {
+            case .replica(let kind):
+                UnaryRequests(
+                    kind, replica: replica, ranges: ranges, requestObserver: requestObserver)
+            case .local(let call): LocalRequests(call, details: details, outbox: outbox)
+            case .auth: DeferredRequests(auth.received)
+            case .valueCheck: DeferredRequests { replica.checkValues($0, for: $2) }
+            case .keepAlive: KeepAliveStreams(replica: replica, outbox: outbox)
+            case .watch: WatchStreams(replica: replica, outbox: outbox, drainedBytes: drainedBytes)
+            case .coordination: CoordinationRequests(replica: replica, outbox: outbox)
+            case .healthWatch: HealthWatches()
+            case .snapshot: SnapshotRequests(replica: replica, downloads: downloads, outbox: outbox)
+            }
+        }
+        requireLeader.endStreams = { [unowned self] in
+            for session in sessions.all {
+                for stream in session.leaderRequiredStreams.sorted() {
+                    service.fail(stream, of: session, RequestFailure(.noLeader))
+                }
+            }
+            outbox.send()
+        }
+        replica.outlets = ReplicaLoop.Outlets(
+            leaderChanged: { requireLeader.leaderChanged(to: $0) }, turnEnded: { outbox.send() })
+    }
+
+    private static func ranges(
+        of replica: ReplicaLoop, within budget: MemoryBudget, drainedBytes: Int
+    ) -> RangeRequests {
+        let streams: RangeStreams = RangeStreams(
+            loop: replica.loop, drainedBytes: drainedBytes, takeView: { replica.view() })
+        streams.hasMemory = { budget.allowsOutput(on: $0) }
+        // With values of 1 MiB, these steps take a quarter of the budget.
+        streams.stepsInFlight = max(streams.stepsInFlight, budget.limitBytes / (4 << 20))
+        return RangeRequests(streams)
+    }
+
+    /// Whether every accepted request has received its response.
+    var isIdle: Bool { replica.pendingRequestCount == 0 && ranges.isIdle && passwords.isIdle }
+
+    /// Rejects new streams, and fails watches, locks and elections, which could stay open forever.
+    func stopAccepting() {
+        for session in sessions.all {
+            for watch in session.watches.values { watch.fail(RequestFailure(.stopped)) }
+            for call in session.coordination.values { call.fail(RequestFailure(.stopped)) }
+            session.connection.shutDownGracefully()
+        }
+    }
+
+    func close() {
+        for session in sessions.all {
+            session.connection.flush()
+            session.connection.close()
+        }
+        ranges.close()
+        passwords.close()
+    }
+}

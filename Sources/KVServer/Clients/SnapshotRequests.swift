@@ -1,0 +1,33 @@
+import EtcdWire
+import HTTP2
+import Replica
+
+/// Authorizes snapshot requests, and queues their downloads.
+final class SnapshotRequests: RequestHandler {
+    private let replica: ReplicaLoop
+    private let downloads: SnapshotDownloads
+    private let outbox: ClientOutbox
+
+    init(replica: ReplicaLoop, downloads: SnapshotDownloads, outbox: ClientOutbox) {
+        (self.replica, self.downloads, self.outbox) = (replica, downloads, outbox)
+    }
+
+    func received(
+        _ message: [UInt8], isLast: Bool, on stream: StreamID, _ tag: StreamTag,
+        of session: ClientSession
+    ) {
+        defer { session.forget(stream) }
+        if let rejection = replica.authorizationError(
+            of: session.principal(on: stream), needsRoot: true)
+        {
+            return session.reject(stream, RequestFailure(rejection))
+        }
+        let download: SnapshotDownload = SnapshotDownload(
+            replica: replica, connection: session.connection, stream: stream, outbox: outbox,
+            account: session.account, queue: downloads)
+        guard !downloads.add(download) else { return }
+        let detail: String =
+            "\(SnapshotDownloads.maxWaiting) snapshot downloads are already queued; retry later"
+        session.reject(stream, RequestFailure(.tooManyRequests, detail: detail))
+    }
+}

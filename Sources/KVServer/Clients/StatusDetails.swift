@@ -1,0 +1,30 @@
+import EtcdWire
+import KVCore
+import Replica
+
+/// Collects the fields that Martlet adds to the response of `Status`.
+struct StatusDetails {
+    let replica: ReplicaLoop
+    let host: HostMonitor
+    let sessions: ClientSessions
+    let emptyPasswords: EmptyPasswordScan
+
+    /// Only root may see which users have an empty password.
+    func report(for principal: Principal?, withClients: Bool) -> MemberDetails {
+        var details: MemberDetails = host.report
+        let budget: MemoryBudget = sessions.budget
+        if withClients { details.clients = sessions.usage(watcherCount: replica.watcherCount) }
+        details.clientMemoryLimitBytes = UInt64(budget.limitBytes)
+        details.clientMemoryBytes = UInt64(budget.usedBytes)
+        details.memoryBudgetBytes = MemoryLimit.current.dataBytes(beside: budget.limitBytes)
+        let status: MemberStatus = replica.status
+        details.isDiskStalled = status.isDiskStalled
+        details.clusterVersion = UInt64(status.clusterVersion)
+        details.clusterVersionLimit = replica.clusterVersionLimit.map(UInt64.init)
+        host.addClusterDetails(&details)
+        if replica.authorizationError(of: principal, needsRoot: true) == nil {
+            details.emptyPasswordUsers = emptyPasswords.users
+        }
+        return details
+    }
+}
