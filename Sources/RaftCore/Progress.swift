@@ -24,6 +24,8 @@ struct Progress: Equatable, Sendable {
     var lastContact: Microseconds
     /// The newest read round that the peer has acknowledged.
     var acknowledgedRound: UInt64 = 0
+    /// The read round in which the last probe was sent.
+    var probeRound: UInt64 = 0
     /// The commit index last sent to the peer.
     var sentCommit: LogIndex = 0
     /// Whether the peer needs commits promptly.

@@ -222,6 +222,7 @@ extension Raft {
         switch progress[peer]!.mode {
         case .probe:
             progress[peer]!.mode = .probe(awaitingResponse: true)
+            progress[peer]!.probeRound = rounds.current
         case .replicate:
             guard let range else { return }
             let bytes = range.reduce(0) { $0 + log.byteCount(at: $1) }
@@ -350,6 +351,9 @@ extension Raft {
         guard progress[peer]!.match < log.lastIndex else { return }
         switch progress[peer]!.mode {
         case .probe(awaitingResponse: true):
+            // A peer that resumes responds to hundreds of old heartbeats at once. They say nothing
+            // about the probe, and each would queue another copy of its entries.
+            guard response.round >= progress[peer]!.probeRound else { return }
             // The peer is alive, but the probe or its response may have been lost.
             progress[peer]!.mode = .probe(awaitingResponse: false)
             replicate(to: peer)
