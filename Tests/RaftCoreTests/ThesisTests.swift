@@ -47,6 +47,30 @@ struct ThesisTests {
         #expect(cluster[1].role == .leader)
     }
 
+    @Test("3.5: a probe is sent again after a new heartbeat's response, but not after an old one's")
+    func probeAfterPause() {
+        var cluster = elected()
+        _ = cluster.propose(1)
+        var leader = cluster[1]
+        func appends(after event: RaftCore.Event) -> Int {
+            var effects: [Effect] = []
+            leader.step(event, now: cluster.now)
+            leader.flush(into: &effects)
+            return effects.count {
+                if case .send(let message) = $0, case .append = message.body { true } else { false }
+            }
+        }
+        func response(_ round: UInt64) -> RaftCore.Event {
+            let body = Message.Body.heartbeatResponse(.init(round: round, wantsCommits: false))
+            return .receive(Message(from: 2, to: 1, term: cluster[1].term, body: body))
+        }
+        leader.rounds.beginHeartbeat()
+        let round = leader.rounds.current
+        let events = [.peerConnected(2), response(round - 1), response(round)]
+        let counts = events.map(appends)
+        #expect(counts == [1, 0, 1])
+    }
+
     @Test("3.5: a delayed append does not truncate entries that a newer one added")
     func delayedAppend() throws {
         var cluster = elected()
