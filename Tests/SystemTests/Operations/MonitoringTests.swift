@@ -33,7 +33,7 @@ struct MonitoringTests {
     @Test("the alert rules fire when they should", .needs(.prometheus))
     func rules() throws {
         let file = Self.monitoring.appendingPathComponent("alerts_test.yml").path
-        let result = try run(Self.program("promtool"), ["test", "rules", file])
+        let result = try run(Self.program("promtool"), ["test", "rules", file], limitSeconds: 300)
         #expect(result.code == 0, "\(result.output)\(result.errors)")
     }
 

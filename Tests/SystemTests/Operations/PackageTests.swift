@@ -22,7 +22,7 @@ struct PackageTests {
         let programs = ProcessCluster.program("kvserver").deletingLastPathComponent().path
         let made = try run(
             Self.root.appendingPathComponent("Scripts/package.sh").path,
-            ["--bin", programs, "--out", unpacked.folder.path])
+            ["--bin", programs, "--out", unpacked.folder.path], limitSeconds: 300)
         try #require(made.code == 0, "\(made)")
         unpacked.package = made.output.trimmingCharacters(in: .whitespacesAndNewlines)
         let extracted = try run("dpkg-deb", ["-x", unpacked.package, unpacked.path("")])

@@ -503,8 +503,9 @@ def counts_leases_down(page):
     row = page.until("the lease is there", lambda: next(
         text for text in page.texts(".leases tbody tr") if text.startswith(name)))
     assert "500 s" in row and "/leased/key" in row, row
+    later = int(row.split()[1]) - 2
     page.until("it counts down", lambda: any(
-        text.startswith(name) and "\t497 s" in text for text in page.texts(".leases tbody tr")))
+        text.startswith(name) and int(text.split()[1]) <= later for text in page.texts(".leases tbody tr")))
     revoke_button(page, lease)
     page.click("Delete 1 key")
     page.until("it has ended", lambda: get("/leased/key") is None)
