@@ -66,6 +66,10 @@ struct RestoreSafety {
         fencedRequests.insert(write)
     }
 
+    func observe(hasLeader: Bool, at position: Int) throws(Violation) {
+        try require(!hasLeader || !fenced.contains(position), "a fenced member leads or follows")
+    }
+
     func served(_ request: RequestID) throws(Violation) {
         try require(!fencedRequests.contains(request), "a fenced cluster served a request")
     }

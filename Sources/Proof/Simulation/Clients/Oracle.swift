@@ -83,6 +83,7 @@ public struct Oracle {
     /// The member IDs of every configuration so far, including the initial one.
     private var memberships: Set<Set<UInt64>> = []
     private var removedIDs: Set<MemberID> = []
+    private var latestMembers: [MembershipRecord.Item] = []
     /// The `HashKV` results that members have returned, by revision and compaction.
     private var hashes: [HashedState: UInt32] = [:]
 
@@ -129,6 +130,12 @@ public struct Oracle {
                 throw Violation("Oracle", "entry \(position.label) undoes the removal of a member")
             }
             removedIDs = Set(record.removedIDs)
+            for old in latestMembers where !removedIDs.contains(old.id) {
+                let role: MemberRole? = record.members.first { $0.id == old.id }?.role
+                guard role != old.role, role != .voter else { continue }
+                throw Violation("Oracle", "entry \(position.label) undoes a change of n\(old.id)")
+            }
+            latestMembers = record.members
         }
         switch outcome {
         case .granted(let lease, let seconds):

@@ -180,6 +180,7 @@ extension RestoreRun {
         guard let process = machine.process, !machine.disk.hasLostPower else { return }
         var effects: [ReplicaEffect] = []
         process.replica.handle(event, now: now, into: &effects)
+        try check.observe(hasLeader: process.replica.leader != nil, at: machine.position)
         for effect in effects { try execute(effect, on: machine, process) }
     }
 

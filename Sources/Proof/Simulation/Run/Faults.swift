@@ -282,11 +282,11 @@ extension SimulationRun {
 
     /// Resets a follower's connection while it carries forwarded writes.
     private func breakForwards() {
-        guard let leader = leadingMember,
-            let follower = faults.random.pick(members.filter { $0 !== leader })
-        else { return }
-        sendBurst(follower, share: 1)
-        reset(leader.position, follower.position)
+        guard let leader = leadingMember else { return }
+        for follower in members where follower !== leader {
+            sendBurst(follower, share: 1)
+            reset(leader.position, follower.position)
+        }
     }
 
     /// Partitions the leader after it has replicated part of a burst, then sends it more requests,

@@ -78,6 +78,10 @@ extension Scenario {
             settings.scheduling.writeWindowWork = 1
             settings.requestTimeoutMicroseconds = 15_000_000
         }
+        if random.chance(500) {
+            settings.scheduling.keptMemoryBytes = random.draw(1...20_000)
+            settings.scheduling.minShareBytes = random.draw(1...4_000)
+        }
     }
 
     private mutating func drawWorkLimits(_ random: inout RandomStream) {

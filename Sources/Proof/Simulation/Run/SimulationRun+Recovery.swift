@@ -182,8 +182,11 @@ extension SimulationRun {
             }
         }
         let healthy = members.indices.filter { members[$0].isRunning && members[$0].isTrustworthy }
-        var chosen: [Int] = []
-        for position in random.shuffled(healthy) {
+        // A new term would free the windows of lost writes anyway.
+        var chosen: [Int] = healthy.filter {
+            scenario.network.endsWithBrokenForwards && members[$0] === leadingMember
+        }
+        for position in random.shuffled(healthy) where !chosen.contains(position) {
             let isEnough = configurations.allSatisfy { configuration in
                 let present = configuration.voters.count { chosen.contains(Int($0) - 1) }
                 return configuration.voters.isEmpty || present >= configuration.quorumSize
