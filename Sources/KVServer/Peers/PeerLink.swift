@@ -26,6 +26,8 @@ final class PeerLink {
         case rejected
         /// The peer reported that this member was removed from the cluster.
         case removed
+        /// See `PeerListener.sendBack`.
+        case lagReport([UInt8])
     }
 
     /// The backlog at which a peer is considered to have stopped reading. Raft's flow control
@@ -217,6 +219,7 @@ final class PeerLink {
             meter.addRoundTrip(nanoseconds: (.now() - asked).nanoseconds)
             return
         }
+        if isEstablished, PeerCodec.isLagReport(frame) { return report(.lagReport(frame)) }
         switch PeerWelcome(frame) {
         case .welcome(_, _, let profile, let record):
             isEstablished = true

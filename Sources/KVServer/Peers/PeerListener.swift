@@ -112,6 +112,16 @@ final class PeerListener {
         connections[key]?.channel.close(promise: nil)
     }
 
+    /// Sends a frame on a member's own connection, where no entries queue in this direction.
+    /// Returns false if there is no such connection.
+    func sendBack(_ frame: [UInt8], to member: MemberID) -> Bool {
+        guard let key = mainConnections[member], let channel = connections[key]?.channel,
+            channel.isWritable
+        else { return false }
+        channel.writeAndFlush(PeerFraming.frame(frame), promise: nil)
+        return true
+    }
+
     private var handlerCallbacks: PeerFrameHandler.Callbacks {
         PeerFrameHandler.Callbacks(
             active: { [weak self] channel in self?.opened(channel) },

@@ -125,6 +125,7 @@ final class PeerNetwork {
     }
 
     func send(_ frame: [UInt8], to peer: MemberID) {
+        if PeerCodec.isLagReport(frame), listener?.sendBack(frame, to: peer) == true { return }
         link(to: peer)?.send(frame)
         isUnflushed = true
     }
@@ -210,6 +211,7 @@ final class PeerNetwork {
                 case .processGone: self?.deliver(.peerProcessGone(peer))
                 case .rejected: self?.wasRejected(self?.link(to: peer)?.endpoint ?? endpoint)
                 case .removed: self?.reportRemoval()
+                case .lagReport(let frame): self?.received(frame, from: peer)
                 }
             }
             links.append(link)

@@ -20,9 +20,8 @@ extension Replica {
     /// Whether a backup may take this member's state although its read round has failed. That is
     /// so when no member is known to have more, and when an operator must rescue this very state.
     public func allowsBackup(after failure: RequestFailure) -> Bool {
-        if node.core.leader == nil || corruption.isAlarmed || node.restoreGate.mode != .open {
-            return true
-        }
+        if node.core.leader == nil && node.now >= lag.leaderKnownUntil { return true }
+        if corruption.isAlarmed || node.restoreGate.mode != .open { return true }
         // A leader that cannot commit in its term confirms no reads.
         return node.core.isLeader && node.store.appliedIndex == node.core.commitIndex
             && failure.error != .tooManyRequests

@@ -71,7 +71,7 @@ final class DrillTests {
 
     @Test("clients leave a failed member, or say that they cannot", .needs(.etcdctl), .alone)
     func clients() throws {
-        let names: [String] = ["stalled", "frozen", "cut-off"].map { "clients-\($0)" }
+        let names: [String] = ["stalled", "lagging", "frozen", "cut-off"].map { "clients-\($0)" }
         // The limit leaves room for a busy machine, and is below every other timeout of a client.
         let result = try drill(
             names + ["--seconds", "8"], programs: server.deletingLastPathComponent())

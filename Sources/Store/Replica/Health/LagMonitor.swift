@@ -20,6 +20,9 @@ struct LagMonitor {
     /// The indexes that a majority has applied and this member has not, oldest first.
     private var missing: [(index: LogIndex, dueAt: Microseconds)] = []
     private var behindUntil: Microseconds = 0
+    /// Until when the last report shows that the cluster has a leader. Reports overtake entries, so
+    /// they also arrive while a long append makes this member give up on that leader.
+    private(set) var leaderKnownUntil: Microseconds = 0
 
     // MARK: - Leader
 
@@ -51,11 +54,12 @@ struct LagMonitor {
 
     mutating func majorityApplied(_ index: LogIndex, from leader: MemberID, _ node: inout NodeState)
     {
-        guard leader == node.core.leader else { return }
+        guard leader == node.core.leader ?? leader else { return }
+        let timeout: Microseconds = node.settings.raft.electionTimeoutMicroseconds
+        leaderKnownUntil = node.now + timeout
         let applied: LogIndex = node.store.appliedIndex
         node.effects.append(.sendPeer(to: leader, frame: PeerCodec.encode(.applied(applied))))
         guard index > max(applied, missing.last?.index ?? 0) else { return }
-        let timeout: Microseconds = node.settings.raft.electionTimeoutMicroseconds
         missing.append((index, node.now + Self.overdueElectionTimeouts * timeout))
         nextDeadline = min(nextDeadline, node.now + timeout / Self.reviewsPerElectionTimeout)
     }
@@ -76,7 +80,8 @@ struct LagMonitor {
 
         let isActive: Bool = node.core.isLeader || !missing.isEmpty || node.now < behindUntil
         nextDeadline = isActive ? node.now + timeout / Self.reviewsPerElectionTimeout : .max
-        let isBehind: Bool = leader != nil && node.now < behindUntil
+        let isLed: Bool = leader != nil || !node.core.isLeader && node.now < leaderKnownUntil
+        let isBehind: Bool = isLed && node.now < behindUntil
         guard isBehind != node.isBehind else { return false }
         node.isBehind = isBehind
         node.effects.append(.behindChanged(isBehind ? node.lagRefusal.detail : nil))

@@ -468,3 +468,10 @@ extension ByteReader {
         }
     }
 }
+
+extension PeerCodec {
+    /// Whether a frame tells a follower of its lag, and so must not wait behind the entries for it.
+    package static func isLagReport(_ frame: [UInt8]) -> Bool {
+        frame.first == Tag.majorityApplied.rawValue
+    }
+}
