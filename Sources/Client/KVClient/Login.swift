@@ -56,7 +56,7 @@ actor Login {
     private func begin(at endpoint: Int) -> Task<Token, any Error> {
         let task = Task {
             defer { running[endpoint] = nil }
-            let text = try await logIn(at: endpoint)
+            let text = try await logIn(preferring: endpoint)
             count += 1
             let token = Token(number: count, text: text)
             newest = token
@@ -64,6 +64,19 @@ actor Login {
         }
         running[endpoint] = task
         return task
+    }
+
+    /// A member that is behind refuses logins, but accepts another's token for its status.
+    private func logIn(preferring endpoint: Int) async throws(FailedAttempt) -> String? {
+        do throws(FailedAttempt) {
+            return try await logIn(at: endpoint)
+        } catch {
+            for other in pool.endpoints.indices
+            where other != endpoint && error.cause.isMemberBehind {
+                if let token = try? await logIn(at: other) { return token }
+            }
+            throw error
+        }
     }
 
     private func logIn(at endpoint: Int) async throws(FailedAttempt) -> String? {

@@ -34,6 +34,7 @@ final class ClientServices {
             loop: loop,
             electionTimeout: .microseconds(
                 Int64(configuration.replica.raft.electionTimeoutMicroseconds)))
+        requireLeader.isBehind = { [unowned replica] in replica.lagReason != nil }
         self.replica = replica
         ranges = Self.ranges(of: replica, within: budget, drainedBytes: drainedBytes)
         passwords = PasswordVerifier(loop: loop, cost: configuration.auth.bcryptCost)

@@ -7,7 +7,8 @@ import Replica
 ///
 /// An ordinary election must not fail them, because a client that reopens its stream immediately
 /// would fail again and give up permanently. New streams are therefore rejected after one election
-/// timeout without a leader, and open streams end after three.
+/// timeout without a leader, and open streams end after three. A member that is behind knows that
+/// there is a leader, and refuses with an error that clients retry elsewhere.
 final class RequireLeaderPolicy {
     private static let electionTimeoutsBeforeFailure: Int64 = 3
 
@@ -15,6 +16,7 @@ final class RequireLeaderPolicy {
     private let electionTimeout: TimeAmount
     /// Fails the open streams that require a leader.
     var endStreams: () -> Void = {}
+    var isBehind: () -> Bool = { false }
     /// The time at which the leader was lost; nil while there is a leader.
     private var lostAt: NIODeadline?
 
@@ -25,7 +27,9 @@ final class RequireLeaderPolicy {
     }
 
     /// Whether a new stream that requires a leader is rejected.
-    var rejectsNewStreams: Bool { lostAt.map { loop.now - $0 >= electionTimeout } ?? false }
+    var rejectsNewStreams: Bool {
+        lostAt.map { loop.now - $0 >= electionTimeout && !isBehind() } ?? false
+    }
 
     func leaderChanged(to leader: MemberID?) {
         guard leader == nil else {

@@ -95,9 +95,8 @@ final class SnapshotDownload {
                     "sending a snapshot that may lack recent writes: no quorum has confirmed it")
                 write()
             case .failure(let failure):
-                let detail: String =
-                    "this member may lack recent writes, so save from another: \(failure.detail)"
-                outbox.reject(stream, RequestFailure(.memberBehind, detail: detail), on: connection)
+                let refusal: RequestFailure = RequestFailure(.staleBackup, detail: failure.detail)
+                outbox.reject(stream, refusal, on: connection)
                 connection.flush()
                 queue.finished()
             }
@@ -205,4 +204,10 @@ final class SnapshotDownload {
         replica.inBackground { [source] disk in source.close(on: &disk) }
         queue.finished()
     }
+}
+
+extension EtcdError {
+    /// `etcdctl snapshot save` has one endpoint, and would retry `UNAVAILABLE` there without end.
+    fileprivate static let staleBackup: EtcdError = EtcdError(
+        code: .aborted, message: "martlet: this member may lack recent writes; save from another")
 }

@@ -51,7 +51,9 @@ struct SnapshotSource {
                     Output.printError("warning: \(client.endpoints[index]): \(warning)")
                 }
                 return value
-            } catch let error as KVClientError where error.isRetryable && canRetry() {
+            } catch let error as KVClientError
+                where (error.isRetryable || error.kind == .refused(.aborted)) && canRetry()
+            {
                 fail(error)
                 return nil
             }

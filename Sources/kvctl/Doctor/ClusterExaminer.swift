@@ -76,22 +76,28 @@ struct ClusterExaminer: Sendable {
         }
     }
 
-    private func client(_ endpoint: Endpoint) -> KVClient {
+    private func client(_ endpoint: Endpoint, loginAt others: [Endpoint] = []) -> KVClient {
         KVClient(
             KVClientConfiguration(
-                endpoints: [endpoint], dialTimeout: dialTimeout, commandTimeout: callTimeout,
+                endpoints: [endpoint] + others, dialTimeout: dialTimeout,
+                commandTimeout: callTimeout,
                 userAgent: "kvctl", tls: tls, user: user),
             eventLoops: eventLoops)
     }
 
-    private func query(_ endpoint: Endpoint) async -> Result<EndpointReport, ClosedPort> {
-        let client = client(endpoint)
+    private func query(_ endpoint: Endpoint, loginAt others: [Endpoint] = []) async -> Result<
+        EndpointReport, ClosedPort
+    > {
+        let client = client(endpoint, loginAt: others)
         let result: Result<EndpointReport, ClosedPort>
         let started = ContinuousClock.now
         do throws(KVClientError) {
             result = .success(try await query(client))
         } catch {
-            result = .failure(await explain(error, at: endpoint, after: .now - started))
+            result =
+                error.isMemberBehind && others.isEmpty
+                ? await query(endpoint, loginAt: endpoints)
+                : .failure(await explain(error, at: endpoint, after: .now - started))
         }
         await client.shutdown()
         return result
@@ -105,6 +111,10 @@ struct ClusterExaminer: Sendable {
             ClosedPort(url: endpoint.description, cause: cause, obstacle: obstacle)
         }
         if Self.isLoginFailure(error) { return port(.login) }
+        // Of the requests that can end a query, only the login needs a current member.
+        if user != nil, error.isMemberBehind || error.description.contains("needs a leader") {
+            return port(.login, "a login needs a member that is current and has a leader")
+        }
         // A plaintext server can treat a TLS ClientHello as an incomplete request and wait
         // silently.
         let isSecure: Bool = endpoint.isSecure ?? (tls != KVClientTLS())

@@ -42,6 +42,14 @@ struct Diagnosis {
         let needed = voters.count / 2 + 1
         let present = voters.filter { $0.response != nil }
         let count = "\(present.count) of \(voters.count) voters respond"
+        // A stalled member still confirms reads.
+        let storing: Int = present.count { $0.response?.report.isDiskStalled != true }
+        if present.count >= needed, storing < needed {
+            return Finding(
+                check: .quorum, verdict: .wrong,
+                text: "\(count), but only \(storing) can store writes, and the quorum is \(needed)",
+                remedies: voters.filter { $0.response == nil }.flatMap(recoveryRemedies))
+        }
         if isServing {
             let leader =
                 cluster.members.first { $0.isLeader }.map { ", \($0.name) is the leader" } ?? ""
