@@ -142,25 +142,58 @@ private final class Sources: Sendable {
 
     static func follow(_ followed: SubscriberRange) -> (AsyncStream<Update>, Sources) {
         let (stream, notices) = AsyncStream<Update>.makeStream()
-        let ranges: [(Origin, KeyRange)] = [
-            (.stable, followed.range), (.rollouts, .prefix(ReservedKeys.rollouts)),
-        ]
-        let tasks = ranges.map { origin, range in
-            Task {
-                let updates: RetriedRange<FollowedRange> = followed.client.follow(range)
-                    .retryingRejections(backoff: .afterUsualRejection)
-                for await var update in updates {
-                    if origin == .rollouts, case .interrupted(let error) = update,
-                        error.kind == .refused(.permissionDenied)
-                    {
-                        followed.rolloutsDenied(error)
-                        update = .state([], revision: 0)
-                    }
-                    notices.yield(Update(origin: origin, content: update))
-                }
+        let stable: Task<Void, Never> = Task {
+            for await update in updates(of: followed.range, followed) {
+                notices.yield(Update(origin: .stable, content: update))
             }
         }
-        return (stream, Sources(tasks))
+        let rollouts: Task<Void, Never> = Task {
+            var withFailures: Bool = false
+            while !Task.isCancelled {
+                await followRollouts(followed, withFailures: withFailures) {
+                    notices.yield(Update(origin: .rollouts, content: $0))
+                }
+                withFailures.toggle()
+            }
+        }
+        return (stream, Sources([stable, rollouts]))
+    }
+
+    private static func updates(
+        of range: KeyRange, _ followed: SubscriberRange
+    ) -> RetriedRange<FollowedRange> {
+        followed.client.follow(range).retryingRejections(backoff: .afterUsualRejection)
+    }
+
+    /// Follows the rollouts for as long as `withFailures` is what the subscriber needs. Failure
+    /// reports sort first, so one range serves either way, and no revision arrives in parts.
+    private static func followRollouts(
+        _ followed: SubscriberRange, withFailures: Bool, _ deliver: (RangeUpdate) -> Void
+    ) async {
+        let range: KeyRange = .range(
+            withFailures ? ReservedKeys.rollouts : ReservedKeys.rolloutRecords,
+            KeyRange.prefixEnd(ReservedKeys.rollouts))
+        var view: SubscriberView = SubscriberView(followed.subscriber, followed.range)
+        for await update in updates(of: range, followed) {
+            switch update {
+            case .state(let pairs, _): view.replaceRollouts(with: pairs)
+            case .changes(let events, _): _ = view.applyRollouts(events)
+            case .interrupted(let error) where error.kind == .refused(.permissionDenied):
+                followed.rolloutsDenied(error)
+                deliver(.state([], revision: 0))
+                continue
+            case .interrupted, .resumed:
+                deliver(update)
+                continue
+            }
+            _ = view.takeChanges()
+            guard view.dependsOnFailures == withFailures else {
+                // Without its failure reports, a stopped rollout would seem to run.
+                if withFailures { deliver(update) }
+                return
+            }
+            deliver(update)
+        }
     }
 }
 

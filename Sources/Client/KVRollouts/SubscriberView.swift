@@ -113,9 +113,23 @@ struct SubscriberView {
 
     // MARK: - The effective view
 
+    private func isTargeted(by rollout: Rollout) -> Bool {
+        !rollout.isDraft && rollout.target.includes(subscriber, salt: rollout.salt)
+    }
+
+    private func hasValues(from rollout: Rollout) -> Bool {
+        values.keys.contains { $0.starts(with: rollout.prefix) && range.contains([UInt8]($0)) }
+    }
+
+    /// Whether a failure report could change the view.
+    var dependsOnFailures: Bool {
+        rollouts.values.map(\.rollout).contains {
+            $0.stopsOnFailure && isTargeted(by: $0) && hasValues(from: $0)
+        }
+    }
+
     private func isRunning(_ running: Running) -> Bool {
-        !running.rollout.isDraft
-            && running.rollout.target.includes(subscriber, salt: running.rollout.salt)
+        isTargeted(by: running.rollout)
             && !(running.rollout.stopsOnFailure
                 && failures.values.contains { $0.rollout == running.revision })
     }
@@ -134,12 +148,8 @@ struct SubscriberView {
     /// The rollouts that contribute values to the view.
     var visibleRollouts: Set<DeliveredRollout> {
         Set(
-            rollouts.values.filter { running in
-                isRunning(running)
-                    && values.keys.contains {
-                        $0.starts(with: running.rollout.prefix) && range.contains([UInt8]($0))
-                    }
-            }.map { DeliveredRollout(prefix: $0.rollout.prefix, revision: $0.revision) })
+            rollouts.values.filter { isRunning($0) && hasValues(from: $0.rollout) }
+                .map { DeliveredRollout(prefix: $0.rollout.prefix, revision: $0.revision) })
     }
 
     /// The revision of the newest value or rollout that was visible, or of the stable values if

@@ -124,6 +124,7 @@ struct InstanceViewTests {
                     == (isMeant
                         ? ["c/a": "2", "c/b": "1", "c/new": "2"] : ["c/a": "1", "c/b": "1"]))
             #expect(view.visibleRollouts.map(\.revision) == (isMeant ? [6] : []))
+            #expect(view.dependsOnFailures == isMeant)
         }
     }
 
