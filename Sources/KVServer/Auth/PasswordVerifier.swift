@@ -70,23 +70,23 @@ final class PasswordVerifier {
 
 /// A cache of verified passwords, stored as HMACs whose key never leaves this process.
 private final class PasswordCache: Sendable {
-    private static let maxCount: Int = 10_000
+    private static let maxCount: Int = 65_536
 
     private let key: SymmetricKey = SymmetricKey(size: .bits256)
     /// For each user, the bcrypt hash that the password matched, and the password's HMAC.
-    private let entries: Mutex<[[UInt8]: (hash: [UInt8], code: [UInt8])]> = Mutex([:])
+    private let entries: Mutex<BoundedCache<[UInt8], (hash: [UInt8], code: [UInt8])>> = Mutex(
+        BoundedCache(capacity: maxCount))
 
     func contains(_ password: [UInt8], of user: [UInt8], hash: [UInt8]) -> Bool {
-        guard let entry = entries.withLock({ $0[user] }), entry.hash == hash else { return false }
+        guard let entry = entries.withLock({ $0.value(for: user) }), entry.hash == hash else {
+            return false
+        }
         return Secrets.areEqual(entry.code[...], code(for: password)[...])
     }
 
     func insert(_ password: [UInt8], of user: [UInt8], hash: [UInt8]) {
         let code: [UInt8] = code(for: password)
-        entries.withLock { known in
-            if known.count >= Self.maxCount { known.removeAll() }
-            known[user] = (hash, code)
-        }
+        entries.withLock { $0.insert((hash, code), for: user) }
     }
 
     private func code(for password: [UInt8]) -> [UInt8] {

@@ -7,11 +7,12 @@ import ServiceProcess
 /// A token is verified on first use and then cached. With `--auth-token simple`, each use extends
 /// its lifetime. Whether the user still exists, and has permission, is checked elsewhere.
 final class TokenAuthenticator {
-    /// The cache's capacity. Further tokens are verified on each use, and expire at their original
-    /// time.
+    /// The cache's capacity. An evicted token is verified again, and expires at its original time.
     private static let maxCachedTokens = 65_536
     /// A cached token is verified again after this time, however late it expires.
     private static let maxCacheMilliseconds: UInt64 = 3_600_000
+    /// How often a token that its connection remembers is looked up, so that the cache keeps it.
+    private static let lookupInterval: TimeAmount = .seconds(1)
 
     /// A verified token in the cache.
     final class CachedToken {
@@ -19,6 +20,7 @@ final class TokenAuthenticator {
         fileprivate let principal: Principal
         /// The time at which the entry expires unless it is used.
         @exclusivity(unchecked) fileprivate var expiry: NIODeadline
+        @exclusivity(unchecked) fileprivate var nextLookup: NIODeadline = .distantPast
 
         fileprivate init(_ token: String, _ principal: Principal, expiry: NIODeadline) {
             (self.token, self.principal, self.expiry) = (token, principal, expiry)
@@ -29,7 +31,7 @@ final class TokenAuthenticator {
     private let provider: any TokenProvider
     private let ttl: TimeAmount
     private let isExtendedByUse: Bool
-    private var cache: [String: CachedToken] = [:]
+    private var cache: BoundedCache<String, CachedToken> = BoundedCache(capacity: maxCachedTokens)
 
     init(replica: ReplicaLoop, provider: any TokenProvider, ttl life: TimeAmount) {
         self.replica = replica
@@ -43,30 +45,26 @@ final class TokenAuthenticator {
     /// - Parameter last: The connection's previous token, which saves a cache lookup.
     func principal(of token: String, last: inout CachedToken?) -> Principal {
         let now = replica.loop.now
-        if last.map({ $0.token != token || now >= $0.expiry }) ?? true { last = cache[token] }
+        if last.map({ $0.token != token || now >= $0.nextLookup }) ?? true {
+            last = cache.value(for: token)
+            last?.nextLookup = now + Self.lookupInterval
+        }
         if let entry = last {
             if now < entry.expiry {
                 if isExtendedByUse { entry.expiry = now + ttl }
                 return entry.principal
             }
-            cache[token] = nil
+            cache.remove(token)
+            last = nil
         }
         let wall = WallClock.now / 1_000
         guard let (principal, end) = provider.verify(token, by: replica.auth), end > wall else {
             return .invalidToken
         }
         let rest = TimeAmount.milliseconds(Int64(min(end - wall, Self.maxCacheMilliseconds)))
-        insert(token, CachedToken(token, principal, expiry: now + (isExtendedByUse ? ttl : rest)))
+        let expiry: NIODeadline = now + (isExtendedByUse ? ttl : rest)
+        cache.insert(CachedToken(token, principal, expiry: expiry), for: token)
         return principal
-    }
-
-    private func insert(_ token: String, _ entry: CachedToken) {
-        if cache.count >= Self.maxCachedTokens {
-            let now = replica.loop.now
-            cache = cache.filter { $0.value.expiry > now }
-            guard cache.count < Self.maxCachedTokens else { return }
-        }
-        cache[token] = entry
     }
 
     /// Issues a token for an authenticated user. Returns nil if this member cannot sign tokens.

@@ -6,7 +6,12 @@ import Replica
 
 /// Serves lease keep-alive streams. Each request gets one response, in the order in which the
 /// replica produces them.
+///
+/// Clients repeat a renewal that has no response yet, which multiplies the load just when a member
+/// is slow. A backlogged member therefore lets the repetitions wait, and runs them as one.
 final class KeepAliveStreams: RequestHandler {
+    private static let manyStreams: Int = 512
+
     private let replica: ReplicaLoop
     private let outbox: ClientOutbox
     @exclusivity(unchecked) private var streams = NumberedRing<KeepAliveStream>(firstNumber: 1)
@@ -26,7 +31,8 @@ final class KeepAliveStreams: RequestHandler {
         let number = streams.nextNumber
         return streams.append(
             KeepAliveStream(
-                stream, of: session, timeoutMicroseconds: head.timeoutMicroseconds, outbox: outbox
+                stream, of: session, timeoutMicroseconds: head.timeoutMicroseconds,
+                replica: replica, outbox: outbox
             ) { [unowned self] in _ = streams.remove(number) })
     }
 
@@ -36,11 +42,9 @@ final class KeepAliveStreams: RequestHandler {
         of session: ClientSession
     ) {
         guard let renewals = streams[tag.number] else { return }
-        renewals.pendingCount += 1
         session.recordRenewal(message)
-        replica.call(
-            .leaseKeepAlive, message, by: renewals.principal, account: session.account,
-            timeoutMicroseconds: renewals.timeoutMicroseconds, for: renewals)
+        replica.collectsRenewals = streams.count >= Self.manyStreams
+        renewals.renew(message)
         if isLast { ended(stream, tag, of: session) }
     }
 
@@ -60,6 +64,18 @@ final class KeepAliveStreams: RequestHandler {
 
 /// One lease keep-alive stream.
 private final class KeepAliveStream: ReplicaCaller {
+    /// The member's pending requests from which repetitions are merged, and from which a stream
+    /// may have only `modestCount` pending.
+    private static let backlogCount: Int = 8_192
+    private static let overloadCount: Int = 131_072
+    private static let modestCount: Int = 32
+    /// Merged renewals are not charged to the memory budget, so their responses need a bound.
+    private static let maxMergedCount: UInt64 = 1_024
+
+    private let replica: ReplicaLoop
+    /// For the messages that were submitted during a backlog: how often each has been repeated.
+    private var repetitions: [[UInt8]: UInt64] = [:]
+    private var mergedCount: UInt64 = 0
     private let stream: StreamID
     private let session: ClientSession
     /// The client's timeout for each renewal; nil if it set none.
@@ -74,8 +90,9 @@ private final class KeepAliveStream: ReplicaCaller {
 
     init(
         _ stream: StreamID, of session: ClientSession, timeoutMicroseconds: Microseconds?,
-        outbox: ClientOutbox, forget: @escaping () -> Void
+        replica: ReplicaLoop, outbox: ClientOutbox, forget: @escaping () -> Void
     ) {
+        self.replica = replica
         self.stream = stream
         self.session = session
         self.timeoutMicroseconds = timeoutMicroseconds
@@ -83,11 +100,44 @@ private final class KeepAliveStream: ReplicaCaller {
         self.forget = forget
     }
 
+    func renew(_ message: [UInt8]) {
+        let backlog: Int = replica.pendingRequestCount
+        // A longer message has more than a lease ID, and `RequestContext` might truncate it.
+        if backlog >= Self.backlogCount, message.count <= 16, mergedCount < Self.maxMergedCount {
+            let earlier: UInt64? = repetitions[message]
+            repetitions[message] = earlier.map { $0 + 1 } ?? 0
+            if earlier != nil { return mergedCount += 1 }
+        }
+        guard backlog < Self.overloadCount || pendingCount < Self.modestCount else {
+            let detail: String = "too many lease renewals are pending; use fewer or longer leases"
+            session.reject(stream, RequestFailure(.tooManyRequests, detail: detail))
+            return end()
+        }
+        submit(message, merging: 0)
+    }
+
+    private func submit(_ message: [UInt8], merging count: UInt64) {
+        pendingCount += 1
+        replica.call(
+            .leaseKeepAlive, message, by: principal, account: session.account,
+            timeoutMicroseconds: timeoutMicroseconds, for: self, tag: count)
+    }
+
+    /// - Parameter tag: The number of repetitions that the request stood for, if any.
     func didRespond(_ tag: UInt64, _ message: [UInt8], _ context: RequestContext) {
         guard !isFinished else { return }
         pendingCount -= 1
-        session.traffic.sentBytes &+= UInt64(message.count)
-        session.connection.sendMessage(stream, message)
+        mergedCount -= tag
+        for _ in 0..<max(1, tag) {
+            session.traffic.sentBytes &+= UInt64(message.count)
+            session.connection.sendMessage(stream, message)
+        }
+        // They need a read round that begins after they arrived.
+        if !repetitions.isEmpty, let count = repetitions.removeValue(forKey: context.request),
+            count > 0
+        {
+            submit(context.request, merging: count)
+        }
         finishIfComplete()
         outbox.add(session)
     }

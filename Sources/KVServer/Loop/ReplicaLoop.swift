@@ -58,6 +58,10 @@ final class ReplicaLoop: @unchecked Sendable {
     var outlets: Outlets?
 
     @exclusivity(unchecked) private var requests: [ClientRequest] = []
+    /// Set while so many clients renew leases that a read round for each would be most of the load.
+    @exclusivity(unchecked) var collectsRenewals: Bool = false
+    private var renewals: [ClientRequest] = []
+    private static let renewalDelay: TimeAmount = .milliseconds(10)
     @exclusivity(unchecked) private var events: [ReplicaEvent] = []
     /// Swapped with `events` while they are handled, to reuse both buffers.
     @exclusivity(unchecked) private var spareEvents: [ReplicaEvent] = []
@@ -243,8 +247,18 @@ final class ReplicaLoop: @unchecked Sendable {
             extras: !wantsOrigin ? [] : note.isEmpty ? origin() : note + origin(),
             timeoutMicroseconds: timeoutMicroseconds)
         request.client = account?.id ?? 0
-        submit(request)
+        if collectsRenewals, case .leaseKeepAlive = kind {
+            collect(request)
+        } else {
+            submit(request)
+        }
         return id
+    }
+
+    private func collect(_ renewal: ClientRequest) {
+        renewals.append(renewal)
+        guard renewals.count == 1 else { return }
+        loop.scheduleTask(in: Self.renewalDelay) { self.renewals.takeAll().forEach(self.submit) }
     }
 
     private func submit(_ request: ClientRequest) {
@@ -354,13 +368,16 @@ final class ReplicaLoop: @unchecked Sendable {
             replica.handle(.wallClock(WallClock.now), now: time, into: &effects)
         }
         swap(&events, &spareEvents)
-        for event in spareEvents { replica.handle(event, now: time, into: &effects) }
+        var left: Int = spareEvents.count + requests.count
+        for event in spareEvents {
+            left -= 1
+            replica.handle(event, now: time, isLast: left == 0, into: &effects)
+        }
         spareEvents.removeAll(keepingCapacity: true)
         if !requests.isEmpty {
             // The replica could not cancel a request that it had not received yet.
             if hasCancellations { requests.removeAll { pendingRequests[$0.id] == nil } }
-            let batch = requests
-            requests.removeAll(keepingCapacity: true)
+            let batch: [ClientRequest] = requests.takeAll()
             replica.handle(.requests(batch), now: time, into: &effects)
         }
         hasCancellations = false

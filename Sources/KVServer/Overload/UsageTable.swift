@@ -19,7 +19,8 @@ final class UsageTable {
     final class Row {
         fileprivate let key: Key
         fileprivate var connections: Int = 0
-        fileprivate var lastUsed: NIODeadline = .distantPast
+        /// How often its last connection has left since it joined `idle`; 0 if it is not there.
+        fileprivate var idleCount: Int = 0
         /// The leases renewed in the current and the previous period.
         fileprivate var leases: (current: Set<Int64>, previous: Set<Int64>) = ([], [])
         var traffic: Traffic = Traffic()
@@ -32,7 +33,7 @@ final class UsageTable {
         var user: [UInt8]
     }
 
-    /// The maximum number of rows. Beyond it, the least recently used row without connections is
+    /// The maximum number of rows. Beyond it, a long unused row without connections is
     /// replaced. If there is none, new clients share an overflow row.
     static let maxRows: Int = 1_000
     /// The maximum number of leases tracked per period, across all rows.
@@ -41,6 +42,8 @@ final class UsageTable {
 
     private let loop: any EventLoop
     private var rows: [Key: Row] = [:]
+    /// All rows without connections, and some that have one again.
+    private var idle: CircularBuffer<Row> = CircularBuffer()
     private let overflow: Row = Row(Key(address: "", user: []))
     private var leaseCount: Int = 0
     private var isRotationScheduled: Bool = false
@@ -56,17 +59,23 @@ final class UsageTable {
 
     func leave(_ row: Row) {
         row.connections -= 1
-        row.lastUsed = loop.now
+        guard row !== overflow else { return }
+        noteIfIdle(row)
+    }
+
+    private func noteIfIdle(_ row: Row) {
+        guard row.connections == 0 else { return }
+        if row.idleCount == 0 { idle.append(row) }
+        row.idleCount += 1
     }
 
     private func row(for key: Key) -> Row {
         if let row = rows[key] { return row }
-        if rows.count >= Self.maxRows {
-            let unused = rows.values.lazy.filter { $0.connections == 0 }
-            guard let idlest = unused.min(by: { $0.lastUsed < $1.lastUsed }) else {
-                return overflow
-            }
-            rows[idlest.key] = nil
+        while rows.count >= Self.maxRows {
+            guard let oldest = idle.popFirst() else { return overflow }
+            let wasUsed: Bool = oldest.idleCount > 1 || oldest.connections > 0
+            oldest.idleCount = 0
+            if wasUsed { noteIfIdle(oldest) } else { rows[oldest.key] = nil }
         }
         let row: Row = Row(key)
         rows[key] = row

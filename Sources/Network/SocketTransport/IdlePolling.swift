@@ -14,6 +14,8 @@ package struct IdlePolling {
     package static let defaultLimit = TimeAmount.microseconds(100)
     /// The maximum polling time. A thread that polled longer would hardly ever sleep.
     package static let largestLimit = idleThreshold
+    /// With more sockets, most events come from unrelated quiet clients, and predict no other.
+    static let maxSockets: Int = 2_048
 
     private let limit: TimeAmount
     /// The number of waits that sleep immediately before polling resumes.

@@ -49,6 +49,7 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
     private let inbox = Mutex(Inbox())
     @exclusivity(unchecked) private var thread = pthread_self()
     @exclusivity(unchecked) private var registrations: [Registration?] = []
+    @exclusivity(unchecked) private var registrationCount: Int = 0
     private var generation: UInt32 = 0
     @exclusivity(unchecked) private var tasks: [Task] = []
     @exclusivity(unchecked) private var running: [Task] = []
@@ -113,6 +114,7 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
             registrations[number] = nil
             throw IOError(errnoCode: errno, reason: "epoll_ctl")
         }
+        registrationCount += 1
     }
 
     func change(_ descriptor: Int32, _ interest: UInt32) {
@@ -122,7 +124,7 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
 
     /// Unregisters a descriptor. Call it before closing the descriptor.
     func remove(_ descriptor: Int32) {
-        registrations[Int(descriptor)] = nil
+        if registrations[Int(descriptor)].take() != nil { registrationCount -= 1 }
         _ = control(EPOLL_CTL_DEL, descriptor, 0)
     }
 
@@ -166,7 +168,7 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
         defer { idlePolling.waited(.now() - start) }
         let pollingEnd = min(start + idlePolling.time, timers.first ?? .distantFuture)
         var now = start
-        while now < pollingEnd {
+        while now < pollingEnd, registrationCount <= IdlePolling.maxSockets {
             let count = pollEvents(into: ready, timeout: 0)
             guard count == 0 else { return count }
             sched_yield()

@@ -32,6 +32,7 @@ public struct Store: ~Copyable, @unchecked Sendable {
     /// Counts of the applied changes.
     public internal(set) var activity: StoreActivity = StoreActivity()
     let permissionCache: PermissionCache = PermissionCache()
+    let creationOrders: CreationOrders = CreationOrders()
     @usableFromInline let extensionState: ExtensionState
     var tree: KeyTree<KeyOrder>
     var leasedKeys: KeyTree<LeaseOrder>
@@ -183,7 +184,7 @@ public struct Store: ~Copyable, @unchecked Sendable {
         _ request: RangeRequest, within bounds: RangeBounds, by principal: Principal? = nil
     ) throws(EtcdError) -> RangeOutcome? {
         try RequestValidation.check(request)
-        return try reader.range(request, within: bounds, filter(request.keys, for: principal))
+        return try range(request, on: reader, within: bounds, filter(request.keys, for: principal))
     }
 
     /// Prepares a range of the current state, to be read in steps from a view of this or a later

@@ -1,3 +1,4 @@
+import EtcdWire
 import KVCore
 import RaftCore
 
@@ -77,7 +78,7 @@ extension Replica {
     private mutating func announce(_ envelope: Envelope, _ result: ApplyResult) {
         let index = node.store.appliedIndex
         watches.entryApplied(&node)
-        react(to: result, index: index, term: node.store.appliedTerm)
+        react(to: result, envelope, index: index, term: node.store.appliedTerm)
         writes.complete(envelope, at: index, with: result, &node)
     }
 
@@ -113,7 +114,9 @@ extension Replica {
     }
 
     /// Notifies the components of an applied entry.
-    private mutating func react(to result: ApplyResult, index: LogIndex, term: Term) {
+    private mutating func react(
+        to result: ApplyResult, _ envelope: Envelope, index: LogIndex, term: Term
+    ) {
         switch result.outcome {
         case .compact:
             writes.compactor.compactionApplied()
@@ -141,9 +144,12 @@ extension Replica {
         case .noop:
             leases.expirer.termBegan(now: node.now)
             if node.core.isLeader, term == node.core.term { leases.expirer.start(node) }
-        case .auth: watches.reviewPermissions(&node)
-        case .put, .deleteRange, .largeDeletion, .txn, .will, .historyExpired, .purged, .failure:
-            break
+        case .auth: watches.reviewPermissions(after: AuthEntry.decode(envelope.body)?.change, &node)
+        case .will(let lease): leases.expirer.clock.willCheckpoints.include(lease, node)
+        case .txn where envelope.kind == .confirmedCommit:
+            guard let commit = try? LeaseTransaction(decoding: envelope.body) else { return }
+            leases.expirer.clock.willCheckpoints.include(commit.lease, node)
+        case .put, .deleteRange, .largeDeletion, .txn, .historyExpired, .purged, .failure: break
         }
     }
 

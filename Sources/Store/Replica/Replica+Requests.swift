@@ -128,6 +128,7 @@ extension Replica {
                 node.enqueue(read, in: lane, deadline: deadline)
             }
         }
+        leases.clearCheckpoints(&node, &reads)
     }
 
     /// Serves a read whose turn has come, and charges its work.

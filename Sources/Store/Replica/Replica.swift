@@ -30,6 +30,9 @@ public typealias WatchStreamID = UInt64
 
 /// One member of the cluster. It routes events to its components in a fixed order. Each component
 /// owns its state and its deadline, and receives anything else that it touches as a parameter.
+///
+/// Components are noncopyable. The optimizer could otherwise hold a copy of one across a call, and
+/// each append would then copy a whole table.
 public struct Replica: ~Copyable {
     var node: NodeState
 
@@ -130,8 +133,12 @@ public struct Replica: ~Copyable {
     static let noOrigin = Origin(member: 0, boot: 0, sequence: 0)
 
     /// Handles one event and appends its effects to `sink`.
+    ///
+    /// - Parameter isLast: False if another event follows at once. Forwarded lease requests then
+    ///   leave their effects to it, and share one read round.
     public mutating func handle(
-        _ event: consuming ReplicaEvent, now: Microseconds, into sink: inout [ReplicaEffect]
+        _ event: consuming ReplicaEvent, now: Microseconds, isLast: Bool = true,
+        into sink: inout [ReplicaEffect]
     ) {
         precondition(now >= node.now, "the monotonic clock went backwards")
         if now > node.now { node.budget.beginTurn() }
@@ -153,7 +160,7 @@ public struct Replica: ~Copyable {
             node.queue.isMemoryFull = isFull
             if !isFull { watches.allowancesGrew() }
         case .clientHoldsMemory(let client, let holds):
-            node.queue.shares.set(client, holds: holds)
+            node.queue.clients.shares.set(client, holds: holds)
             if !holds { watches.allowancesGrew() }
         case .watchOpened(let stream, let client): watches.open(stream, for: client)
         case .watch(let stream, let bytes, let principal):
@@ -166,6 +173,7 @@ public struct Replica: ~Copyable {
             watches.close(stream)
         case .peerFrame(let peer, let frame):
             receive(frame, from: peer)
+            if !isLast, PeerCodec.isAboutLease(frame) { return }
         case .peerProfile(let peer, let profile): node.peerProfiles[peer] = profile
         case .directoryRecord(let record): reports.compareDirectory(with: record, &node)
         case .wallClock(let time):

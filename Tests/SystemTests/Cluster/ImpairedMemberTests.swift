@@ -6,9 +6,12 @@ struct ImpairedMemberTests {
     @Test("a follower with a hung disk sends its clients away", .needs(.interceptingSyncs))
     func hungDisk() throws { try impaired(scenario: "hung_disk") }
 
+    @Test("a member that refuses logins is still diagnosed", .needs(.interceptingSyncs))
+    func login() throws { try impaired(scenario: "hung_disk_with_login") }
+
     @Test(
         "clients are served, or told where to go",
-        arguments: ["abandoned", "moved", "deleted_directory", "full_stderr"])
+        arguments: ["repeated_renewals", "abandoned", "moved", "deleted_directory", "full_stderr"])
     func impaired(scenario: String) throws {
         try PythonScript.check("cluster/impaired.py", [scenario, PythonScript.programs])
     }

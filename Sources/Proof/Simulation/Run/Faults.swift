@@ -284,7 +284,9 @@ extension SimulationRun {
     private func breakForwards() {
         guard let leader = leadingMember else { return }
         for follower in members where follower !== leader {
-            sendBurst(follower, share: 1)
+            let write: ClientRequest = RecoveryMonitor.Probe.write.request(
+                clients.nextOperatorRequest())
+            if follower.pausedUntil <= now { deliver(.requests([write]), to: follower) }
             reset(leader.position, follower.position)
         }
     }
@@ -383,6 +385,13 @@ extension SimulationRun {
             process.replica.configurationIndex <= process.replica.commitIndex
         {
             Check.membershipWhileApplyLags.decided()
+            // An update that changes nothing passes every other check.
+            var body: [UInt8] = []
+            WireWriter.appendUInt64(1, leader.id, to: &body)
+            WireWriter.appendString(2, "http://n\(leader.id)", to: &body)
+            if faults.random.chance(500) {
+                return sendOperatorRequest(.member(.update), body, at: leader)
+            }
         }
         var record = membership(at: leader)
         let lost = record.members.map(\.id).filter { members[Int($0) - 1].condition.isHalted }

@@ -72,7 +72,7 @@ extension Scenario {
             machine.slowApplyMember = random.index(members)
             (settings.snapshotEntries, settings.retainedEntries) = (random.draw(UInt64(2)...8), 0)
         }
-        if network.lossPermille == 0, random.chance(60) {
+        if random.chance(60) {
             // Lost writes that kept their window until their deadline would outlast the recovery.
             network.endsWithBrokenForwards = true
             settings.scheduling.writeWindowWork = 1

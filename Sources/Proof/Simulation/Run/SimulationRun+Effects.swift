@@ -285,6 +285,10 @@ extension SimulationRun {
             introduce(peer, to: member)
             deliver(
                 .peerProfile(MemberID(peer + 1), settings(of: members[peer]).profile), to: member)
+            // A new link to the leader frees the windows of lost writes.
+            if member.process?.replica.leader == members[peer].id {
+                member.process?.lastLostForward = nil
+            }
             deliver(.peerConnected(MemberID(peer + 1)), to: member)
         case .disconnected(let peer):
             guard network.connection(position, peer) == nil else { return }

@@ -51,20 +51,26 @@ extension SimulationRun {
         }
     }
 
-    /// Checks that no range is served to a paused client, and no large range while the budget is
+    /// Checks that no range is served to a paused client, and none beyond its share while the budget is
     /// exhausted.
     ///
     /// - Parameter message: The response, or nil if it is streamed in steps.
     func checkMemoryBudget(serving request: RequestID, _ message: [UInt8]?, at member: Member) {
         // The limit is an estimate that leaves out headers and field tags.
-        let smallBytes: Int = 2 * 64 * scenario.settings.scheduling.smallRequestWork + 100
+        let limits: SchedulingSettings = scenario.settings.scheduling
+        let smallBytes: Int =
+            2 * max(64 * limits.smallRequestWork, limits.keptMemoryBytes, limits.minShareBytes)
+            + 100
+        // A response in steps holds two chunks at a time.
+        let heldBytes: Int = message?.count ?? 2 * scenario.settings.directRange.bytes
+        let limit: Int = message == nil ? limits.keptMemoryBytes : smallBytes
         guard let process = member.process, process.isMemoryFull || !process.pausedClients.isEmpty,
             let call = clients.requests[request], case .range = call.operation
         else { return }
         Check.memoryBudget.decided()
         guard
             process.pausedClients.contains(Self.client(ofSession: call.session))
-                || process.isMemoryFull && message?.count ?? .max > smallBytes
+                || process.isMemoryFull && heldBytes > limit
         else { return }
         report("MemoryBudget", "\(call.summary) is served despite the memory budget")
     }

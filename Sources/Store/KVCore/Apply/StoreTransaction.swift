@@ -215,7 +215,7 @@ extension Store {
         let reader = RangeReader(
             tree: tree.reader, revision: visibleRevision, compactedRevision: compactedRevision)
         do throws(EtcdError) {
-            if let outcome = try reader.range(request, within: budget.remaining, filter) {
+            if let outcome = try range(request, on: reader, within: budget.remaining, filter) {
                 budget.take(outcome)
                 return .range(outcome)
             }

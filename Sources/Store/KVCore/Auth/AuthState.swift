@@ -66,11 +66,8 @@ public struct AuthState: Sendable {
 
         /// Adds a permission after those with the same key, replacing one for the same range.
         mutating func grant(_ new: Permission) {
-            var (place, end): (Int, Int) = (0, permissions.count)
-            while place < end {
-                let middle: Int = (place + end) / 2
-                let isAfter: Bool = compareBytes(permissions[middle].key[...], new.key[...]) > 0
-                if isAfter { end = middle } else { place = middle + 1 }
+            let place: Int = permissions.partitionPoint {
+                compareBytes($0.key[...], new.key[...]) <= 0
             }
             let isReplaced = { (old: Permission) -> Bool in
                 old.hasRange(key: new.key, rangeEnd: new.rangeEnd)

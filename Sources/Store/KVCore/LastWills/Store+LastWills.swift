@@ -4,9 +4,6 @@ import EtcdWire
 // Confirmed commits and last wills, which both act when a lease expires or is revoked.
 
 extension Store {
-    /// The quota used by last wills and unconfirmed changes; 0 if no lease has either.
-    public var lastWillBytes: UInt64 { extensionState.willBytes }
-
     /// Returns the leases of one `LeaseShard` that have a last will or unconfirmed changes, in
     /// ascending order.
     public func leasesWithWills(inShard shard: Int) -> [Int64] {

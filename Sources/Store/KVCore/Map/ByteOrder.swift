@@ -47,9 +47,9 @@ func compareBytes(_ left: ArraySlice<UInt8>, _ right: ArraySlice<UInt8>) -> Int 
 }
 
 /// The keys that a request addresses: one key, or `[start, end)` where `end` may be absent.
-struct KeyRange {
+struct KeyRange: Hashable {
     /// The upper bound of a range.
-    enum Bound {
+    enum Bound: Hashable {
         /// The range holds its first key only.
         case single
         /// The range holds all keys from its first key on.
@@ -103,5 +103,17 @@ struct KeyRange {
     var isEmpty: Bool {
         if case .before(let end) = bound { return compareBytes(start, end) >= 0 }
         return false
+    }
+}
+
+extension RandomAccessCollection where Index == Int {
+    /// Returns the index after the leading elements that satisfy a condition, by binary search.
+    func partitionPoint(_ isBefore: (Element) -> Bool) -> Int {
+        var (low, high): (Int, Int) = (startIndex, endIndex)
+        while low < high {
+            let middle: Int = (low + high) / 2
+            if isBefore(self[middle]) { low = middle + 1 } else { high = middle }
+        }
+        return low
     }
 }

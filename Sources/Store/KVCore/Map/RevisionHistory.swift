@@ -18,6 +18,10 @@ struct RevisionHistory {
     private final class Chunk {
         static let capacity = 1024
         @exclusivity(unchecked) var changes: ContiguousArray<Change> = []
+        /// The offsets of a full chunk's changes, sorted by key; empty until it has been searched
+        /// often. Only the store's owner uses these two, never a fork.
+        var byKey: [UInt16] = []
+        var searchCount: Int = 0
 
         init(reserving count: Int) {
             changes.reserveCapacity(count)
@@ -76,16 +80,47 @@ struct RevisionHistory {
             low = max(start, low - width)
             width *= 4
         }
-        while low < high {
-            let middle = (low + high) / 2
-            if self[middle].version.modRevision < revision {
-                low = middle + 1
-            } else {
-                high = middle
+        return (low..<high).partitionPoint { self[$0].version.modRevision < revision }
+    }
+
+    /// Sorting a chunk costs about as much as scanning it this often.
+    private static let scansPerSort: Int = 8
+
+    /// Searches the rest of a change's chunk for the changes of a range. All watchers share the
+    /// chunk's index, whatever they watch.
+    ///
+    /// - Returns: The end of the chunk, and the numbers in descending order, or nil for them if the
+    ///   caller should scan.
+    func search(
+        _ range: KeyRange, after number: Int, work: inout Int
+    ) -> (end: Int, numbers: [Int]?) {
+        let first: Int = number - (number - firstChunkNumber) % Chunk.capacity
+        let next: Int = first + Chunk.capacity
+        guard first >= start, next <= end else { return (next, nil) }
+        let chunk: Chunk = chunks[(first - firstChunkNumber) / Chunk.capacity]
+        func key(_ offset: UInt16, _ test: (UnsafeRawBufferPointer) -> Bool) -> Bool {
+            chunk.changes[Int(offset)].version.withKey(test)
+        }
+        chunk.searchCount += 1
+        guard chunk.searchCount > Self.scansPerSort else { return (next, nil) }
+        if chunk.byKey.isEmpty {
+            work += Self.scansPerSort * Chunk.capacity
+            chunk.byKey = (0..<UInt16(Chunk.capacity)).sorted { a, b in
+                key(a) { a in key(b) { compareBytes(a, $0) < 0 } }
             }
         }
-        return low
+        let low: Int = range.start.withUnsafeBytes { start in
+            chunk.byKey.partitionPoint { key($0) { compareBytes($0, start) < 0 } }
+        }
+        let matches: ArraySlice<UInt16> = chunk.byKey[low...].prefix(Self.denseChanges)
+            .prefix { key($0, range.contains) }
+        work += Chunk.capacity.trailingZeroBitCount + matches.count
+        guard matches.count < Self.denseChanges else { return (next, nil) }
+        return (next, matches.map { first + Int($0) }.filter { $0 > number }.sorted(by: >))
     }
+
+    /// With this many changes of a range in a chunk, their events cost more than a scan.
+    private static let denseChanges: Int = 64
 
     /// Logical bytes superseded by changes up to and including `revision`.
     func reclaimed(through revision: Int64) -> UInt64 {
@@ -96,11 +131,7 @@ struct RevisionHistory {
     /// Returns the first revision up to which changes have superseded at least `bytes` logical
     /// bytes.
     func revision(reclaiming bytes: UInt64) -> Int64? {
-        var (low, high) = (start, end)
-        while low < high {
-            let middle = (low + high) / 2
-            if self[middle].reclaimedThrough < bytes { low = middle + 1 } else { high = middle }
-        }
+        let low: Int = (start..<end).partitionPoint { self[$0].reclaimedThrough < bytes }
         return low < end ? self[low].version.modRevision : nil
     }
 

@@ -51,7 +51,7 @@ public struct WatchWorkLimits: Equatable, Sendable {
     /// scanning the changes is cheaper.
     public var changesForKeys = 1_024
     /// The maximum number of keys and versions examined to find the changes of a narrow range.
-    public var keys = 4_096
+    public var keys = 512
 
     /// Creates the default limits.
     public init() {}

@@ -28,7 +28,7 @@ extension WatchHub {
     public mutating func notifyProgress(into deliveries: inout [WatchDelivery]) {
         guard !isNotifying else { return }
         isNotifying = true
-        if review == nil { watchers.rewind() }
+        if review == nil || review?.selected != nil { watchers.rewind() }
         sendDueProgress(into: &deliveries)
     }
 

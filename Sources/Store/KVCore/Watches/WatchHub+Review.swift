@@ -1,21 +1,25 @@
 import Bounds
 import EtcdWire
 
-/// Checks every watcher against changed permissions or a replaced store, in steps.
+/// Checks watchers against changed permissions or a replaced store, in steps.
 extension WatchHub {
-    /// A review in progress. It uses the cursor of `watchers`.
+    /// A review in progress.
     struct Review {
         /// If the store was replaced: the first revision that synced watchers may have missed.
         var firstMissed: Int64?
+        /// The watchers that are left to check; nil for all, with the cursor of `watchers`.
+        var selected: [Watcher]?
     }
 
     /// Cancels the watches whose users have lost read permission for their range. If that takes
-    /// more than one step, the hub is busy afterwards.
+    /// more than one step, the hub is busy afterwards. Without `change`, it checks all watches.
     public mutating func cancelUnauthorized(
-        by store: borrowing Store, into deliveries: inout [WatchDelivery]
+        by store: borrowing Store, after change: AuthChange? = nil,
+        into deliveries: inout [WatchDelivery]
     ) {
-        if review == nil { review = Review() }
-        watchers.rewind()
+        let selected: [Watcher]? = review == nil ? change.flatMap { byUser.affected(by: $0) } : nil
+        review = Review(firstMissed: review?.firstMissed, selected: selected)
+        if selected == nil { watchers.rewind() }
         reviewSome(in: store, into: &deliveries)
     }
 
@@ -32,16 +36,23 @@ extension WatchHub {
     }
 
     mutating func reviewSome(in store: borrowing Store, into deliveries: inout [WatchDelivery]) {
+        let usesCursor: Bool = review?.selected == nil
         for _ in 0..<limits.visits {
-            guard let watcher = watchers.next() else { break }
+            guard let watcher = usesCursor ? watchers.next() : review?.selected?.popLast() else {
+                break
+            }
+            guard !watcher.isCanceled else { continue }
+            byUser.updateRoles(of: watcher, store)
             guard !watcher.stream.isClosed else { continue }
             if let first = review?.firstMissed { restart(watcher, from: first) }
             checkPermissions(of: watcher, in: store, into: &deliveries)
         }
-        guard watchers.isVisited else { return Bound.watchReview.reached() }
+        guard review?.selected?.isEmpty ?? watchers.isVisited else {
+            return Bound.watchReview.reached()
+        }
         review = nil
-        // The review used the shared cursor, so an unfinished progress round must restart.
-        if isNotifying { watchers.rewind() }
+        // An unfinished progress round shares the cursor, and must restart.
+        if isNotifying, usesCursor { watchers.rewind() }
     }
 
     private mutating func restart(_ watcher: Watcher, from firstMissed: Int64) {

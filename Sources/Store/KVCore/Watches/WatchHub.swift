@@ -51,6 +51,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
     private(set) var index = WatchIndex()
     /// All watchers, including those of closed streams.
     var watchers: WatcherList = WatcherList()
+    var byUser: WatchersByUser = WatchersByUser()
     private var queue: FairQueue<Watcher> = FairQueue()
     /// The watcher whose replay stopped within a revision. It is served before the queue.
     private var suspended: Watcher?
@@ -128,6 +129,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
         deliver(.created, to: watcher, into: &deliveries)
         state.add(watcher, at: revision)
         watchers.add(watcher)
+        byUser.add(watcher, store)
         state.unsyncedCount += 1
         watcherCount += 1
         if watcher.nextRevision < store.compactedRevision {
@@ -276,6 +278,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
         }
         watcher.stream.remove(watcher)
         watchers.remove(watcher)
+        byUser.remove(watcher)
     }
 
     private mutating func cancel(

@@ -2,7 +2,7 @@
 ///
 /// Single keys are in a dictionary and ranges in an interval tree. Finding the watchers of a change
 /// takes logarithmic time plus the number of matches.
-struct WatchIndex {
+struct WatchIndex: ~Copyable {
     private var exact: [UInt64: [Group]] = [:]
     private var ranges = IntervalTree()
 

@@ -88,6 +88,7 @@ extension Store {
             }
         } else {
             var number = first
+            var chunk: (end: Int, numbers: [Int]?) = (first, nil)
             while number < history.end {
                 let version = history[number].version
                 guard version.modRevision <= turn.through else { break }
@@ -101,7 +102,10 @@ extension Store {
                 if version.withKey({ turn.watcher.range.contains($0) }) {
                     turn.take(version, compactedRevision: compactedRevision)
                 }
-                number += 1
+                if number == chunk.end {
+                    chunk = history.search(turn.watcher.range, after: number, work: &turn.scanned)
+                }
+                number = chunk.numbers == nil ? number + 1 : chunk.numbers?.popLast() ?? chunk.end
             }
         }
         turn.finish()

@@ -31,6 +31,8 @@ final class Watcher {
     var streamSlot: Int = 0
     /// The watcher's position in the hub's `WatcherList`.
     var listSlot: Int = 0
+    /// The watcher's position among its user's in `WatchersByUser`.
+    var userSlot: Int = 0
     /// The matching events of the revisions being published or replayed.
     var batch: EventBatch = EventBatch()
     /// The number of the change at which a replay that stopped within a revision resumes.

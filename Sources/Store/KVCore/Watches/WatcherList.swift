@@ -1,7 +1,7 @@
 /// All watchers of a hub, with a cursor that visits each once while others are added and removed.
 ///
 /// The unvisited watchers come first, and the order is deterministic.
-struct WatcherList {
+struct WatcherList: ~Copyable {
     private var watchers: [Watcher] = []
     private var unvisitedCount: Int = 0
 

@@ -5,7 +5,7 @@ import RaftCore
 /// members' profiles.
 ///
 /// Invariant: the version only rises, and only to one that every member supports and allows.
-struct ClusterVersionManager {
+struct ClusterVersionManager: ~Copyable {
     /// The index and version of the last cluster version entry that this leader proposed.
     private var lastProposal: (index: LogIndex, version: UInt32) = (0, 0)
     /// Requests that wait for a newer cluster version.

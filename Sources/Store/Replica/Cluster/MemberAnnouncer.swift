@@ -2,7 +2,7 @@ import KVCore
 import RaftCore
 
 /// Publishes this member's attributes, and retries until the store holds them.
-struct MemberAnnouncer {
+struct MemberAnnouncer: ~Copyable {
     let attributes: MemberAttributes
     private(set) var nextDeadline: Microseconds = .max
 

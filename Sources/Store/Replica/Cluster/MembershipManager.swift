@@ -6,7 +6,7 @@ import RaftCore
 ///
 /// Invariant: a change of the voters that the leader computes is proposed only after the new quorum
 /// has proven to be in contact and caught up. At most one change waits for that.
-struct MembershipManager {
+struct MembershipManager: ~Copyable {
     private var catchUpRound: CatchUpRound = CatchUpRound()
     private var quorumChange: QuorumChange?
 
@@ -25,10 +25,17 @@ struct MembershipManager {
             throw RequestFailure(
                 EtcdError(code: .invalidArgument, message: "martlet: malformed membership"))
         }
+        func isKept(_ old: ClusterMember) -> Bool {
+            record.removedIDs.contains(old.id)
+                || record.members.contains {
+                    $0.id == old.id && [old.role, .voter].contains($0.role)
+                }
+        }
         // The caller has seen only the applied membership, so its record could undo a newer change.
         if node.core.isLeader,
             node.core.configurationIndex > node.store.appliedIndex
-                || record.members.contains(where: { node.store.removedMemberIDs.contains($0.id) })
+                || !node.store.removedMemberIDs.allSatisfy(record.removedIDs.contains)
+                || !node.store.members.allSatisfy(isKept)
         {
             throw busy
         }

@@ -2,7 +2,7 @@ import RaftCore
 
 /// Requests that need a higher cluster version. They wait briefly before they are rejected, because
 /// a new cluster raises its version just after startup.
-struct VersionGatedRequests {
+struct VersionGatedRequests: ~Copyable {
     private struct Item {
         let request: ClientRequest
         let version: UInt32

@@ -5,7 +5,7 @@ import RaftCore
 ///
 /// Unapplied entries are always kept. Applied entries are kept up to a size limit, for followers
 /// that lag slightly.
-struct EntryTail {
+struct EntryTail: ~Copyable {
     private var entries: [[UInt8]] = []
     private var head = 0
     private(set) var firstIndex: LogIndex

@@ -1,5 +1,5 @@
 /// A binary min-heap of values keyed by a time or an index. Ties are ordered by value.
-struct MinHeap<Value: Comparable> {
+struct MinHeap<Value: Comparable>: ~Copyable {
     struct Item {
         var key: UInt64
         var value: Value

@@ -5,7 +5,7 @@ import Bounds
 /// Insertion, lookup and removal take amortized O(1) time and do not allocate. An element that
 /// stays while thousands of later ones are removed moves to an overflow dictionary, so that their
 /// slots can be freed.
-public struct NumberedRing<Element> {
+public struct NumberedRing<Element>: ~Copyable {
     // One slot per number, starting at the oldest element that is not in the overflow dictionary. A
     // slot is nil if its element was removed or never added.
     @usableFromInline var slots: [Element?] = []

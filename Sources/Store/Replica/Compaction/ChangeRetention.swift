@@ -3,7 +3,7 @@ import KVCore
 import RaftCore
 
 /// Expires the change history by age. Only the leader proposes this.
-struct ChangeRetention {
+struct ChangeRetention: ~Copyable {
     private var nextReview: Microseconds = 0
 
     func nextDeadline(_ node: borrowing NodeState) -> Microseconds {

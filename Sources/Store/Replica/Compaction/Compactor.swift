@@ -7,7 +7,7 @@ import RaftCore
 /// its policy.
 ///
 /// Invariant: a leader has at most one compaction for retention or space in flight.
-struct Compactor {
+struct Compactor: ~Copyable {
     private var policy: AutoCompactionPolicy
     /// The index of the last proposed compaction. No other is proposed until it is applied.
     private var proposedAt: LogIndex = 0
@@ -50,7 +50,8 @@ struct Compactor {
 
     /// Requests a compaction if this member is short of memory. Memory limits differ between
     /// members, so followers do this too.
-    mutating func compactForMemory(_ node: inout NodeState, _ corruption: CorruptionGuard) {
+    mutating func compactForMemory(_ node: inout NodeState, _ corruption: borrowing CorruptionGuard)
+    {
         let pause = node.settings.raft.electionTimeoutMicroseconds
         guard
             let revision = policy.targetForMemory(

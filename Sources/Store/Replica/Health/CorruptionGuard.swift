@@ -7,7 +7,7 @@ import RaftCore
 /// Its log is intact, so it keeps voting. An operator's resync replaces its state with the
 /// leader's, after which the alarm clears. Without a majority, all members stop serving until an
 /// operator chooses a state.
-struct CorruptionGuard {
+struct CorruptionGuard: ~Copyable {
     /// Cached from the store's alarms, because every request checks it.
     private(set) var isAlarmed: Bool = false
     /// Nothing is applied while a resync is pending, so that the snapshot that arrives is newer.

@@ -9,7 +9,7 @@ import RaftCore
 /// periodically retries the allocation. The rest of the segment is used for consensus: votes, and
 /// the entries of a leader that has disk space. Once that is full too, the member acknowledges no
 /// more entries and waits. It never fails a disk write that it has started.
-struct DiskSpaceMonitor {
+struct DiskSpaceMonitor: ~Copyable {
     /// When to next retry the allocation and the leadership transfer.
     private(set) var nextDeadline: Microseconds = .max
     /// The voters that were offered leadership and did not take it.

@@ -4,7 +4,7 @@ import RaftCore
 ///
 /// Heartbeats do not wait for the disk, so followers never depose such a leader. It transfers its
 /// leadership if the others can commit without it.
-struct DiskStallMonitor {
+struct DiskStallMonitor: ~Copyable {
     private typealias Write = (token: UInt64, startedAt: Microseconds)
 
     /// The outstanding write that is timed. When it completes, the newest one takes its place.

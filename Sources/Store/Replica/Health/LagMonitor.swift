@@ -10,7 +10,7 @@ import RaftCore
 ///
 /// Only a minority can be behind: all such members lacked, one timeout ago, an index that a
 /// majority had applied before. No guarantee of consistency depends on this component.
-struct LagMonitor {
+struct LagMonitor: ~Copyable {
     private static let overdueElectionTimeouts: UInt64 = 3
     private static let reviewsPerElectionTimeout: UInt64 = 5
 

@@ -11,7 +11,7 @@ import RaftCore
 ///   a member whose directory does not match stops.
 /// - **Diverged states.** The leader's report starts a comparison of state hashes, and each
 ///   member's next report contains its hash (`StateCheck`).
-struct MemberReporter {
+struct MemberReporter: ~Copyable {
     /// The start IDs of the processes that have run on this directory. The last is the current one.
     private let starts: [UInt64]
     /// Whether the cluster has recorded this process's start ID.

@@ -10,7 +10,7 @@ import RaftCore
 /// 3. Only then does n3 reach n1 and report the rollback.
 ///
 /// The member therefore waits for all peers, for up to an election timeout.
-struct StaleDirectoryCheck {
+struct StaleDirectoryCheck: ~Copyable {
     private var awaited: Set<MemberID> = []
     private let deadline: Microseconds
 

@@ -6,7 +6,7 @@ import RaftCore
 /// Priority never affects votes. Leadership cannot flap, because it moves only to a strictly higher
 /// priority, only after the target has been healthy for a while, and with exponential backoff after
 /// a failure. While all priorities are the default, this component has no timer.
-struct LeaderPreference {
+struct LeaderPreference: ~Copyable {
     /// How long a target must have been healthy and caught up.
     static let settleElectionTimeouts: UInt64 = 3
     /// The backoff after a failed transfer, or after a member has failed as the leader. It doubles

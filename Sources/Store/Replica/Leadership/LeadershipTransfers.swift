@@ -2,7 +2,7 @@ import EtcdWire
 import RaftCore
 
 /// MoveLeader requests, which wait until a leadership transfer has succeeded or timed out.
-struct LeadershipTransfers {
+struct LeadershipTransfers: ~Copyable {
     /// The pending MoveLeader requests and their targets.
     private var moves: [(request: RequestID, target: MemberID)] = []
     /// Whether a transfer was in progress at the last timer event.

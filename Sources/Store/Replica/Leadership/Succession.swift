@@ -8,7 +8,7 @@ import RaftCore
 /// Followers of earlier releases retry a forwarded write only if the former leader rejects it. A
 /// former leader that is shutting down therefore keeps its connections open, for at most an
 /// election timeout, until each connected peer has sent an empty forward for its term.
-struct Succession {
+struct Succession: ~Copyable {
     private var current: (leader: MemberID, term: Term)?
     /// The last term that this member led, and when it stopped.
     private var own: (term: Term, endedAt: Microseconds)?

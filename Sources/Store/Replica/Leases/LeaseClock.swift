@@ -7,7 +7,7 @@ import RaftCore
 /// A new leader cannot know when its predecessor last renewed a lease, so it gives each lease the
 /// remaining TTL from the log plus an election timeout. A failover thus extends a lease by a
 /// bounded time.
-struct LeaseClock {
+struct LeaseClock: ~Copyable {
     struct Item: Sendable {
         /// The lease's full TTL.
         var grantedSeconds: Int64

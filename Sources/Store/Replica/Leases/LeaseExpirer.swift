@@ -5,7 +5,7 @@ import RaftCore
 /// The leader's side of leases: proposes their expiry, and checkpoints their remaining TTL.
 ///
 /// Invariant: the clock runs only from the apply of this leader's no-op to the end of its term.
-struct LeaseExpirer {
+struct LeaseExpirer: ~Copyable {
     var clock: LeaseClock = LeaseClock()
     /// For each lease, the unapplied entry that clears its checkpoint, and the arrival time of the
     /// latest renewal that waits for that entry.
@@ -170,9 +170,8 @@ struct LeaseExpirer {
         }
     }
 
-    /// Proposes an entry that clears a lease's checkpoint, and returns true once that entry is
-    /// applied. This must precede a renewal, because the next leader would otherwise resume from
-    /// the checkpoint.
+    /// Returns true once an entry that clears a lease's checkpoint is applied. This must precede a
+    /// renewal, because the next leader would otherwise resume from the checkpoint.
     ///
     /// It then renews the lease for all waiting renewals. Otherwise, with high latency, each of
     /// them could find a new checkpoint at every attempt.
@@ -189,12 +188,25 @@ struct LeaseExpirer {
             _ = clock.renew(lease, from: renewal, now: node.now)
             return true
         }
-        let item = LeaseCheckpoint.Item(id: lease, remainingSeconds: 0)
-        let entry = node.makeEntry(.leaseCheckpoint, LeaseCheckpoint(items: [item]).encode()[...])
-        if case .accepted(let index) = node.proposeHere(entry) {
-            clearing[lease] = (index, read.receivedAt)
-        }
         return false
+    }
+
+    /// Proposes the entries that `clearCheckpoint` waits for, with many leases in each.
+    mutating func proposeClearing(for reads: [LeaseRead], _ node: inout NodeState) {
+        var renewals: [Int64: Microseconds] = [:]
+        for read in reads where clearing[read.lease] == nil {
+            renewals[read.lease] = max(renewals[read.lease] ?? 0, read.receivedAt)
+        }
+        let leases: [Int64] = renewals.keys.sorted()
+        let limit: Int = node.settings.workLimits.checkpointedLeases
+        for start in stride(from: 0, to: leases.count, by: limit) {
+            let part: ArraySlice<Int64> = leases[start...].prefix(limit)
+            let checkpoint: LeaseCheckpoint = LeaseCheckpoint(
+                items: part.map { LeaseCheckpoint.Item(id: $0, remainingSeconds: 0) })
+            let entry: [UInt8] = node.makeEntry(.leaseCheckpoint, checkpoint.encode()[...])
+            guard case .accepted(let index) = node.proposeHere(entry) else { return }
+            for lease in part { clearing[lease] = (index, renewals[lease] ?? 0) }
+        }
     }
 
     /// The sort key that orders leases by expiry on the leader's clock. Followers do not see

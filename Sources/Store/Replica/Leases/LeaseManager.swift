@@ -14,7 +14,7 @@ struct ForwardedLeaseRequest {
 /// A renewal is acknowledged only after a read round that began after it arrived, because a deposed
 /// leader must not promise time that its successor does not grant. It also waits for earlier
 /// entries, which may revoke the lease. The lease does not expire meanwhile.
-struct LeaseManager {
+struct LeaseManager: ~Copyable {
     var expirer: LeaseExpirer = LeaseExpirer()
     /// The renewals that this member has granted as the leader.
     private(set) var renewalCount: UInt64 = 0
@@ -23,6 +23,8 @@ struct LeaseManager {
     private var forwarded: DeadlineTable<ForwardedLeaseRequest>
     /// The contexts of requests with a response, keyed by the index that must be applied first.
     private var awaitingApply = MinHeap<UInt64>()
+    /// The renewals that have just found a checkpoint, until `clearCheckpoints`.
+    private var checkpointed: [LeaseRead] = []
 
     init(firstContext: UInt64) { forwarded = DeadlineTable(firstNumber: firstContext) }
 
@@ -162,10 +164,19 @@ struct LeaseManager {
         case .isExpiring: reads.pending.putAside(read, node)
         case .hasCheckpoint:
             guard expirer.clearCheckpoint(for: read, &node) else {
-                return reads.pending.putAside(read, node)
+                return checkpointed.append(read)
             }
             renew(read, &node, &reads)
         }
+    }
+
+    /// Ends a series of `roundConfirmed` calls. After a leader change, every lease may have a
+    /// checkpoint, so the renewals of a series share the entries that clear theirs.
+    mutating func clearCheckpoints(_ node: inout NodeState, _ reads: inout ReadPath) {
+        guard !checkpointed.isEmpty else { return }
+        expirer.proposeClearing(for: checkpointed, &node)
+        for read in checkpointed { reads.pending.putAside(read, node) }
+        checkpointed = []
     }
 
     private mutating func query(

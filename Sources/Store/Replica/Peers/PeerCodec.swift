@@ -474,4 +474,8 @@ extension PeerCodec {
     package static func isLagReport(_ frame: [UInt8]) -> Bool {
         frame.first == Tag.majorityApplied.rawValue
     }
+
+    static func isAboutLease(_ frame: [UInt8]) -> Bool {
+        frame.first == Tag.leaseRequest.rawValue || frame.first == Tag.leaseResponse.rawValue
+    }
 }

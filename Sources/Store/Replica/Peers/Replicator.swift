@@ -4,7 +4,7 @@ import RaftCore
 /// Combines Raft's entry metadata with the payloads, and sends them to the disk and to peers.
 ///
 /// Invariant: a message that depends on a write is sent only after that write is durable.
-struct Replicator {
+struct Replicator: ~Copyable {
     private struct SentAppend {
         let term: Term
         let append: Message.Append

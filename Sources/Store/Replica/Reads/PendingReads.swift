@@ -62,7 +62,7 @@ struct LeaseRead {
 /// Reads in their three stages: waiting for a read index request, requested under a context, and
 /// confirmed for an index. Lease requests may also be deferred before the first stage, or wait for
 /// an entry after the last.
-struct PendingReads {
+struct PendingReads: ~Copyable {
     private struct IndexRequest {
         var context: UInt64
         var reads: [UInt64]
@@ -175,12 +175,14 @@ struct PendingReads {
     mutating func cancel(_ request: RequestID) {
         guard let number = numbers.remove(request) else { return }
         _ = requests.remove(number)
-        sweepRemoved(&fresh)
-        sweepRemoved(&rejected)
+        Self.sweepRemoved(&fresh, requests)
+        Self.sweepRemoved(&rejected, requests)
     }
 
     /// Sweeps out cancelled reads, which would otherwise accumulate while there is no leader.
-    private func sweepRemoved(_ reads: inout [UInt64]) {
+    private static func sweepRemoved(
+        _ reads: inout [UInt64], _ requests: borrowing DeadlineTable<PendingRead>
+    ) {
         guard reads.count > 2 * requests.count + 64 else { return }
         Bound.cancelledReadsSwept.reached()
         reads.removeAll { requests[$0] == nil }
@@ -193,8 +195,7 @@ struct PendingReads {
         let context = nextContext
         nextContext &+= 1
         let count = fresh.count
-        inFlight.append(IndexRequest(context: context, reads: fresh))
-        fresh.removeAll(keepingCapacity: true)
+        inFlight.append(IndexRequest(context: context, reads: fresh.takeAll()))
         retryAt = min(retryAt, now + Self.retryMicroseconds)
         return (context, count)
     }
@@ -247,7 +248,7 @@ struct PendingReads {
         fresh.insert(contentsOf: inFlight.flatMap(\.reads), at: 0)
         inFlight.removeAll()
         retryAt = .max
-        sweepRemoved(&fresh)
+        Self.sweepRemoved(&fresh, requests)
     }
 
     /// Removes and returns a read that can be served.
@@ -261,10 +262,11 @@ struct PendingReads {
                 if let request = read.request { _ = numbers.remove(request) }
                 return read
             }
-            guard let position = confirmed.firstIndex(where: { $0.index <= applied }) else {
+            // Read indexes do not decrease, so later confirmations need not be searched.
+            guard let first = confirmed.first, first.index <= applied else {
                 return popAwaitingApply(through: applied)
             }
-            let confirmation = confirmed.remove(at: position)
+            let confirmation = confirmed.removeFirst()
             ready = confirmation.reads
             readySince = confirmation.time
             nextReady = 0

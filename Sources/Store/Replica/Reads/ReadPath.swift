@@ -7,7 +7,7 @@ import RaftCore
 ///
 /// Invariant: a read leaves `pending` only when the leader has confirmed a round that began after
 /// the read arrived and this member has applied that far, or with an error.
-struct ReadPath {
+struct ReadPath: ~Copyable {
     /// Leases, watches and admission also queue here when they need up-to-date state.
     var pending: PendingReads
 
@@ -65,7 +65,7 @@ struct ReadPath {
     /// the member then responds from its own state, after an election timeout at the latest.
     mutating func acceptAlarmList(
         _ request: ClientRequest, kind: Alarm.Kind?, _ node: inout NodeState,
-        _ corruption: CorruptionGuard
+        _ corruption: borrowing CorruptionGuard
     ) {
         guard node.core.leader != nil, !corruption.isAlarmed, !node.isBehindOnFullDisk else {
             return node.respondAlarms(request.id, kind: kind)

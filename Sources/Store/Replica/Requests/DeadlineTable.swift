@@ -11,7 +11,7 @@ struct RequestDeadline {
 /// Pending requests, numbered in ascending order, each with its own deadline.
 ///
 /// Insertion, lookup and removal take amortized O(1) time, and an expiry takes O(log n).
-struct DeadlineTable<Call> {
+struct DeadlineTable<Call>: ~Copyable {
     private struct Slot {
         var call: Call
         var deadline: RequestDeadline

@@ -5,7 +5,7 @@ import RaftCore
 ///
 /// Members limit their own writes, but stop counting a write at its deadline, and older releases do
 /// not limit them at all. The limit is per member, so that forwarded writes cannot starve.
-struct ApplyBacklog {
+struct ApplyBacklog: ~Copyable {
     private var entries: [(index: LogIndex, origin: MemberID, work: Int)] = []
 
     /// Whether another bulk write of this member may be proposed.

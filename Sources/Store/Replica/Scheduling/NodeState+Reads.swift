@@ -59,10 +59,10 @@ extension NodeState {
 
     /// False if the response to a read is known to fit into its client's share of a full budget.
     func mayBeLarge(_ read: PendingRead) -> Bool {
-        let allowance: Int = queue.allowance(of: read.client, settings.scheduling)
+        let allowance: Int = queue.clients.allowance(of: read.client, settings.scheduling)
         // A response in steps holds one chunk that is being read and one that is being sent.
         let fitsInSteps: Bool =
-            queue.shares.share(of: read.client, in: settings.scheduling.keptMemoryBytes) / 2
+            queue.clients.shares.share(of: read.client, in: settings.scheduling.keptMemoryBytes) / 2
             > settings.directRange.bytes
         let operations: [RequestOperation]
         if case .range(let range) = read.kind {

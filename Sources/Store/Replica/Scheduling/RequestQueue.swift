@@ -5,7 +5,7 @@ import RaftCore
 ///
 /// Clients take turns in each lane. A request enters only if it cannot run at once, and leaves
 /// when it runs, when its client cancels it, or at its deadline.
-struct RequestQueue {
+struct RequestQueue: ~Copyable {
     enum Lane: Int, CaseIterable {
         case smallReads
         case bulkReads
@@ -25,15 +25,28 @@ struct RequestQueue {
         let job: Job
     }
 
+    /// What the shell has reported about its clients' memory.
+    struct Clients {
+        var shares: MemoryShares = MemoryShares()
+        /// Connections that must read their responses before they get more.
+        fileprivate var paused: Set<ClientID> = []
+
+        /// Returns the size of the largest response that a client gets while the budget is full.
+        func allowance(of client: ClientID, _ settings: SchedulingSettings) -> Int {
+            guard !paused.contains(client.connection) else { return 0 }
+            return max(
+                shares.share(of: client, in: settings.keptMemoryBytes), settings.minShareBytes,
+                settings.smallRequestWork * Work.bytesPerUnit)
+        }
+    }
+
     /// Set by the shell while the memory budget is full.
     var isMemoryFull: Bool = false
-    var shares: MemoryShares = MemoryShares()
+    var clients: Clients = Clients()
     private var items: DeadlineTable<Item> = DeadlineTable(firstNumber: 1)
     private var numbers: [RequestID: UInt64] = [:]
     /// Each lane's queue of numbers in `items`. The numbers of removed requests are skipped.
     private var lanes: [FairQueue<UInt64>] = Lane.allCases.map { _ in FairQueue() }
-    /// Connections that must read their responses before they get more.
-    private var paused: Set<ClientID> = []
 
     var count: Int { items.count }
     var nextDeadline: Microseconds { count == 0 ? .max : items.nextDeadline ?? .max }
@@ -43,15 +56,7 @@ struct RequestQueue {
     @inline(__always)
     func isClear(_ lane: Lane, for client: ClientID) -> Bool {
         (count == 0 || lanes[lane.rawValue].isEmpty) && !isBlocked(lane)
-            && (paused.isEmpty || !paused.contains(client.connection))
-    }
-
-    /// Returns the size of the largest response that a client gets while the memory budget is full.
-    func allowance(of client: ClientID, _ settings: SchedulingSettings) -> Int {
-        guard !paused.contains(client.connection) else { return 0 }
-        return max(
-            shares.share(of: client, in: settings.keptMemoryBytes), settings.minShareBytes,
-            settings.smallRequestWork * Work.bytesPerUnit)
+            && (clients.paused.isEmpty || !clients.paused.contains(client.connection))
     }
 
     /// Whether `popFirst` may find a request.
@@ -70,7 +75,7 @@ struct RequestQueue {
     }
 
     mutating func popFirst(in lane: Lane) -> (job: Job, deadline: RequestDeadline)? {
-        while let number = lanes[lane.rawValue].popFirst(skipping: paused.contains) {
+        while let number = lanes[lane.rawValue].popFirst(skipping: clients.paused.contains) {
             guard let (item, deadline) = items.take(number) else { continue }
             forget(item.request)
             return (item.job, deadline)
@@ -96,10 +101,10 @@ struct RequestQueue {
         for index in lanes.indices { lanes[index] = FairQueue() }
     }
 
-    mutating func pause(_ client: ClientID) { paused.insert(client) }
+    mutating func pause(_ client: ClientID) { clients.paused.insert(client) }
 
     mutating func resume(_ client: ClientID) {
-        paused.remove(client)
+        clients.paused.remove(client)
         for index in lanes.indices { lanes[index].resume(client) }
     }
 }

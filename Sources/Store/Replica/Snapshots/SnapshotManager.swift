@@ -7,7 +7,7 @@ import RaftCore
 /// snapshot.
 ///
 /// Invariant: a file is kept while recovery from a crash could need it or a peer is receiving it.
-struct SnapshotManager {
+struct SnapshotManager: ~Copyable {
     /// The newest durable snapshot.
     private var mark: SnapshotMark
     /// The size of the newest snapshot's file.
@@ -110,7 +110,9 @@ struct SnapshotManager {
     /// Starts a snapshot when the log since the last one exceeds both `snapshotLogBytes` and the
     /// last snapshot's size, so that snapshots at most double the bytes written. On a full disk, it
     /// starts one as soon as that would free a segment.
-    mutating func takeSnapshotIfDue(_ node: inout NodeState, _ corruption: CorruptionGuard) {
+    mutating func takeSnapshotIfDue(
+        _ node: inout NodeState, _ corruption: borrowing CorruptionGuard
+    ) {
         guard !isWriting, !node.isStopping, !removing.contains(node.store.appliedIndex)
         else { return }
         let entries = node.store.appliedIndex - mark.position.index
@@ -221,7 +223,7 @@ struct SnapshotManager {
     }
 
     mutating func streamSnapshot(
-        to peer: MemberID, _ node: inout NodeState, _ corruption: CorruptionGuard
+        to peer: MemberID, _ node: inout NodeState, _ corruption: borrowing CorruptionGuard
     ) {
         guard !corruption.isAlarmed || node.store.hasCorruptionAlarm(0) else {
             delayedRetries.append(
@@ -266,7 +268,7 @@ struct SnapshotManager {
     /// Handles a peer's request for a snapshot of this leader's state at `index` or later.
     mutating func snapshotRequested(
         by peer: MemberID, from index: LogIndex, _ node: borrowing NodeState,
-        _ corruption: CorruptionGuard
+        _ corruption: borrowing CorruptionGuard
     ) {
         guard node.core.isLeader, !corruption.isAlarmed || node.store.hasCorruptionAlarm(0) else {
             return
@@ -279,7 +281,9 @@ struct SnapshotManager {
     }
 
     /// Sends the requested snapshots as soon as they are written.
-    mutating func sendRequestedSnapshots(_ node: inout NodeState, _ corruption: CorruptionGuard) {
+    mutating func sendRequestedSnapshots(
+        _ node: inout NodeState, _ corruption: borrowing CorruptionGuard
+    ) {
         guard !requested.isEmpty else { return }
         guard node.core.isLeader else { return requested.removeAll() }
         let newest = node.core.snapshot.position.index
@@ -299,7 +303,7 @@ struct SnapshotManager {
     /// Whether a snapshot from the leader may replace this member's state for a resync. It may not
     /// while this member writes its own, which could get the same name.
     func replacesState(
-        _ mark: SnapshotMark, _ node: borrowing NodeState, _ corruption: CorruptionGuard
+        _ mark: SnapshotMark, _ node: borrowing NodeState, _ corruption: borrowing CorruptionGuard
     ) -> Bool {
         corruption.awaitsResync && !isWriting
             && mark.position.index <= node.core.commitIndex

@@ -1,6 +1,6 @@
 /// The requests of watch streams that wait for a read round, because this member's own state denies
 /// the first of them. They may come from anonymous clients, so their bytes are bounded.
-struct HeldWatchRequests {
+struct HeldWatchRequests: ~Copyable {
     private struct Stream {
         var messages: [[UInt8]] = []
         var byteCount: Int = 0

@@ -40,10 +40,10 @@ struct WatchManager: ~Copyable {
     @inline(__always)
     private func allowance(_ node: borrowing NodeState) -> WatchHub.Allowance? {
         guard node.queue.isMemoryFull else { return nil }
-        let (queue, settings): (RequestQueue, SchedulingSettings) = (
-            node.queue, node.settings.scheduling
+        let (clients, settings): (RequestQueue.Clients, SchedulingSettings) = (
+            node.queue.clients, node.settings.scheduling
         )
-        return { queue.allowance(of: $0, settings) }
+        return { clients.allowance(of: $0, settings) }
     }
 
     mutating func allowancesGrew() {
@@ -83,7 +83,7 @@ struct WatchManager: ~Copyable {
 
     mutating func accept(
         _ bytes: [UInt8], stream: WatchStreamID, by principal: Principal?, _ node: inout NodeState,
-        _ reads: inout ReadPath, _ corruption: CorruptionGuard
+        _ reads: inout ReadPath, _ corruption: borrowing CorruptionGuard
     ) {
         guard !corruption.isAlarmed else {
             return node.effects.append(.watchFailed(stream, .corrupt))
@@ -182,8 +182,8 @@ struct WatchManager: ~Copyable {
     }
 
     /// Cancels the watches whose users have lost read permission after an auth change.
-    mutating func reviewPermissions(_ node: inout NodeState) {
-        hub.cancelUnauthorized(by: node.store, into: &outbox.deliveries)
+    mutating func reviewPermissions(after change: AuthChange?, _ node: inout NodeState) {
+        hub.cancelUnauthorized(by: node.store, after: change, into: &outbox.deliveries)
         noteWork(&node)
     }
 

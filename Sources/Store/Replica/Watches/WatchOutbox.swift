@@ -3,7 +3,7 @@ import EtcdWire
 import KVCore
 
 /// The hub's deliveries, encoded and handed to the shell in order, a bounded number at a time.
-struct WatchOutbox {
+struct WatchOutbox: ~Copyable {
     /// The new deliveries, to which the hub appends.
     var deliveries: [WatchDelivery] = []
     /// The older deliveries, in reverse order.

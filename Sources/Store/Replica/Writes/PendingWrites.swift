@@ -42,7 +42,7 @@ struct PendingWrite {
 
 /// The pending writes, by sequence number. At its deadline, a write fails with an unknown outcome,
 /// or definitely if no leader accepted it.
-struct PendingWrites {
+struct PendingWrites: ~Copyable {
     private var requests: DeadlineTable<PendingWrite>
     /// The sequence number of each write, by request ID.
     private var numbers: NumberedRing<UInt64> = NumberedRing(firstNumber: 1)

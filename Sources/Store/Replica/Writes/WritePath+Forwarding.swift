@@ -34,8 +34,7 @@ extension WritePath {
     /// Forwards all writes of this batch, in as few frames as their size allows.
     func sendForwards(_ node: inout NodeState) {
         guard !node.forwards.isEmpty else { return }
-        let entries = node.forwards
-        node.forwards.removeAll(keepingCapacity: true)
+        let entries = node.forwards.takeAll()
         guard let leader = node.core.leader, leader != node.id else { return }
         var frame: [[UInt8]] = []
         var frameBytes = 0

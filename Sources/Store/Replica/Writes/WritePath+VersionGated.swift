@@ -6,7 +6,7 @@ extension WritePath {
     /// Alarms are listed after a read round, and raised and disarmed through the log.
     mutating func acceptAlarm(
         _ request: ClientRequest, _ node: inout NodeState, _ reads: inout ReadPath,
-        _ corruption: CorruptionGuard, _ versionManager: ClusterVersionManager
+        _ corruption: borrowing CorruptionGuard, _ versionManager: borrowing ClusterVersionManager
     ) throws(RequestFailure) {
         let alarm: AlarmRequest
         do throws(EtcdError) {

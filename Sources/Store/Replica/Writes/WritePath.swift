@@ -8,7 +8,7 @@ import RaftCore
 ///
 /// Invariants: at most one attempt of a write takes effect, and its client gets exactly one
 /// response, which comes from this member's own apply unless it is an error.
-struct WritePath {
+struct WritePath: ~Copyable {
     /// Writes that wait for their entry to be applied, membership changes included.
     var pending: PendingWrites
     /// Frees space for writes, and throttles them while it cannot.

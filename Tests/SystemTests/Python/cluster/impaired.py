@@ -82,7 +82,7 @@ def hung_disk(cluster):
     for _ in range(20):
         cluster.put(leader)
 
-    assert "behind its cluster" in str(cluster.call(sick, "maintenance/snapshot"))
+    assert "may lack recent writes" in str(cluster.call(sick, "maintenance/snapshot"))
     assert b"behind its cluster" in watch.read()
     assert b"behind its cluster" in waiting.getresponse().read()
     assert cluster.status(sick)["behind"]
@@ -97,6 +97,56 @@ def hung_disk(cluster):
     disks[sick].is_hung = False
     cluster.await_health()
     assert queue() == "1"
+
+
+def hung_disk_with_login(cluster):
+    disks = {member: SyncGate(cluster) for member in cluster.members}
+    cluster.options = {member: {"preexec_fn": disk.attach} for member, disk in disks.items()}
+    leader, sick, other = cluster.started()
+    cluster.call(leader, "auth/user/add", name="root", password="secret")
+    cluster.call(leader, "auth/user/grant", user="root", role="root")
+    cluster.call(leader, "auth/enable")
+    assert "token" in cluster.call(sick, "auth/authenticate", name="root", password="secret")
+
+    def kvctl(members, *arguments):
+        endpoints = ",".join(cluster.members[member].url for member in members)
+        command = [f"{cluster.programs}/kvctl", *arguments, "--user", "root:secret", "--endpoints", endpoints]
+        return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True).stdout
+
+    disks[sick].is_hung = True
+    for _ in range(10):
+        assert "OK" in kvctl([leader], "put", "key", "value")
+    assert wait_for(lambda: "behind" in cluster.get(sick, "/readyz/linearizable_read"))
+    assert '"version"' in (output := kvctl([sick, leader], "endpoint", "status", "-w", "json")), output
+    assert "no connection available" not in output, output
+    assert "stalled" in (output := kvctl([leader], "doctor")) and "does not respond" not in output, output
+    cluster.processes[other].kill()
+    assert "only 1 can store writes" in (output := kvctl([leader], "doctor")), output
+    cluster.processes[leader].kill()
+    assert wait_for(lambda: "behind" not in cluster.get(sick, "/readyz/linearizable_read"))
+    assert "runs, but the login" in (output := kvctl([sick], "doctor")), output
+
+
+def repeated_renewals(cluster):
+    leader, *followers = cluster.started("--election-timeout", "5000")
+    leases = [cluster.call(leader, "lease/grant", TTL=600)["ID"] for _ in range(2)]
+    for follower in followers:
+        cluster.processes[follower].send_signal(signal.SIGSTOP)
+    streams = [http.client.HTTPConnection(HOST, cluster.members[leader].port, timeout=30) for _ in range(30)]
+    for stream in streams:
+        stream.request("POST", "/v3/lease/keepalive", "".join(json.dumps({"ID": lease}) for lease in leases) * 500)
+
+    def metric(name, label=""):
+        lines = cluster.get(leader, "/metrics").splitlines()
+        return sum(float(line.split()[-1]) for line in lines if line.startswith(name) and label in line)
+
+    assert wait_for(lambda: metric("grpc_server_started_total", "LeaseKeepAlive") == len(streams))
+    for follower in followers:
+        cluster.processes[follower].send_signal(signal.SIGCONT)
+    for stream in streams:
+        results = [json.loads(line)["result"] for line in stream.getresponse()]
+        assert sorted(result["ID"] for result in results if result["TTL"] == "600") == sorted(leases * 500)
+    assert 0 < metric("etcd_debugging_lease_renewed_total") < 10_000
 
 
 def abandoned(cluster):
@@ -162,4 +212,6 @@ def full_stderr(cluster):
 
 
 if __name__ == "__main__":
-    run_scenario(hung_disk, abandoned, moved, deleted_directory, full_stderr, kind=Cluster, starts_store=False)
+    run_scenario(
+        hung_disk, hung_disk_with_login, repeated_renewals, abandoned, moved, deleted_directory, full_stderr,
+        kind=Cluster, starts_store=False)
