@@ -17,7 +17,7 @@ from typing import NoReturn
 
 from compare import clusters
 
-from . import report, seeds, trial
+from . import fleet, growth, report, seeds, trial
 from .crowds import CROWDS, Crowd
 from .generated import Generated
 
@@ -38,13 +38,24 @@ def parse() -> argparse.Namespace:
         description="Measures a modest client beside each crowd, on three members of Martlet and of etcd.",
         epilog="\n".join([
             "crowds:", *(f"  {crowd.name:15}{crowd.description}" for crowd in CROWDS),
+            "\nruns of the fleet:", *(f"  {name:15}{description}" for name, description in fleet.RUNS.items()),
+            "\nkinds of state:", *(f"  {state.name:15}N = {state.count:,}" for state in growth.STATES),
             "\nexit codes: 0 goals met, 1 a goal was missed, 2 could not run, 64 invalid arguments"]))
-    parser.add_argument(
+    mode = parser.add_mutually_exclusive_group()
+    mode.add_argument(
         "--only", action="append", choices=[crowd.name for crowd in CROWDS], metavar="NAME",
         help="this crowd (repeatable)")
-    parser.add_argument(
+    mode.add_argument(
         "--seeds", type=seeds.parse, metavar="LIST", help="generated crowds instead, on Martlet; for example 1-20,35")
-    parser.add_argument("--ignore-latency", action="store_true", help="with --seeds, for a busy machine")
+    mode.add_argument(
+        "--fleet", nargs="*", choices=list(fleet.RUNS), metavar="RUN",
+        help="10,000 quiet clients instead, in these runs (default: all)")
+    parser.add_argument("--leases", type=int, default=10, metavar="N", help="of each client in the fleet (default: 10)")
+    mode.add_argument(
+        "--growth", nargs="*", choices=[*(state.name for state in growth.STATES), growth.TOGETHER], metavar="STATE",
+        help=f"the cost per request with N and 10 N of each state instead, on Martlet; `{growth.TOGETHER}` is quicker")
+    parser.add_argument(
+        "--ignore-latency", action="store_true", help="with --seeds, --fleet or --growth: check no times")
     parser.add_argument("--system", choices=["martlet", "etcd"], help="only this system")
     parser.add_argument("--scale", type=float, default=1, metavar="N", help="N times as many clients in each crowd")
     parser.add_argument("--seconds", type=float, default=6, metavar="N", help="the duration of a crowd (default: 6)")
@@ -55,13 +66,15 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--base-port", type=int, default=21_700, metavar="PORT", help="the first of 30 ports")
     parser.add_argument("--check-arguments", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
-    if options.seeds:
+    if options.seeds or options.growth is not None:
         for name in ("only", "system", "scale", "seconds", "budget", "etcd"):
             if getattr(options, name) != parser.get_default(name):
-                parser.error(f"a seed decides the whole trial; leave out --{name}")
+                parser.error(f"--seeds and --growth decide the whole trial; leave out --{name}")
         options.system = "martlet"
-    elif options.ignore_latency:
-        parser.error("--ignore-latency needs --seeds")
+    elif options.ignore_latency and options.fleet is None:
+        parser.error("--ignore-latency needs --seeds, --fleet or --growth")
+    if not 1 <= options.leases <= 128:
+        parser.error("--leases must be between 1 and 128")
     if not 0 < options.scale <= 100:
         parser.error("--scale must be above 0 and at most 100")
     if not 1 <= options.seconds <= 3_600:
@@ -128,6 +141,21 @@ def measure(options: argparse.Namespace, folder: Path, results: list[trial.Resul
             print(report.row(result, []), cpu, file=sys.stderr, flush=True)
 
 
+def check(options: argparse.Namespace, folder: Path) -> bool:
+    """Runs one of the modes that print their own results."""
+    is_timed: bool = not options.ignore_latency
+    if options.fleet is not None:
+        raise_file_limit(int(fleet.Fleet.usual_clients * options.scale) + SPARE_FILES)
+        kinds: list[str] = options.fleet or list(fleet.RUNS)
+        return fleet.run(
+            make_clusters(options, folder), kinds, options.scale, options.leases, options.seconds, is_timed)
+    raise_file_limit((2 * Generated.usual_clients if options.seeds else growth.CONNECTIONS) + SPARE_FILES)
+    cluster: clusters.Cluster = make_clusters(options, folder)[0]
+    if options.seeds:
+        return seeds.run(cluster, options.seeds, is_timed)
+    return growth.run(cluster, options.growth, is_timed)
+
+
 def main() -> int:
     options = parse()
     if options.check_arguments:
@@ -140,10 +168,8 @@ def main() -> int:
     code = 0
     try:
         with tempfile.TemporaryDirectory(prefix="martlet-crowd-") as folder:
-            if options.seeds:
-                raise_file_limit(2 * Generated.usual_clients + SPARE_FILES)
-                cluster: clusters.Cluster = make_clusters(options, Path(folder))[0]
-                return 0 if seeds.run(cluster, options.seeds, not options.ignore_latency) else MISSED
+            if options.seeds or options.fleet is not None or options.growth is not None:
+                return 0 if check(options, Path(folder)) else MISSED
             measure(options, Path(folder), results)
     except KeyboardInterrupt:
         code = INTERRUPTED

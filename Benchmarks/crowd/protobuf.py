@@ -87,9 +87,9 @@ def watch(prefix: bytes, start_revision: int = 0) -> bytes:
     return encode({1: whole_prefix(prefix) + encode({3: start_revision})})
 
 
-def then_put(key: bytes, value: bytes) -> bytes:
+def then_put(key: bytes, value: bytes, lease: int = 0) -> bytes:
     """This and the following functions return parts of a transaction."""
-    return encode({2: encode({2: put(key, value)})})
+    return encode({2: encode({2: put(key, value, lease)})})
 
 
 def else_put(key: bytes, value: bytes) -> bytes:

@@ -42,7 +42,7 @@ def _milliseconds(seconds: float) -> str:
     return f"{seconds * 1000:.1f} ms" if seconds < 0.01 else f"{seconds * 1000:,.0f} ms"
 
 
-def _latency(seconds: float) -> str:
+def latency(seconds: float) -> str:
     return "failed" if seconds >= TIMEOUT_SECONDS else _milliseconds(seconds)
 
 
@@ -63,7 +63,7 @@ def row(result: Result, missed: Sequence[str]) -> str:
     return "| " + " | ".join([
         f"`{result.crowd.name}`", result.system, "?" if result.elections is None else str(result.elections),
         str(client.leases_lost), ("over " if client.is_lease_overdue else "") + lateness,
-        _latency(client.read_p99_seconds), _latency(client.put_p99_seconds), f"{client.failures:,}",
+        latency(client.read_p99_seconds), latency(client.put_p99_seconds), f"{client.failures:,}",
         f"{result.peak_bytes / 1e6:,.0f} MB (+{result.growth_bytes / 1e6:,.0f})", _served(result),
         f"**{', '.join(missed)}**" if missed else result.incident or "",
     ]) + " |"

@@ -5,14 +5,15 @@ the bulk of each message without copying it. Callers stay below 1,000 streams pe
 """
 
 import asyncio
+import contextlib
 import functools
 import socket
 import struct
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import cast
 
-DATA, HEADERS, RST_STREAM, SETTINGS, PING, WINDOW_UPDATE = 0, 1, 3, 4, 6, 8
+DATA, HEADERS, RST_STREAM, SETTINGS, PING, GOAWAY, WINDOW_UPDATE = 0, 1, 3, 4, 6, 7, 8
 END_STREAM, ACK, END_HEADERS = 1, 1, 4
 INITIAL_WINDOW_SETTING, CANCEL = 4, 8
 DEFAULT_WINDOW_BYTES, MAX_FRAME_BYTES = 65_535, 16_384
@@ -29,24 +30,25 @@ class CallFailed(OSError):
     """The member responded with an error, or the connection ended."""
 
 
-def _frame(kind: int, flags: int, stream: int, payload: bytes | memoryview = b"") -> bytes:
+def frame(kind: int, flags: int, stream: int, payload: bytes | memoryview = b"") -> bytes:
     return FRAME_HEADER.pack(len(payload) << 8 | kind, flags, stream) + payload
 
 
 def _window_update(stream: int, size: int) -> bytes:
-    return _frame(WINDOW_UPDATE, 0, stream, size.to_bytes(4))
+    return frame(WINDOW_UPDATE, 0, stream, size.to_bytes(4))
 
 
-@functools.cache
-def _header_block(method: str, token: bytes) -> bytes:
+@functools.lru_cache(1_000)
+def header_block(method: str, token: bytes) -> bytes:
     """HPACK literals without indexing."""
     def literal(text: bytes) -> bytes:
         if len(text) >= 127:
             raise ValueError(f"a header of {len(text)} bytes needs a longer length prefix")
         return bytes([len(text)]) + text
 
+    path: str = method if method.startswith("/") else f"/etcdserverpb.{method}"
     fields = [
-        (b":method", b"POST"), (b":scheme", b"http"), (b":path", f"/etcdserverpb.{method}".encode()),
+        (b":method", b"POST"), (b":scheme", b"http"), (b":path", path.encode()),
         (b":authority", b"127.0.0.1"), (b"content-type", b"application/grpc"), (b"te", b"trailers"),
     ]
     if token:
@@ -60,7 +62,7 @@ def framed(message: bytes) -> bytes:
 
 PREFACE = (
     b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-    + _frame(SETTINGS, 0, 0, struct.pack("!HI", INITIAL_WINDOW_SETTING, WINDOW_BYTES))
+    + frame(SETTINGS, 0, 0, struct.pack("!HI", INITIAL_WINDOW_SETTING, WINDOW_BYTES))
     + _window_update(0, WINDOW_BYTES - DEFAULT_WINDOW_BYTES))
 
 
@@ -71,10 +73,10 @@ def new_socket() -> socket.socket:
     return link
 
 
-def opening(number: int, method: str, request: bytes, is_last: bool) -> bytes:
+def opening(number: int, method: str, request: bytes, is_last: bool, token: bytes = b"") -> bytes:
     """The frames that start a stream with one small message."""
-    return (_frame(HEADERS, END_HEADERS, number, _header_block(method, b""))
-            + _frame(DATA, END_STREAM if is_last else 0, number, framed(request)))
+    return (frame(HEADERS, END_HEADERS, number, header_block(method, token))
+            + frame(DATA, END_STREAM if is_last else 0, number, framed(request)))
 
 
 def outcome(received: bytes, number: int) -> bool | None:
@@ -146,13 +148,16 @@ class Connection(asyncio.BufferedProtocol):
         self._streams: dict[int, Stream] = {}
         self._blocked: dict[int, Stream] = {}
         self._next_number = 1
+        self._is_batching: bool = False
         self._partial_frame = b""
         self._frames: list[bytes] = []
 
     @staticmethod
-    async def open(port: int, token: bytes = b"", keeps_only_tails: bool = False) -> "Connection":
+    async def open(port: int, token: bytes = b"", keeps_only_tails: bool = False, source: str = "") -> "Connection":
         link, loop = new_socket(), asyncio.get_running_loop()
         try:
+            if source:
+                link.bind((source, 0))
             await loop.sock_connect(link, ("127.0.0.1", port))
         except BaseException:
             link.close()
@@ -169,7 +174,7 @@ class Connection(asyncio.BufferedProtocol):
             raise CallFailed(f"{method}: the connection is closed")
         stream = self._streams[self._next_number] = Stream(self, self._next_number, receive)
         self._next_number += 2
-        self._frames.append(_frame(HEADERS, END_HEADERS, stream.number, _header_block(method, self.token)))
+        self._frames.append(frame(HEADERS, END_HEADERS, stream.number, header_block(method, self.token)))
         return stream
 
     async def call(self, method: str, request: bytes) -> bytes:
@@ -179,18 +184,31 @@ class Connection(asyncio.BufferedProtocol):
         try:
             await stream.ended
         finally:
-            if stream.number in self._streams:
-                self._end(stream)
-                self._frames.append(_frame(RST_STREAM, 0, stream.number, CANCEL.to_bytes(4)))
-                self.flush()
+            self.cancel(stream)
         if not responses:
             raise CallFailed(f"{method} failed")
         return responses[0]
+
+    def cancel(self, stream: Stream) -> None:
+        if stream.number in self._streams:
+            self._end(stream)
+            self._frames.append(frame(RST_STREAM, 0, stream.number, CANCEL.to_bytes(4)))
+            self.flush()
+
+    @contextlib.contextmanager
+    def batch(self) -> Iterator[None]:
+        """What is sent meanwhile leaves in one write."""
+        self._is_batching = True
+        yield
+        self._is_batching = False
+        self.flush()
 
     def flush(self, ready: Stream | None = None) -> None:
         """Sends what flow control allows, oldest stream first."""
         if ready:
             self._blocked[ready.number] = ready
+        if self._is_batching:
+            return
         for stream in list(self._blocked.values()):
             while stream.output and (room := min(MAX_FRAME_BYTES, stream.send_window, self._send_window)) > 0:
                 data = stream.output.popleft()
@@ -200,7 +218,7 @@ class Connection(asyncio.BufferedProtocol):
                 stream.send_window -= len(data)
                 self._send_window -= len(data)
                 flags = END_STREAM if stream.is_last_queued and not stream.output else 0
-                self._frames.append(_frame(DATA, flags, stream.number, data))
+                self._frames.append(frame(DATA, flags, stream.number, data))
             if not stream.output:
                 del self._blocked[stream.number]
                 stream.drained.set()
@@ -256,9 +274,9 @@ class Connection(asyncio.BufferedProtocol):
             for other in self._streams.values():
                 other.send_window += window - self.initial_window
             self.initial_window = window
-            self._frames.append(_frame(SETTINGS, ACK, 0))
+            self._frames.append(frame(SETTINGS, ACK, 0))
         elif kind == PING and not flags & ACK:
-            self._frames.append(_frame(PING, ACK, 0, payload))
+            self._frames.append(frame(PING, ACK, 0, payload))
         if stream and (kind == RST_STREAM or kind in (DATA, HEADERS) and flags & END_STREAM):
             self._end(stream)
 

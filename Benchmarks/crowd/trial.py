@@ -77,7 +77,7 @@ class MemoryWatch:
     def _sample(self) -> None:
         for member in self.peaks:
             # A member that has exited has no figures.
-            with contextlib.suppress(OSError, LookupError):
+            with contextlib.suppress(OSError, LookupError, AttributeError):
                 self.peaks[member] = member.peak_bytes
         memory = {row[0]: int(row[1]) for row in map(str.split, Path("/proc/meminfo").read_text().splitlines())}
         if memory["MemAvailable:"] < MIN_AVAILABLE_MEMORY * memory["MemTotal:"]:

@@ -245,15 +245,25 @@ struct OverloadTests {
     }
 
     @Test("generated crowds meet the goals other than latency", .needs(.python3), .alone)
-    func generatedCrowds() throws {
+    func generatedCrowds() throws { try crowd("--seeds", "10,26,135,155") }
+
+    @Test("ten times the state does not double what a request allocates", .needs(.python3, .cc))
+    func growth() throws { try crowd("--growth", "together", "pending") }
+
+    @Test(
+        "a fleet keeps its leases and watches while the leader is frozen", .needs(.python3), .alone)
+    func fleet() throws {
+        try crowd("--fleet", "frozen", "--system", "martlet", "--scale", "0.16", "--seconds", "2")
+    }
+
+    private func crowd(_ arguments: String...) throws {
         let ports: Set<Int> = Set(try Ports.free(100))
         let base: Int = try #require(ports.sorted().first { ports.isSuperset(of: $0..<$0 + 22) })
         let result = try run(
             Repository.url("Benchmarks/crowd.sh").path,
-            [
-                "--bin", PythonScript.programs, "--base-port", "\(base)", "--ignore-latency",
-                "--seeds", "10,26,135,155",
-            ], limitSeconds: 300)
+            ["--bin", PythonScript.programs, "--base-port", "\(base)", "--ignore-latency"]
+                + arguments,
+            limitSeconds: 900)
         #expect(result.code == 0, "\(result.errors)\(result.output)")
     }
 
