@@ -324,7 +324,7 @@ let package = Package(
         tests(
             "Tests/Support/RegularExpressionsTests", ["RegularExpressions"],
             exclude: ["Cases", "Reference"]),
-        tests("Tests/Support/ConfigDocumentsTests", ["ConfigDocuments"]),
+        tests("Tests/Support/ConfigDocumentsTests", ["ConfigDocuments", "TestSupport"]),
         tests("Tests/Support/SettingsTests", ["Settings"]),
         tests("Tests/Support/FileAccessTests", ["FileAccess", "ProcessSupport", "Settings"]),
         tests("Tests/Support/IPAddressesTests", ["IPAddresses"]),
@@ -345,8 +345,8 @@ let package = Package(
         tests(
             "Tests/kvctlTests",
             [
-                "ArgumentParser", "ClientCommand", "EtcdWire", "FileAccess", "JSONCoding",
-                "KVClient", "LineDiff", "Settings", "kvctl",
+                "ArgumentParser", "CGuard", "ClientCommand", "EtcdWire", "FileAccess", "JSONCoding",
+                "KVClient", "LineDiff", "Settings", "TestSupport", "kvctl",
             ]),
     ],
     swiftLanguageModes: [.v6]

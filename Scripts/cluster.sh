@@ -552,7 +552,7 @@ drill() {
         case $word in
         --bin | --bin=* | -h | --help) builds=no ;;
         --etcd | --etcd=*) etcd=yes ;;
-        clients | clients-*) agent=yes ;;
+        clients | clients-* | rolling-change) agent=yes ;;
         esac
     done
     # The client drills run kvctl and kvagent against etcd too.

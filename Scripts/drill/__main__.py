@@ -13,7 +13,7 @@ import traceback
 from pathlib import Path
 from typing import NoReturn
 
-from . import DrillError, Skipped, Unavailable, clients, report, sites, timeline
+from . import DrillError, Skipped, Unavailable, clients, report, rolling, sites, timeline
 from .cluster import Cluster, Server
 from .faults import FAULTS, LAYOUT
 from .gateway import RequestFailed
@@ -27,6 +27,7 @@ MAX_FAULT_SECONDS = 12
 MEASUREMENTS = {
     "leadership": (sites.leadership, 32, "where leadership settles after leader restarts (6 minutes)"),
     "layouts": (sites.layouts, 5, "latency, recovery time and data loss of three layouts (6 minutes)"),
+    "rolling-change": (rolling.run, rolling.CHANGES, "failed requests while servers are reconfigured (15 minutes)"),
 }
 
 
@@ -43,7 +44,7 @@ def parse() -> argparse.Namespace:
             "drills:", *(f"  {fault.name:17}{fault.description}" for fault in FAULTS),
             "\nclient drills, run only by name, or all as `clients`:",
             *(f"  {name:24}{each.description}" for name, each in clients.DRILLS.items()),
-            "\nmeasurements on three sites, run only by name:",
+            "\nmeasurements, run only by name:",
             *(f"  {name:17}{description}" for name, (_, _, description) in MEASUREMENTS.items()),
             "\nexit codes: 0 guarantees held, 1 a guarantee was broken, 2 could not run, 64 invalid arguments",
         ]))
@@ -52,7 +53,7 @@ def parse() -> argparse.Namespace:
     parser.add_argument(
         "--seconds", type=float, metavar="N",
         help="how long each fault lasts (default: 6); in client drills, the time to react (default: 5)")
-    parser.add_argument("--repeat", type=int, metavar="N", help="restarts or trials of a measurement (default: 32, 5)")
+    parser.add_argument("--repeat", type=int, metavar="N", help="repetitions of a measurement (default: 32, 5, 20)")
     parser.add_argument("--dir", type=Path, help="results go to DIR/drills (default: .martlet)")
     parser.add_argument("--bin", type=Path, metavar="DIR", help="use the programs there (default: build them)")
     parser.add_argument("--check-arguments", action="store_true", help=argparse.SUPPRESS)
@@ -68,7 +69,7 @@ def parse() -> argparse.Namespace:
         if len(options.names) > 1 or options.etcd or options.seconds is not None:
             parser.error("a measurement runs alone, without other names, --etcd or --seconds")
     elif options.repeat is not None:
-        parser.error(f"--repeat applies only to {' and '.join(MEASUREMENTS)}")
+        parser.error(f"--repeat applies only to {', '.join(MEASUREMENTS)}")
     if options.seconds is not None and not 0 < options.seconds <= MAX_FAULT_SECONDS:
         parser.error(f"--seconds must be above 0 and at most {MAX_FAULT_SECONDS}")
     if options.repeat is not None and options.repeat < 1:

@@ -21,6 +21,7 @@ import Settings
 enum Entry {
     static func main() async {
         occupyClosedStreams()
+        _ = Inheritance.atStart
         exit(await run(arguments()))
     }
 

@@ -11,7 +11,8 @@ extension ExitStatus {
           3  outcome unknown: a write may have been applied; stderr shows how to check
           4  the wait that --timeout allows is over
           `run`, `lease run`, `lock` and `elect` exit with their command's exit code,
-          or with 128 + N if signal N terminated it.
+          with 128 + N if signal N terminated it, with 126 if it cannot be executed,
+          and with 127 if it is not found.
         """
 }
 

@@ -157,6 +157,42 @@ import Testing
         }
     }
 
+    @Test(
+        "profiles, references and Spring's spellings are resolved over all prefixes",
+        arguments: [
+            ([".env": "H=a\nU=${H}"], [".env": "H=b"], "H=b U=b"),
+            (["x.env": "U=${DB_HOST}"], ["db/host": "b\n"], "DB_HOST=b U=b"),
+            ([".env": "H=a\nU=${H}"], ["x.yml": "h: b"], "H=b U=b"),
+            (
+                ["application.yml": "p.maxSize: 1"], ["application.yml": "p.max-size: 2"],
+                "P_MAX_SIZE=2"
+            ),
+            (["application.yml": "p.maxSize: 1"], [".env": "P_MAX_SIZE=2"], "P_MAX_SIZE=2"),
+            (["application.yml": "p.maxSize: 1", "p/max-size": "2"], [:], "P_MAX_SIZE=2"),
+            (["p/maxSize": "1"], ["application.yml": "p.max-size: 2"], "P_MAX_SIZE=2"),
+            (["x.yml": "maxSize: 1"], ["x.yml": "max-size: 2"], "MAXSIZE=1 MAX_SIZE=2"),
+            (["default.json": "{}", "prod.json": "{"], ["shop.json": #"{"a": 1}"#], "A=1"),
+            (
+                ["application.yml": "spring.profiles.include: x", "application-y.yml": "y: 1"],
+                ["application.yml": "spring.profiles.include: y", "application-x.yml": "x: 1"],
+                "SPRING_PROFILES_INCLUDE=x,y X=1 Y=1"
+            ),
+            (
+                [
+                    "application.yml": "spring.profiles.active: [x]", "application-x.yml": "{",
+                    "application-y.yml": "y: 1",
+                ],
+                [".env": "SPRING_PROFILES_ACTIVE=y"], "SPRING_PROFILES_ACTIVE=y Y=1"
+            ),
+        ] as [([String: String], [String: String], String)])
+    func together(first: [String: String], second: [String: String], expected: String) throws {
+        let prefixes: [PrefixValues] = [("a/", first), ("b/", second)].map { prefix, keys in
+            values(keys.map { (prefix + $0, $1) }, prefix: prefix)
+        }
+        let text: String = try content(of: prefixes, flags: ["--expand"]).text
+        #expect(text.split(separator: "\n").sorted().joined(separator: " ") == expected)
+    }
+
     @Test("a profile file applies if it is the watched key")
     func watchedProfile() throws {
         let key = "cfg/.env.prod"

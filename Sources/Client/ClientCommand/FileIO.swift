@@ -38,11 +38,13 @@ package enum FileIO {
     }
 
     /// Like `write`, for a destination that may also be a pipe, a device or `-`.
-    package static func output(_ content: [UInt8], to path: String) throws(CommandFailure) {
+    package static func output(_ content: [UInt8], to path: String, isSynced: Bool = false)
+        throws(CommandFailure)
+    {
         do throws(FileError) {
             let file = try OutputFile(path)
             try file.write(content)
-            try file.commit(isSynced: false)
+            try file.commit(isSynced: isSynced)
         } catch {
             throw failure(error)
         }

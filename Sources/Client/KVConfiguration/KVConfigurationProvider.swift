@@ -131,6 +131,11 @@ public final class KVConfigurationProvider: Sendable {
         case nil: throw CancellationError()
         case .changes, .resumed: preconditionFailure("the first update must be the initial state")
         }
+        for key in current.ambiguousFiles {
+            options.logger.warning(
+                "a file applies to every profile; rename it if it is one, or set Options.layers",
+                metadata: ["key": "\(key)"])
+        }
         for profile in current.unknownProfiles {
             options.logger.warning(
                 "no file or section belongs to a selected profile",

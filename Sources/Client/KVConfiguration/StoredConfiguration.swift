@@ -13,7 +13,7 @@ struct StoredConfiguration: Sendable {
     /// What the files of one directory supply.
     private struct Directory: Sendable {
         let layers: [(file: String, document: StoredDocument)]
-        let resolved: DocumentLayers
+        let resolved: [DocumentLayer]
     }
 
     /// The result of an update.
@@ -30,10 +30,19 @@ struct StoredConfiguration: Sendable {
     private(set) var entries: [String: StoredValue] = [:]
 
     private let expansion: Expansion?
-    /// The names of the entries that have a format, by their directory.
-    private var files: [String: Set<String>] = [:]
+    /// By their path, which is empty or ends in a slash.
     private var directories: [String: Result<Directory, KVConfigurationError>] = [:]
-    private var changedDirectories: Set<String> = []
+    /// The errors of directories that keep their previous settings.
+    private var directoryErrors: [KVConfigurationError] = []
+    /// The directory that each file's settings belong to. For Rails, it is not the file's own.
+    private var scopes: [String: String] = [:]
+    private var needsResolving: Bool = false
+    /// Whether there is a `.env` file, which can refer to any key.
+    private var hasDotenv: Bool = false
+    /// The selected profiles that no file mentions, which suggests a typo.
+    private(set) var unknownProfiles: [String] = []
+    /// The keys of files that always apply, but could be profiles of a family beside them.
+    private(set) var ambiguousFiles: [String] = []
 
     init(providerName: String, prefix: String, secrets: SecretNames, expansion: Expansion? = nil) {
         self.expansion = expansion
@@ -42,29 +51,19 @@ struct StoredConfiguration: Sendable {
         self.secrets = secrets
     }
 
-    /// The selected profiles that no file mentions, which suggests a typo.
-    var unknownProfiles: [String] {
-        expansion?.selection.profiles.filter { profile in
-            !directories.values.contains {
-                (try? $0.get())?.resolved.knownProfiles.contains(profile) ?? true
-            }
-        } ?? []
-    }
-
     // MARK: - Updates
 
     /// Replaces all entries.
     mutating func replace(with pairs: [(key: String, value: [UInt8])]) -> UpdateResult {
         let before = entries
-        changedDirectories = Set(files.keys)
-        (entries, files) = ([:], [:])
+        (entries, needsResolving) = ([:], true)
         var taken = UpdateResult()
         for (key, value) in pairs {
             guard let name = name(of: key) else { continue }
             put(value, under: name, replacing: before[name], &taken)
         }
         taken.hasChanges = entries != before
-        resolveChangedDirectories(&taken)
+        resolveFiles(&taken)
         return taken
     }
 
@@ -80,12 +79,11 @@ struct StoredConfiguration: Sendable {
             if event.type == .put {
                 put(Array(event.kv.value), under: name, replacing: entries[name], &taken)
             } else if let removed = entries.removeValue(forKey: name) {
-                files[Self.directory(of: name)]?.remove(name)
-                if removed.format != nil { changedDirectories.insert(Self.directory(of: name)) }
+                noteChange(of: name, removed)
                 taken.hasChanges = true
             }
         }
-        resolveChangedDirectories(&taken)
+        resolveFiles(&taken)
         return taken
     }
 
@@ -95,10 +93,7 @@ struct StoredConfiguration: Sendable {
     ) {
         let entry = StoredValue(
             value, fileName: Self.fileName(of: name), expansion: expansion, replacing: before)
-        if entry.format != nil {
-            files[Self.directory(of: name), default: []].insert(name)
-            changedDirectories.insert(Self.directory(of: name))
-        }
+        noteChange(of: name, entry)
         entries[name] = entry
         guard entry != before else { return }
         taken.hasChanges = true
@@ -108,41 +103,61 @@ struct StoredConfiguration: Sendable {
                 place: prefix + name, cause: "\(error); the previous version stays in use"))
     }
 
-    /// Files that do not fit together are treated like an invalid document: the previous settings
-    /// stay in use.
-    private mutating func resolveChangedDirectories(_ taken: inout UpdateResult) {
-        for directory in changedDirectories.sorted() {
-            do throws(KVConfigurationError) {
-                directories[directory] = .success(try resolve(files[directory] ?? []))
-            } catch {
-                if case .success(let previous)? = directories[directory], !previous.layers.isEmpty {
-                    taken.documentErrors.append(error)
-                } else {
-                    directories[directory] = .failure(error)
-                }
-            }
+    private mutating func noteChange(of name: String, _ entry: StoredValue) {
+        if entry.format != nil || hasDotenv || ProfileChoice.list(named: name) != nil {
+            needsResolving = true
         }
-        changedDirectories = []
     }
 
-    private func resolve(_ names: Set<String>) throws(KVConfigurationError) -> Directory {
-        let paths = Dictionary(names.map { (Self.fileName(of: $0), $0) }) { first, _ in first }
-        let resolved = try DocumentLayers(
-            files: paths.keys.sorted(), selection: expansion?.selection ?? LayerSelection()
+    /// Files that do not fit together are treated like an invalid document: the previous settings
+    /// of their directory stay in use.
+    private mutating func resolveFiles(_ taken: inout UpdateResult) {
+        guard needsResolving, let selection = expansion?.selection else { return }
+        let resolved: DocumentLayers<KVConfigurationError> = layers(selection)
+        let (before, reported) = (directories, directoryErrors)
+        (directories, directoryErrors, needsResolving) = ([:], [], false)
+        hasDotenv = entries.values.contains { $0.format == .env }
+        unknownProfiles = selection.profiles.filter { !resolved.knownProfiles.contains($0) }
+        let verdicts: [DocumentLayers<KVConfigurationError>.Verdict] = resolved.verdicts
+        scopes = Dictionary(verdicts.map { ($0.file.path, String($0.directory.dropLast())) }) { $1 }
+        ambiguousFiles = verdicts.filter(\.isAmbiguous).map { prefix + $0.file.path }
+        for (path, result) in resolved.directories.sorted(by: { $0.key < $1.key }) {
+            if case .failure(let error) = result, case .success(let previous)? = before[path],
+                !previous.layers.isEmpty
+            {
+                directoryErrors.append(error)
+                directories[path] = before[path]
+                continue
+            }
+            directories[path] = result.map { layers in
+                Directory(
+                    layers: layers.compactMap { layer in
+                        StoredDocument(layer.settings).map { (layer.file.path, $0) }
+                    },
+                    resolved: layers)
+            }
+        }
+        taken.documentErrors += directoryErrors.filter { !reported.contains($0) }
+    }
+
+    private func layers(_ selection: LayerSelection) -> DocumentLayers<KVConfigurationError> {
+        // A reference would copy a secret key into a setting that is logged and cached.
+        let keys: [(key: String, value: StoredValue)] = entries.filter {
+            $0.value.reading == .plain
+                && (!secrets.cover($0.key) || ProfileChoice.list(named: $0.key) != nil)
+        }.sorted { $0.key < $1.key }
+        return DocumentLayers(
+            files: entries.filter { $0.value.format != nil }.map { DocumentFile(path: $0.key) },
+            keys: keys.map { (0, $0.key, $0.value.value) }, selection: selection
         ) { (file) throws(KVConfigurationError) in
-            let name: String = paths[file, default: file]
-            switch entries[name]?.reading {
+            switch entries[file.path]?.reading {
             case .file(let sections): return sections
-            case .broken(let reason): throw invalidDocument(name, reason)
+            case .broken(let reason): throw invalidDocument(file.path, reason)
             case .plain, .document, nil: return []
             }
         } invalid: { file, error in
-            invalidDocument(paths[file, default: file], "\(error)")
+            invalidDocument(file.path, "\(error)")
         }
-        return Directory(
-            layers: resolved.layers.compactMap { layer in
-                StoredDocument(layer.settings).map { (paths[layer.file, default: layer.file], $0) }
-            }, resolved: resolved)
     }
 
     /// The key without the prefix.
@@ -182,7 +197,9 @@ struct StoredConfiguration: Sendable {
         throws(KVConfigurationError) -> FoundValue?
     {
         var first: FoundValue?
-        for (file, document) in try directories[directory]?.get().layers ?? [] {
+        for (file, document) in try directories[directory.isEmpty ? "" : directory + "/"]?.get()
+            .layers ?? []
+        {
             guard let found = find(name, from: count, in: document, of: file) else { continue }
             if let first, first.document != found.document {
                 throw KVConfigurationError(
@@ -241,7 +258,7 @@ struct StoredConfiguration: Sendable {
 
     /// The path that a document's settings are relative to.
     private func scope(of entry: StoredValue, _ name: String) -> String {
-        entry.format == nil ? name : Self.directory(of: name)
+        entry.format == nil ? name : scopes[name] ?? Self.directory(of: name)
     }
 
     // MARK: - Cache file contents
@@ -280,8 +297,8 @@ extension StoredConfiguration {
         of name: String, _ sections: [DocumentSection], _ format: DocumentFormat
     ) -> [DocumentNode] {
         guard format == .env else { return sections.map(\.content) }
-        let layers = (try? directories[Self.directory(of: name)]?.get())?.resolved.layers ?? []
-        return layers.filter { $0.file == Self.fileName(of: name) }.map(\.settings)
+        let layers: [DocumentLayer] = directories.values.flatMap { (try? $0.get())?.resolved ?? [] }
+        return layers.filter { $0.file.path == name }.map(\.settings)
     }
 }
 

@@ -17,9 +17,10 @@ package enum DocumentReader {
     ///   - name: its name without a directory, which can select the dialect of Spring or .NET.
     ///   - encoding: the encoding to use if the text is not UTF-8. For `.properties` the default is
     ///     ISO-8859-1, as in Java.
+    ///   - isPartial: whether a base `.env` file may refer to variables that it does not set.
     package static func read(
         _ bytes: [UInt8], as format: DocumentFormat, named name: String = "",
-        encoding: TextEncoding? = nil
+        encoding: TextEncoding? = nil, isPartial: Bool = false
     ) throws(DocumentError) -> [DocumentSection] {
         let text = try DocumentText.decode(
             bytes, fallback: encoding ?? (format == .properties ? .latin1 : nil))
@@ -32,7 +33,8 @@ package enum DocumentReader {
         case .env:
             let assignments: [DotenvAssignment] = try DotenvParser.parse(text)
             // A profile's file can refer to its base file. `DocumentLayers` checks that.
-            let members = try resolve(assignments, allowsUndefined: name.hasPrefix(".env."))
+            let members = try resolve(
+                assignments, allowsUndefined: isPartial || name.hasPrefix(".env."))
             return [
                 try DocumentSection(
                     DocumentNode(members: members, line: 1), assignments: assignments)

@@ -23,7 +23,7 @@ struct Delivery {
     private let expansion: SettingsReader.Expansion?
     private let setsEnvironment: Bool
     private var files: [SyncedFile]
-    private var directory: SyncedDirectory?
+    private(set) var directory: SyncedDirectory?
     /// The warnings about the last values, so that each is printed only once.
     private(set) var warnings: Set<String> = []
 
@@ -34,6 +34,14 @@ struct Delivery {
             path, format in path.map { SyncedFile($0, format) }
         }
         directory = options.dir.map(SyncedDirectory.init)
+    }
+
+    /// The error that protects a program from a rebuilt cluster, or from a mistyped prefix.
+    static func noKeys(under prefixes: [PrefixValues]) -> CommandFailure {
+        let names: [String] = prefixes.map { String(rawBytes: $0.prefix).shellQuoted }
+        return CommandFailure(
+            "no key starts with \(names.joined(separator: " or ")); import the configuration, "
+                + "or add --allow-empty")
     }
 
     /// Computes the content and prints new warnings, without writing anything.
@@ -52,7 +60,7 @@ struct Delivery {
         }
         if setsEnvironment, let reader = readers[.variables] {
             found += reader.omissions
-            content.environment = Self.environment(reader.list, warnings: &found)
+            content.environment = Self.environment(reader.environment, warnings: &found)
         }
         if directory != nil {
             content.directory = SyncedDirectory.files(for: prefixes, warnings: &found)

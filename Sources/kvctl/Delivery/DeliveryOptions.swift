@@ -95,9 +95,8 @@ struct DeliveryOptions: ParsableArguments {
         if configProfile.isEmpty,
             let profiles = EnvironmentDefaults.environment("SPRING_PROFILES_ACTIVE")
         {
-            expansion.selection.profiles = profiles.split(whereSeparator: ", ".contains)
-                .map(String.init)
-            expansion.requiresKnownProfiles = false
+            expansion.selection.profiles = ProfileChoice.names(in: profiles)
+            expansion.selection.isInherited = true
         }
         return expansion
     }

@@ -19,6 +19,7 @@ struct ExpandedSettings {
         var identity: [UInt8] = []
         /// The identity of the list that it is part of.
         var list: [UInt8]?
+        var spelling: SettingList.Spelling = SettingList.Spelling()
 
         var origin: String {
             let key = String(rawBytes: key)
@@ -31,18 +32,27 @@ struct ExpandedSettings {
     /// Indexes into `entries`, by variable name or, for JSON, by path.
     private var positions: [[UInt8]: Int] = [:]
     private var lists: Set<[UInt8]> = []
+    private let hasSpringFiles: Bool
 
-    init(_ format: SettingList.Format) { self.format = format }
+    init(_ format: SettingList.Format, hasSpringFiles: Bool) {
+        (self.format, self.hasSpringFiles) = (format, hasSpringFiles)
+    }
 
     /// A plain key that has the name of a list replaces that list.
     var list: SettingList {
+        let plain: Set<String> = Set(
+            entries.filter { $0.format == nil }.flatMap(\.spelling.variables))
         let settings: [SettingList.Setting] = entries.compactMap { entry in
+            if entry.format != nil, entry.spelling.isSpring, entry.spelling.isAmong(plain) {
+                return nil
+            }
             if let position = entry.list.flatMap({ positions[$0] }), entries[position].format == nil
             {
                 return nil
             }
             return SettingList.Setting(
-                name: entry.name, value: entry.value, identity: entry.identity, list: entry.list)
+                name: entry.name, value: entry.value, identity: entry.identity, list: entry.list,
+                origin: entry.origin, spelling: entry.spelling)
         }
         return SettingList(settings: settings, lists: lists)
     }
@@ -50,21 +60,22 @@ struct ExpandedSettings {
     /// Adds the settings of a document, each with `directory` before its name. Add all documents
     /// before the plain keys.
     mutating func add(
-        _ document: DocumentNode, _ documentFormat: DocumentFormat, key: [UInt8], directory: [UInt8]
+        _ layer: DocumentLayer, _ documentFormat: DocumentFormat, key: [UInt8], directory: [UInt8]
     ) throws(CommandFailure) {
         func listIdentity(_ list: String) -> [UInt8] {
             let name: [UInt8] = directory + list.utf8
             return format == .json ? Self.identity(Self.path(name)) : EnvironmentFile.variable(name)
         }
-        lists.formUnion(document.listNames.map(listIdentity))
-        for setting in document.settings() {
+        lists.formUnion(layer.settings.listNames.map(listIdentity))
+        for setting in layer.settings.settings() {
             let name = directory + setting.name.utf8
             let list: String = SettingName.list(containing: setting.name)
             try add(
                 Entry(
                     name: name, value: Array(setting.value.utf8), path: Self.path(name),
                     format: documentFormat, key: key, setting: setting,
-                    list: list == setting.name ? nil : listIdentity(list)),
+                    list: list == setting.name ? nil : listIdentity(list),
+                    spelling: .init(isSpring: layer.isSpring)),
                 directoryBytes: directory.count)
         }
     }
@@ -80,6 +91,14 @@ struct ExpandedSettings {
 
     private mutating func add(_ entry: Entry, directoryBytes: Int) throws(CommandFailure) {
         var entry = entry
+        if hasSpringFiles {
+            let name: String = String(rawBytes: entry.name)
+            entry.spelling.variables = SettingName.springVariables(name.replacing("]", with: ""))
+            if entry.list != nil {
+                entry.spelling.listVariables = SettingName.springVariables(
+                    SettingName.list(containing: name))
+            }
+        }
         switch format {
         case .json:
             guard String(validating: entry.name, as: UTF8.self) != nil else {
@@ -105,6 +124,7 @@ struct ExpandedSettings {
                         ? ", or order the files with --layer" : ""))
         }
         (entry.name, entry.list) = (other.name, other.list)
+        if other.spelling.isSpring { entry.spelling = other.spelling }
         entries[position] = entry
     }
 

@@ -73,7 +73,11 @@ final class OpenDirectory: Sendable {
         guard file >= 0 else { throw failure("cannot create", name) }
         defer { close(file) }
         try FileIO.writeAll(content, to: file, name: describe(name))
+        guard fsync(file) == 0 else { throw failure("cannot sync", name) }
     }
+
+    /// Makes the directory's entries durable, where the file system supports that.
+    func sync() { fsync(descriptor) }
 
     /// Gives a file of another directory the same name in this one.
     func hardLink(_ name: [UInt8], from other: OpenDirectory) -> Bool {

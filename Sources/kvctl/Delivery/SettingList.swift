@@ -7,13 +7,28 @@ struct SettingList {
         case json
     }
 
+    /// The other names of a setting and of its list. They count if Spring defines either of two
+    /// settings.
+    struct Spelling {
+        var variables: [String] = []
+        var listVariables: [String] = []
+        var isSpring: Bool = false
+
+        func isAmong(_ names: Set<String>) -> Bool {
+            !names.isDisjoint(with: variables + listVariables)
+        }
+    }
+
     struct Setting {
         let name: [UInt8]
-        let value: [UInt8]
+        var value: [UInt8]
         /// Equal for two settings of which only one can be in the output.
         let identity: [UInt8]
         /// The identity of the list that the setting is part of.
         var list: [UInt8]?
+        /// The key, and the line of a document.
+        var origin: String = ""
+        var spelling: Spelling = Spelling()
     }
 
     var settings: [Setting] = []
@@ -24,8 +39,13 @@ struct SettingList {
     mutating func override(with later: SettingList) {
         if !settings.isEmpty {
             let replaced: Set<[UInt8]> = later.lists.union(later.settings.lazy.map(\.identity))
+            let spellings: [Spelling] = later.settings.map(\.spelling)
+            let all: Set<String> = Set(spellings.flatMap { $0.variables + $0.listVariables })
+            let spring: Set<String> = Set(
+                spellings.filter(\.isSpring).flatMap { $0.variables + $0.listVariables })
             settings.removeAll {
                 replaced.contains($0.identity) || $0.list.map(replaced.contains) == true
+                    || $0.spelling.isAmong($0.spelling.isSpring ? all : spring)
             }
         }
         settings += later.settings

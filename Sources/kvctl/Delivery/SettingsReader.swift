@@ -10,10 +10,6 @@ struct SettingsReader {
         var defaultFormat: DocumentFormat?
         var encoding: TextEncoding?
         var selection: LayerSelection = LayerSelection()
-        /// Whether a selected profile that nothing mentions is an error.
-        var requiresKnownProfiles: Bool = true
-        /// Whether the profiles come from the output of a first reading.
-        fileprivate(set) var followsOutput: Bool = false
     }
 
     /// Configuration formats that users may expect `--expand` to read.
@@ -21,11 +17,12 @@ struct SettingsReader {
         "cfg", "conf", "config", "hcl", "hocon", "ini", "json5", "jsonc", "tfvars", "xml",
     ]
 
-    private var format: SettingList.Format
-    private var expansion: Expansion?
-    private var knownProfiles: Set<String> = []
-    private var activeProfiles: Set<String> = []
-    private var fileNames: Set<String> = []
+    private let format: SettingList.Format
+    private let expansion: Expansion?
+    private(set) var activeProfiles: [String] = []
+    /// The profiles that a Spring program must be told to activate.
+    private var springProfiles: [String] = []
+    private(set) var files: [(key: String, isApplied: Bool, reason: String)] = []
     private(set) var list: SettingList = SettingList()
     /// The keys that the format cannot represent, with the reason.
     private(set) var omissions: [String] = []
@@ -39,45 +36,26 @@ struct SettingsReader {
     {
         self.format = format
         self.expansion = expansion
-        for prefix in prefixes {
-            let keys: [[UInt8]] = representableKeys(of: prefix)
-            if let expansion {
-                list.override(with: try expanded(keys, prefix, expansion))
-            } else {
-                list.override(with: plain(keys, prefix))
+        if let expansion {
+            try expand(prefixes, expansion)
+        } else {
+            for prefix in prefixes {
+                list.override(with: plain(representableKeys(of: prefix), prefix))
             }
         }
-        guard var expansion else { return }
-        // A key or a later prefix may have overridden the base file's choice. The program must not
-        // be told one profile and get the values of another.
-        if let told = profilesInOutput, !knownProfiles.isEmpty,
-            !activeProfiles.isSuperset(of: told),
-            expansion.selection.profiles != told
-        {
-            guard expansion.selection.profiles.isEmpty || !expansion.requiresKnownProfiles else {
-                throw CommandFailure(
-                    "spring.profiles.active is \(told.joined(separator: ",")), which contradicts "
-                        + "--config-profile; remove one of them")
-            }
-            if !expansion.followsOutput {
-                (expansion.selection.profiles, expansion.requiresKnownProfiles) = (told, false)
-                expansion.followsOutput = true
-                self = try SettingsReader(prefixes, as: format, expansion: expansion)
-                return
-            }
-        }
-        try checkSelection(expansion)
     }
 
-    /// The profiles that a Spring application would activate, given this output.
-    private var profilesInOutput: [String]? {
-        let names: [[UInt8]] = ["SPRING_PROFILES_ACTIVE", "spring.profiles.active"].map {
-            Array($0.utf8)
-        }
-        return list.settings.last { names.contains($0.identity) }.map {
-            String(decoding: $0.value, as: UTF8.self).split { $0 == "," || $0.isWhitespace }
-                .map(String.init)
-        }
+    /// The list as a program's environment, which also tells Spring the profiles.
+    var environment: SettingList {
+        let name: [UInt8] = Array("SPRING_PROFILES_ACTIVE".utf8)
+        guard !springProfiles.isEmpty,
+            !list.settings.contains(where: { $0.name.starts(with: name) })
+        else { return list }
+        let value: [UInt8] = springProfiles.joined(separator: ",").rawBytes
+        return SettingList(
+            settings: list.settings + [
+                .init(name: name, value: value, identity: name, origin: "the active profiles")
+            ])
     }
 
     private mutating func representableKeys(of prefix: PrefixValues) -> [[UInt8]] {
@@ -122,7 +100,10 @@ struct SettingsReader {
                 continue
             }
             owners[name] = key
-            list.settings.append(.init(name: name, value: prefix.values[key] ?? [], identity: name))
+            list.settings.append(
+                .init(
+                    name: name, value: prefix.values[key] ?? [], identity: name,
+                    origin: String(rawBytes: key)))
         }
         return list
     }
@@ -133,71 +114,104 @@ struct SettingsReader {
         expansion.flatMap { DocumentFormat(fileName: key) ?? $0.defaultFormat }
     }
 
-    private mutating func expanded(
-        _ keys: [[UInt8]], _ prefix: PrefixValues, _ expansion: Expansion
-    ) throws(CommandFailure) -> SettingList {
-        // Keys by the directory that their settings belong to, and then by file name.
-        var directories: [[UInt8]: [String: [UInt8]]] = [:]
-        var plainKeys: [[UInt8]] = []
-        for key in keys {
-            guard documentFormat(of: key) != nil else {
-                plainKeys.append(key)
-                continue
-            }
-            let name: [UInt8] = prefix.name(of: key)
-            if key == prefix.watchedKey {
-                // A file that the user has named applies, whatever its profile.
-                directories[[], default: [:]][""] = key
-            } else if DocumentFormat(fileName: key) == nil {
-                directories[name + [KeyPathMapping.slash], default: [:]][""] = key
-            } else {
-                let start: Int = name.lastIndex(of: KeyPathMapping.slash).map { $0 + 1 } ?? 0
-                directories[Array(name[..<start]), default: [:]][String(rawBytes: name[start...])] =
-                    key
-            }
-        }
-        var settings = ExpandedSettings(format)
-        for (directory, files) in directories.sorted(by: {
-            $0.key.lexicographicallyPrecedes($1.key)
-        }) {
-            for layer in try layers(of: files, prefix, expansion) {
-                guard let key = files[layer.file], let format = documentFormat(of: key) else {
+    private typealias Layers = DocumentLayers<CommandFailure>
+
+    private mutating func expand(_ prefixes: [PrefixValues], _ expansion: Expansion)
+        throws(CommandFailure)
+    {
+        var documents: [DocumentFile: [UInt8]] = [:]
+        var plainKeys: [(key: [UInt8], plain: Layers.PlainKey)] = []
+        for (index, prefix) in prefixes.enumerated() {
+            for key in representableKeys(of: prefix) {
+                let name: String = String(rawBytes: prefix.name(of: key))
+                guard documentFormat(of: key) != nil else {
+                    warnOfOtherFormat(key)
+                    plainKeys.append((key, (index, name, prefix.values[key] ?? [])))
                     continue
                 }
-                try settings.add(layer.settings, format, key: key, directory: directory)
+                // A file that the user has named applies, whatever its profile.
+                let path: String =
+                    key == prefix.watchedKey
+                    ? "" : DocumentFormat(fileName: key) == nil ? name + "/" : name
+                documents[DocumentFile(prefix: index, path: path)] = key
             }
         }
-        for key in plainKeys {
-            warnOfOtherFormat(key)
-            try settings.add(key: key, name: prefix.name(of: key), value: prefix.values[key] ?? [])
+        let resolved: Layers = Layers(
+            files: Array(documents.keys), keys: plainKeys.map(\.plain),
+            selection: expansion.selection
+        ) { (file) throws(CommandFailure) in
+            try sections(of: documents[file] ?? [], in: prefixes[file.prefix])
+        } invalid: { file, error in
+            CommandFailure("\(String(rawBytes: documents[file] ?? [])), \(error)")
         }
-        return settings.list
+        var layers: [(directory: [UInt8], layer: DocumentLayer)] = []
+        for (directory, result) in resolved.directories.sorted(by: { $0.key < $1.key }) {
+            layers += try result.get().map { (directory.rawBytes, $0) }
+        }
+        let hasSpringFiles: Bool = layers.contains(where: \.layer.isSpring)
+        for index in prefixes.indices {
+            var settings: ExpandedSettings = ExpandedSettings(
+                format, hasSpringFiles: hasSpringFiles)
+            for (directory, layer) in layers where layer.file.prefix == index {
+                guard let key = documents[layer.file], let format = documentFormat(of: key) else {
+                    continue
+                }
+                try settings.add(layer, format, key: key, directory: directory)
+            }
+            for (key, plain) in plainKeys where plain.prefix == index {
+                try settings.add(key: key, name: plain.name.rawBytes, value: plain.value)
+            }
+            list.override(with: settings.list)
+        }
+        for verdict in resolved.verdicts {
+            let key: String = String(rawBytes: documents[verdict.file] ?? [])
+            files.append((key, verdict.isApplied, verdict.reason))
+            guard verdict.isAmbiguous else { continue }
+            warnings.append(
+                "warning: \(key) applies to every profile; if it is a profile, name it like the "
+                    + "others, or else list the base files with --layer")
+        }
+        activeProfiles = resolved.profiles.active
+        if hasSpringFiles { springProfiles = resolved.profiles.chosen }
+        if !resolved.knownProfiles.isEmpty { try completeProfileSettings(resolved.profiles) }
+        try check(
+            expansion.selection, resolved.knownProfiles, fileNames: documents.keys.map(\.name))
     }
 
-    private mutating func layers(
-        of files: [String: [UInt8]], _ prefix: PrefixValues, _ expansion: Expansion
-    ) throws(CommandFailure) -> [DocumentLayers.Layer] {
-        let resolved = try DocumentLayers(
-            files: files.keys.sorted(), selection: expansion.selection
-        ) { (file) throws(CommandFailure) in
-            guard let key = files[file], let format = documentFormat(of: key) else { return [] }
-            do throws(DocumentError) {
-                return try DocumentReader.read(
-                    prefix.values[key] ?? [], as: format,
-                    named: String(rawBytes: key.split(separator: KeyPathMapping.slash).last ?? []),
-                    encoding: expansion.encoding)
-            } catch {
-                throw CommandFailure(
-                    "\(String(rawBytes: key)), \(error)"
-                        + (error.isAboutEncoding ? ", or name its encoding with --encoding" : ""))
-            }
-        } invalid: { file, error in
-            CommandFailure("\(String(rawBytes: files[file] ?? [])), \(error)")
+    private func sections(of key: [UInt8], in prefix: PrefixValues) throws(CommandFailure)
+        -> [DocumentSection]
+    {
+        guard let format = documentFormat(of: key) else { return [] }
+        do throws(DocumentError) {
+            return try DocumentReader.read(
+                prefix.values[key] ?? [], as: format,
+                named: String(rawBytes: key.split(separator: KeyPathMapping.slash).last ?? []),
+                encoding: expansion?.encoding, isPartial: true)
+        } catch {
+            throw CommandFailure(
+                "\(String(rawBytes: key)), \(error)"
+                    + (error.isAboutEncoding ? ", or name its encoding with --encoding" : ""))
         }
-        fileNames.formUnion(files.keys)
-        knownProfiles.formUnion(resolved.knownProfiles)
-        activeProfiles.formUnion(resolved.activeProfiles)
-        return resolved.layers
+    }
+
+    /// A key or a `.env` file must not tell the program other profiles than those of its values.
+    private mutating func completeProfileSettings(_ profiles: ProfileChoice) throws(CommandFailure)
+    {
+        let final: [String?: [String]] = ["active": profiles.chosen, "include": profiles.included]
+        for (index, setting) in list.settings.enumerated() {
+            guard
+                let names = final[
+                    ProfileChoice.list(named: String(decoding: setting.identity, as: UTF8.self))]
+            else { continue }
+            let told: [String] = ProfileChoice.names(in: String(rawBytes: setting.value))
+            guard told.allSatisfy(activeProfiles.contains) else {
+                throw CommandFailure(
+                    "\(setting.origin) activates \(told.joined(separator: ",")), which contradicts "
+                        + "the active profiles (\(activeProfiles.joined(separator: ","))); remove "
+                        + "it, or change --config-profile")
+            }
+            if told != names { list.settings[index].value = names.joined(separator: ",").rawBytes }
+        }
     }
 
     private mutating func warnOfOtherFormat(_ key: [UInt8]) {
@@ -210,23 +224,24 @@ struct SettingsReader {
     }
 
     /// A mistyped profile must not start production with the base file's settings.
-    private mutating func checkSelection(_ expansion: Expansion) throws(CommandFailure) {
-        let selection: LayerSelection = expansion.selection
+    private mutating func check(
+        _ selection: LayerSelection, _ knownProfiles: Set<String>, fileNames: [String]
+    ) throws(CommandFailure) {
         let known: String = knownProfiles.sorted().joined(separator: ", ")
         if let file = selection.files.first(where: { !fileNames.contains($0) }) {
             throw CommandFailure("--layer \(file): no key holds a document of that name")
         }
-        if expansion.requiresKnownProfiles,
+        if !selection.isInherited,
             let profile = selection.profiles.first(where: { !knownProfiles.contains($0) })
         {
             throw CommandFailure(
                 "--config-profile \(profile): no file or section belongs to it; "
                     + (known.isEmpty ? "there are no profiles" : "the profiles are \(known)"))
         }
-        guard !known.isEmpty, selection.profiles.isEmpty || !expansion.requiresKnownProfiles else {
+        guard !known.isEmpty, selection.profiles.isEmpty || selection.isInherited else {
             return
         }
-        let active: String = activeProfiles.intersection(knownProfiles).sorted().joined(
+        let active: String = knownProfiles.intersection(activeProfiles).sorted().joined(
             separator: ", ")
         warnings.append(
             "of the profiles \(known), \(active.isEmpty ? "none is active" : "active: \(active)"); "

@@ -117,6 +117,20 @@ struct SyncedDirectory {
         }
     }
 
+    /// Whether this or an earlier run has published any file.
+    var hasFiles: Bool {
+        OpenDirectory(FileTree.join(path.rawBytes, Self.currentLink))?.names.isEmpty == false
+    }
+
+    /// Removes all versions but the current one now. They may hold rotated secrets.
+    func removeReplacedVersions() {
+        guard let root else { return }
+        let current: [UInt8]? = root.linkTarget(Self.currentLink)
+        for name in root.names where name.starts(with: Self.versionPrefix) && name != current {
+            root.removeTree(name)
+        }
+    }
+
     /// Creates and locks the directory, and finds what an earlier run has left in it.
     private mutating func openRoot() throws(CommandFailure) -> OpenDirectory {
         if let root, root.isAtItsPath { return root }
@@ -136,6 +150,7 @@ struct SyncedDirectory {
         oldVersions = root.names.filter { $0.starts(with: Self.versionPrefix) }
         oldPaths = Set(oldVersions.flatMap { OpenDirectory($0, in: root)?.files ?? [] })
         self.root = root
+        removeReplacedVersions()
         return root
     }
 
@@ -178,6 +193,10 @@ struct SyncedDirectory {
             }
             try version.createFile(path, content)
         }
+        // After a power failure, the link must not lead to empty or missing files.
+        for directory in directories { OpenDirectory(directory, in: version)?.sync() }
+        version.sync()
+        root.sync()
         return version
     }
 

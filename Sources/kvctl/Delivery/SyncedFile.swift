@@ -22,7 +22,7 @@ struct SyncedFile {
     /// Replaces the file atomically, unless its content is unchanged.
     mutating func write(_ content: [UInt8]) throws(CommandFailure) {
         guard content != written else { return }
-        try FileIO.output(content, to: path)
+        try FileIO.output(content, to: path, isSynced: true)
         written = content
     }
 

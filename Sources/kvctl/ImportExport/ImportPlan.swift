@@ -77,8 +77,9 @@ struct ImportPlan {
         for source in sources {
             do throws(CommandFailure) {
                 let content = try FileIO.read(FileTree.join(directory, source.file.path))
-                let present = stored[Data(source.key)]?.value
-                if let present, present.elementsEqual(content) {
+                let present = stored[Data(source.key)]
+                // A key with a lease is written again, so that it does not expire.
+                if let present, present.lease == 0, present.value.elementsEqual(content) {
                     result.unchangedCount += 1
                 } else {
                     result.changes.append(

@@ -111,7 +111,11 @@ struct ImportWriter: Sendable {
             do throws(KVClientError) {
                 if tries > 1 {
                     let stored = try await writer.client.pairs(of: writes.map(\.key))
-                    if writes.allSatisfy({ stored[$0.key]?.value == $0.value }) { return nil }
+                    if writes.allSatisfy({ stored[$0.key]?.value == $0.value }),
+                        stored.values.allSatisfy({ $0.lease == 0 })
+                    {
+                        return nil
+                    }
                 }
                 if try await writer.txn(request).succeeded { return nil }
                 return destination.condition?.otherwise

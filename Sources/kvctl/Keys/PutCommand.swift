@@ -134,7 +134,12 @@ struct PutCommand: AsyncParsableCommand {
         var request = request(value: try await readValue(client))
         let writer = try await ChangeWriter(client, change)
         var granted: Etcd.LeaseGrantResponse?
-        if let ttl { granted = try await client.leaseGrant(ttlSeconds: ttl.seconds) }
+        var replaced: Etcd.KeyValue?
+        if let ttl {
+            granted = try await client.leaseGrant(ttlSeconds: ttl.seconds)
+            // Asking the put for the previous pair would make it need read permission.
+            replaced = try? await client.get(key.rawBytes)
+        }
         request.lease = granted?.id ?? request.lease
         let response: Etcd.PutResponse
         do {
@@ -153,6 +158,13 @@ struct PutCommand: AsyncParsableCommand {
             Output.note(
                 "kvctl: the key expires in \(granted.ttl)s unless you run: "
                     + globals.connection.suggestion(command))
+        }
+        if let replaced, replaced.lease == 0 {
+            Output.printError(
+                "warning: \(key.shellQuoted) was permanent, and its previous value does not return "
+                    + "when it expires; to restore that, run: "
+                    + globals.connection.suggestion(
+                        "kvctl put \(key.shellQuoted) --from-rev \(replaced.modRevision)"))
         }
         writer.printConfirmationHint(globals)
         await WriteNotes.print(forPutOf: request.key, client)

@@ -31,9 +31,8 @@ actor KeyRegistration {
     private let client: KVClient
     private let options: RegistrationOptions
     private var hasRegistered: Bool = false
-    private lazy var session: LeaseSession = LeaseSession(
-        client, ttlSeconds: options.ttl.seconds, onChange: Self.report
-    ) { [unowned self] (_, lease) throws(KVClientError) in try await register(under: lease) }
+    private lazy var session: LeaseSession = makeSession()
+    private var task: Task<Void, Never>?
 
     init(_ client: KVClient, _ options: RegistrationOptions) {
         self.client = client
@@ -43,25 +42,50 @@ actor KeyRegistration {
     /// Grants the lease and writes the keys.
     func start() async throws(KVClientError) { try await session.start() }
 
-    /// Renews the lease and restores deleted keys while `body` runs. Registers first if `start`
-    /// has not succeeded.
-    nonisolated func maintain<Value>(while body: () async throws -> Value) async rethrows -> Value {
-        try await withThrowingTaskGroup(of: Void.self) { group in
-            group.addTask { await self.maintain() }
-            defer { group.cancelAll() }
-            return try await body()
+    /// Keeps the keys registered in the background, or withdraws them. Both outlast an outage.
+    ///
+    /// - Parameter done: called once the store has the keys, or no longer has them.
+    func setRegistered(_ isRegistered: Bool, done: @escaping @Sendable () -> Void = {}) {
+        task?.cancel()
+        task = Task { [task] in
+            await task?.value
+            var backoff: Backoff = .afterRejection
+            while !Task.isCancelled {
+                do throws(KVClientError) {
+                    try await retrying { () throws(KVClientError) in
+                        guard isRegistered else { return try await withdraw() }
+                        if !hasRegistered { try await start() }
+                    }
+                    done()
+                    if isRegistered { await maintain() }
+                    return
+                } catch {
+                    guard !Task.isCancelled else { return }
+                    Output.printError("cannot update the registration: \(error); retrying")
+                    try? await Task.sleep(for: backoff.next())
+                }
+            }
         }
     }
 
-    private func maintain() async {
-        do throws(KVClientError) {
-            if !hasRegistered {
-                try await retrying { () throws(KVClientError) in try await start() }
-            }
-        } catch {
-            if !Task.isCancelled { Output.printError("cannot register the keys: \(error)") }
-            return
+    private func makeSession() -> LeaseSession {
+        LeaseSession(client, ttlSeconds: options.ttl.seconds, onChange: Self.report) {
+            [unowned self] (_, lease) throws(KVClientError) in try await register(under: lease)
         }
+    }
+
+    /// Revoking the lease also defeats a write of the keys that is still on its way.
+    private func withdraw() async throws(KVClientError) {
+        hasRegistered = false
+        do throws(KVClientError) {
+            try await session.end()
+        } catch {
+            guard error.kind == .refused(.notFound) else { throw error }
+        }
+        session = makeSession()
+    }
+
+    private func maintain() async {
         await withDiscardingTaskGroup { group in
             for pair in options.put { group.addTask { await self.restoreWhenDeleted(pair) } }
             do throws(KVClientError) {
@@ -74,11 +98,12 @@ actor KeyRegistration {
 
     /// Revokes the lease, even if a signal has cancelled the task.
     func end() async {
+        task?.cancel()
+        await task?.value
         await Task {
             do throws(KVClientError) {
-                try await session.end()
+                try await withdraw()
             } catch {
-                guard error.kind != .refused(.notFound) else { return }
                 Output.printError("\(error); the lease expires within \(options.ttl)")
             }
         }.value

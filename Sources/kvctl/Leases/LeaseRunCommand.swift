@@ -14,10 +14,12 @@ struct LeaseRunCommand: AsyncParsableCommand {
             INT, TERM, HUP, QUIT, USR1 and USR2 are forwarded to the command. Termination signals \
             also take effect before it starts. The command never outlives its registration: it \
             receives TERM if kvctl is killed. If a signal ends the command, its remaining child \
-            processes receive TERM too.
+            processes receive TERM too, and KILL after 30 s.
 
               kvctl lease run --ttl 10s --put /services/web/1=10.0.0.1:80 -- ./server
             """)
+
+    private static let grace: Duration = .seconds(30)
 
     @OptionGroup var registration: RegistrationOptions
     @OptionGroup var globals: GlobalOptions
@@ -35,10 +37,12 @@ struct LeaseRunCommand: AsyncParsableCommand {
             do {
                 try await keys.start()
                 let exit = try await supervisor.start { () throws(CommandFailure) in
-                    try ChildProcess.startGuarded(command)
+                    try ChildProcess.startGuarded(command, grace: Self.grace)
                 }
-                let status: Int32 = await keys.maintain { await exit.value }
+                await keys.setRegistered(true)
+                let status: Int32 = await exit.value
                 await keys.end()
+                await supervisor.finish()
                 return status
             } catch {
                 await keys.end()

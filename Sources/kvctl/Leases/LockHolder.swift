@@ -13,7 +13,7 @@ struct LockOptions: ParsableArguments {
         help: "Exit with 4 if another client is still the holder after this long. 0 tries once.")
     var timeout: DurationArgument?
 
-    @Option(help: "After a loss, the time between TERM and KILL for the command.")
+    @Option(help: "The time between TERM and KILL for the command's processes.")
     var grace: DurationArgument = DurationArgument(.seconds(5))
 
     func validate() throws {
@@ -102,11 +102,13 @@ struct LockHolder {
         ]
         let exit = try await supervisor.start { () throws(CommandFailure) in
             try ChildProcess.startGuarded(
-                command, environment: environment, grace: options.grace.duration)
+                command, as: .lockHolder, environment: environment, grace: options.grace.duration)
         }
         // While the command runs, only the loss of the lock cancels this task.
         return await withTaskCancellationHandler {
-            await exit.value
+            let status: Int32 = await exit.value
+            await supervisor.finish()
+            return status
         } onCancel: {
             Task {
                 guard await supervisor.stop() else { return }

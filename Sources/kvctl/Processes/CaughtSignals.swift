@@ -3,7 +3,7 @@ import CGuard
 @preconcurrency import Dispatch
 import Glibc
 
-/// Catches the signals that users, terminals and supervisors send.
+/// Catches the signals that users, terminals and supervisors send, and reaps child processes.
 final class CaughtSignals: Sendable {
     /// The caught signals. SIGHUP stays ignored under `nohup`.
     static let numbers = [SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2]
@@ -28,18 +28,27 @@ final class CaughtSignals: Sendable {
         let (stream, continuation) = AsyncStream.makeStream(
             of: Arrival.self, bufferingPolicy: .bufferingNewest(64))
         arrivals = stream
-        let descriptor = martlet_catch_signals(Self.numbers, Int32(Self.numbers.count))
+        let descriptor = martlet_catch_signals(
+            Self.numbers + [SIGCHLD], Int32(Self.numbers.count + 1))
         precondition(descriptor >= 0, "cannot install signal handlers: \(-descriptor)")
         let source = DispatchSource.makeReadSource(fileDescriptor: descriptor, queue: .global())
         source.setEventHandler {
             while let note = Self.next(descriptor) {
+                guard note.number != SIGCHLD else {
+                    Children.reap()
+                    continue
+                }
+                // A terminal that closes signals only the leader of its session.
+                let isHangup: Bool = note.number == SIGHUP && getsid(0) == getpid()
                 continuation.yield(
                     Arrival(
-                        number: note.number, isFromTerminal: note.is_from_terminal != 0,
+                        number: note.number,
+                        isFromTerminal: note.is_from_terminal != 0 && !isHangup,
                         nanoseconds: note.nanoseconds))
             }
         }
         source.resume()
+        Children.reap()
         // The stream keeps the source alive.
         continuation.onTermination = { _ in source.cancel() }
     }

@@ -5,10 +5,23 @@ import Glibc
 import Settings
 
 /// A command that kvctl has started.
-struct ChildProcess: Sendable {
-    let pid: pid_t
-    /// For a guarded command, the descriptor by which the guard detects kvctl's exit.
-    private var lifeDescriptor: Int32?
+final class ChildProcess: Sendable {
+    /// The process between kvctl and a command whose whole tree it manages; see `CGuard`.
+    private struct Guard {
+        let pid: pid_t
+        let channel: Int32
+        /// kvctl's other children at the start, which are not part of the tree.
+        let strangers: [pid_t]
+    }
+
+    /// What a guarded command is run for.
+    enum Purpose {
+        case program
+        /// It is killed with its guard, because no process may be left to enforce a grace period.
+        case lockHolder
+        /// It gets no input, output or inherited descriptors.
+        case check
+    }
 
     /// The source of a command's stdin.
     enum Input {
@@ -16,10 +29,14 @@ struct ChildProcess: Sendable {
         case bytes([UInt8])
     }
 
-    /// The signals that kvctl catches or ignores, which are reset to their defaults for the
-    /// command.
-    private static let defaults = ([SIGPIPE] + CaughtSignals.numbers)
-        .filter { martlet_outlives_terminal($0) == 0 }
+    let pid: pid_t
+    private let treeGuard: Guard?
+
+    private init(pid: pid_t, treeGuard: Guard? = nil) {
+        (self.pid, self.treeGuard) = (pid, treeGuard)
+    }
+
+    deinit { if let treeGuard { close(treeGuard.channel) } }
 
     /// Starts a command, which is looked up in PATH.
     ///
@@ -48,7 +65,7 @@ struct ChildProcess: Sendable {
         defer { posix_spawnattr_destroy(&attributes) }
         var defaults = sigset_t()
         sigemptyset(&defaults)
-        for number in Self.defaults { sigaddset(&defaults, number) }
+        for number in Inheritance.atStart.defaultSignals { sigaddset(&defaults, number) }
         posix_spawnattr_setsigdefault(&attributes, &defaults)
         // Clear the mask, because the threads of kvctl's pools block some signals.
         var blocked = sigset_t()
@@ -59,77 +76,127 @@ struct ChildProcess: Sendable {
 
         let arguments = CStrings(command.map(\.rawBytes))
         let variables = CStrings(merged(environment))
-        var pid: pid_t = 0
-        let error = FileIO.withPath(command[0].rawBytes) { program in
-            posix_spawnp(
-                &pid, program, &actions, &attributes, arguments.pointers, variables.pointers)
+        let pid: pid_t = Children.start {
+            var pid: pid_t = 0
+            let error: Int32 = FileIO.withPath(command[0].rawBytes) { program in
+                posix_spawnp(
+                    &pid, program, &actions, &attributes, arguments.pointers, variables.pointers)
+            }
+            return error == 0 ? pid : -error
         }
-        guard error == 0 else { throw failure(command, error) }
+        guard pid > 0 else { throw CommandFailure(failure(command, -pid).text) }
         return ChildProcess(pid: pid)
     }
 
-    /// Starts a command that must not outlive kvctl, and whose children must not outlive it; see
-    /// `CGuard`. The returned process is the guard, which forwards signals and the exit code.
+    /// Starts a command whose process tree must not outlive kvctl. Call `finish` after its exit.
     ///
-    /// - Parameter grace: the time from TERM to KILL when the command is stopped; nil for no KILL.
+    /// - Parameter grace: the time from TERM to KILL when the tree is stopped.
     static func startGuarded(
-        _ command: [String], environment: [String: String?] = [:], grace: Duration? = nil
+        _ command: [String], as purpose: Purpose = .program, environment: [String: String?] = [:],
+        grace: Duration
     ) throws(CommandFailure) -> ChildProcess {
-        let arguments = CStrings(command.map(\.rawBytes))
-        let variables = CStrings(merged(environment))
-        var life: Int32 = -1
-        let pid = martlet_start_guarded(
-            arguments.pointers, variables.pointers, defaults, Int32(defaults.count),
-            grace.map { Int64($0 / .nanoseconds(1)) } ?? -1, &life)
-        guard pid > 0 else { throw failure(command, -pid) }
-        return ChildProcess(pid: pid, lifeDescriptor: life)
+        let arguments: CStrings = CStrings(command.map(\.rawBytes))
+        let variables: CStrings = CStrings(merged(environment))
+        let options: martlet_guard_options = martlet_guard_options(
+            default_signals: Inheritance.atStart.defaultSignals.reduce(0) { $0 | 1 << UInt64($1) },
+            grace_milliseconds: Int64(grace / .milliseconds(1)),
+            death_signal: purpose == .program ? SIGTERM : SIGKILL, is_quiet: purpose == .check)
+        let descriptors: [Int32] = purpose == .check ? [] : Inheritance.atStart.descriptors
+        let strangers: [pid_t] = Children.adopted()
+        var channel: Int32 = -1
+        let guardID: pid_t = Children.start {
+            martlet_start_guarded(
+                arguments.pointers, variables.pointers, descriptors + [-1], options, &channel)
+        }
+        guard guardID > 0 else { throw failure(command, -guardID) }
+        let child: ChildProcess = ChildProcess(
+            pid: report(from: channel) ?? -ECHILD,
+            treeGuard: Guard(pid: guardID, channel: channel, strangers: strangers))
+        guard child.pid > 0 else {
+            Children.wait(for: guardID)
+            throw failure(command, -child.pid)
+        }
+        return child
     }
 
-    private static func failure(_ command: [String], _ error: Int32) -> CommandFailure {
-        CommandFailure(
-            "cannot start \(command[0]): \(String(cString: strerror(error)))"
-                + (error == E2BIG ? "; the arguments and variables are too large together" : ""))
-    }
-
-    /// Waits for the command to exit.
-    ///
-    /// - Returns: the exit code, or 128 plus the signal number, as in a shell.
-    func wait() async -> Int32 {
-        await withCheckedContinuation { continuation in
-            DispatchQueue.global().async {
-                var status: Int32 = 0
-                while waitpid(pid, &status, 0) < 0, errno == EINTR {}
-                if let lifeDescriptor { close(lifeDescriptor) }
-                let signal = status & 0x7f
-                continuation.resume(returning: signal == 0 ? status >> 8 & 0xff : 128 + signal)
+    /// Blocks for the guard's next report; nil if it was killed.
+    private static func report(from channel: Int32) -> Int32? {
+        var value: Int32 = 0
+        while true {
+            let count: Int = read(channel, &value, MemoryLayout<Int32>.size)
+            // A guard that exits with unread requests causes one reset before its last report.
+            if count >= 0 || errno != EINTR && errno != ECONNRESET {
+                return count > 0 ? value : nil
             }
         }
     }
 
-    func signal(_ number: Int32) {
-        kill(pid, number)
+    /// The exit codes are those of shells and `env`.
+    private static func failure(_ command: [String], _ error: Int32) -> CommandFailure {
+        CommandFailure(
+            "cannot start \(command[0]): \(String(cString: strerror(error)))"
+                + (error == E2BIG ? "; the arguments and variables are too large together" : ""),
+            status: error == ENOENT ? 127 : 126)
     }
 
-    /// Sends TERM to a guarded command, and KILL after its grace period.
-    func stop() {
-        precondition(lifeDescriptor != nil, "only a guarded command can be stopped")
-        martlet_guard_stop(pid)
+    private func blocking<Value: Sendable>(_ work: @escaping @Sendable () -> Value) async -> Value {
+        await withCheckedContinuation { continuation in
+            DispatchQueue.global().async { continuation.resume(returning: work()) }
+        }
     }
 
-    /// Sends a signal to a guarded command, without treating it as a request to terminate.
+    /// Waits for the command itself to exit.
+    ///
+    /// - Returns: the exit code, or 128 plus the signal number, as in a shell.
+    func wait() async -> Int32 {
+        let status: Int32 = await blocking { [self] in
+            treeGuard.map { Self.report(from: $0.channel) ?? SIGKILL } ?? Children.wait(for: pid)
+        }
+        return status & 0x7f == 0 ? status >> 8 & 0xff : 128 + status & 0x7f
+    }
+
+    /// Waits until the tree is gone. The daemons of a command that has exited by itself stay,
+    /// unless `stop` was called.
+    func finish() async {
+        guard let treeGuard else { return }
+        martlet_guard_request(treeGuard.channel, .release, 0)
+        await blocking {
+            guard Children.wait(for: treeGuard.pid) != 0 else { return }
+            while case let rest = Children.adopted(except: treeGuard.strangers, signal: SIGKILL),
+                !rest.isEmpty
+            {
+                for pid in rest { Children.wait(for: pid) }
+            }
+        }
+    }
+
+    /// Passes on a signal that kvctl has received.
+    func forward(_ number: Int32) {
+        notify(number)
+        if let treeGuard { martlet_guard_request(treeGuard.channel, .signalled, Int64(number)) }
+    }
+
+    /// Sends a signal to the command, without treating it as a request to terminate.
     func notify(_ number: Int32) {
-        precondition(lifeDescriptor != nil, "only a guarded command can be notified")
-        martlet_guard_send(pid, number)
+        guard let treeGuard else { return _ = kill(pid, number) }
+        martlet_guard_request(treeGuard.channel, .send, Int64(number))
     }
 
-    /// Creates an unlinked temporary file. Unlike a pipe, it cannot block kvctl or raise SIGPIPE if
-    /// the command does not read it.
+    /// Sends TERM to the command and its orphans, and KILL after the grace period or `limit`.
+    func stop(within limit: Duration? = nil) {
+        guard let treeGuard else { preconditionFailure("only a guarded command can be stopped") }
+        martlet_guard_request(
+            treeGuard.channel, .stop, limit.map { Int64($0 / .milliseconds(1)) } ?? .max)
+    }
+
+    /// Creates an unlinked temporary file, in memory if there is no writable directory. Unlike a
+    /// pipe, it cannot block kvctl or raise SIGPIPE if the command does not read it.
     static func unnamedFile(_ bytes: [UInt8]) throws(CommandFailure) -> Int32 {
         let directory = EnvironmentDefaults.environment("TMPDIR") ?? "/tmp"
         var template = "\(directory)/kvctl-XXXXXX".rawBytes.map { CChar(bitPattern: $0) } + [0]
-        let descriptor = mkstemp(&template)
+        var descriptor: Int32 = mkstemp(&template)
+        if descriptor >= 0 { unlink(template) } else { descriptor = martlet_memory_file() }
         guard descriptor >= 0 else { throw FileIO.failure("cannot write to", directory) }
-        unlink(template)
         _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
         do throws(CommandFailure) {
             try FileIO.writeAll(bytes, to: descriptor, name: directory)

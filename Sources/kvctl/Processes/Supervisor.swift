@@ -47,7 +47,7 @@ actor Supervisor {
 
     /// Starts a command. A signal either prevents the start, which then throws, or reaches it.
     ///
-    /// - Returns: the task that waits for the command's exit code.
+    /// - Returns: the task that waits for the command's exit code. Call `finish` after it.
     func start(_ launch: @Sendable () throws(CommandFailure) -> ChildProcess) throws
         -> Task<Int32, Never>
     {
@@ -55,27 +55,25 @@ actor Supervisor {
         guard endSignal == nil else { throw CancellationError() }
         let started: ChildProcess = try launch()
         (child, startedNanoseconds, forwarded) = (started, CaughtSignals.now(), [])
-        return Task {
-            let status: Int32 = await started.wait()
-            // The process ID can be reused from now on.
-            child = nil
-            return status
-        }
+        return Task { await started.wait() }
     }
 
-    /// Asks the command to terminate, and kills it after its grace period. Returns false if none
-    /// is running.
+    /// Waits for the rest of the tree of a command that has exited.
+    func finish() async {
+        await child?.finish()
+        child = nil
+    }
+
+    /// Asks the command's tree to terminate, and kills it after its grace period or `limit`.
+    /// Returns false if there is none.
     @discardableResult
-    func stop() -> Bool {
-        child?.stop()
+    func stop(within limit: Duration? = nil) -> Bool {
+        child?.stop(within: limit)
         return child != nil
     }
 
-    /// Sends a signal that does not request termination. Returns false if no command is running.
-    func notify(_ number: Int32) -> Bool {
-        child?.notify(number)
-        return child != nil
-    }
+    /// Sends a signal that does not request termination.
+    func notify(_ number: Int32) { child?.notify(number) }
 
     /// Whether a signal that kvctl received explains a command's exit.
     func isCausedBySignal(_ status: Int32) -> Bool {
@@ -91,9 +89,11 @@ actor Supervisor {
         if isFinal { endSignal = signal.number }
         guard let child, let startedNanoseconds else { return isFinal }
         forwarded.insert(signal.number)
-        // The terminal has already sent it to a command that was running then.
-        if !signal.isFromTerminal || signal.nanoseconds < startedNanoseconds {
-            child.signal(signal.number)
+        // The terminal has already sent it to a command that was in kvctl's process group then.
+        if !signal.isFromTerminal || signal.nanoseconds < startedNanoseconds
+            || getpgid(child.pid) != getpgrp()
+        {
+            child.forward(signal.number)
         }
         return false
     }

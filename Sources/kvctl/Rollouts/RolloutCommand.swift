@@ -9,7 +9,7 @@ import Settings
 /// `kvctl rollout …`.
 struct RolloutCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "rollout", abstract: "Manage canary rollouts of new values.",
+        commandName: "rollout", abstract: "Manage canary rollouts and rolling changes.",
         discussion: """
             Rollouts reach subscribers that use --as NAME of kvctl run or watch, \
             KVConfigurationProvider or kvagent. All other clients see the stable values.
@@ -22,7 +22,9 @@ struct RolloutCommand: AsyncParsableCommand {
             If a subscriber fails to apply the new values, all subscribers revert to the stable \
             ones.
             """,
-        subcommands: [Start.self, List.self, Status.self, Widen.self, Promote.self, Abort.self])
+        subcommands: [
+            Start.self, List.self, Status.self, Widen.self, Promote.self, Abort.self, Retry.self,
+        ])
 
     struct List: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
@@ -46,22 +48,33 @@ struct RolloutCommand: AsyncParsableCommand {
                 With --wait, exits with 0 once all selected subscribers, and at least one, have \
                 applied the staged values, or the rollout is promoted. It exits with 1 if a \
                 subscriber fails or the rollout is aborted, and with 4 if the time runs out.
+
+                With --app, shows the instances of kvctl run --max-unavailable instead. --wait then \
+                exits with 0 once all run the current values, and with 1 if the change has stopped.
                 """)
 
         @Argument(help: "The key or key prefix (default: all rollouts).")
         var prefix: String?
+
+        @Option(help: ArgumentHelp("Show this application's rolling change.", valueName: "name"))
+        var app: ApplicationKeys?
 
         @OptionGroup var waiting: WaitOptions
 
         @OptionGroup var globals: GlobalOptions
 
         func validate() throws {
-            guard prefix != nil || !waiting.wait else {
-                throw ValidationError("--wait needs a rollout's prefix; see kvctl rollout list")
+            if prefix != nil, app != nil {
+                throw ValidationError("give a prefix or --app, not both")
+            }
+            guard prefix != nil || app != nil || !waiting.wait else {
+                throw ValidationError(
+                    "--wait needs a rollout's prefix or --app; see kvctl rollout list")
             }
         }
 
         func run() async throws {
+            if let app { return try await app.showStatus(waiting, globals) }
             let rollouts: Rollouts = Rollouts(try globals.makeClient())
             let text: String = prefix ?? ""
             guard waiting.wait else { return try await show(text, rollouts) }

@@ -35,7 +35,7 @@ struct RolloutWait {
         case timedOut = "timed_out"
     }
 
-    private static let pollInterval: Duration = .milliseconds(500)
+    static let pollInterval: Duration = .milliseconds(500)
 
     private let rollouts: Rollouts
     private let limit: DurationArgument

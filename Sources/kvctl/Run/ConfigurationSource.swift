@@ -7,8 +7,10 @@ import Settings
 /// The values of all prefixes at one revision.
 struct ConfigurationState: Sendable {
     var prefixes: [PrefixValues]
-    /// Nil for values from the cache file.
-    var revision: Int64?
+    /// 0 for values from the cache file.
+    var revision: Int64 = 0
+    /// The revision of the newest key, or 0 if that is unknown.
+    var modified: Int64 = 0
 
     var isEmpty: Bool { prefixes.allSatisfy(\.values.isEmpty) }
 }
@@ -29,6 +31,8 @@ struct ConfigurationSource: Sendable {
     /// One for each prefix, with `--as`.
     let subscriptions: [Subscription]
     let cache: ConfigurationCache?
+    /// A key whose change makes the source read the values again.
+    var probe: [UInt8]?
 
     init(_ client: KVClient, prefixes: [[UInt8]], subscriber: String?, cachePath: String?)
         throws(CommandFailure)
@@ -52,7 +56,7 @@ struct ConfigurationSource: Sendable {
 
     /// Passes on the current state and then each new one, until the task is cancelled.
     func follow(_ take: @escaping @Sendable (Update) -> Void) async {
-        guard prefixes.count == 1 else { return await followSeveral(take) }
+        guard prefixes.count == 1, probe == nil else { return await followSeveral(take) }
         var values = PrefixValues(prefix: prefixes[0])
         for await update in updates(ofPrefix: 0) {
             switch update {
@@ -73,6 +77,13 @@ struct ConfigurationSource: Sendable {
     private func followSeveral(_ take: @escaping @Sendable (Update) -> Void) async {
         let (triggers, trigger) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         await withDiscardingTaskGroup { group in
+            if let probe {
+                group.addTask {
+                    for await _ in client.follow(.key(probe)).retryingRejections() {
+                        trigger.yield()
+                    }
+                }
+            }
             for index in prefixes.indices {
                 group.addTask {
                     for await update in updates(ofPrefix: index) {
@@ -111,10 +122,12 @@ struct ConfigurationSource: Sendable {
     }
 
     /// Reads all prefixes at one revision.
-    func read(withStagedValues: Bool = true) async throws(KVClientError) -> ConfigurationState {
-        var state = ConfigurationState(prefixes: [])
+    func read(at revision: Int64 = 0, withStagedValues: Bool = true) async throws(KVClientError)
+        -> ConfigurationState
+    {
+        var state = ConfigurationState(prefixes: [], revision: revision)
         for prefix in prefixes {
-            var staged = StagedValues(revision: state.revision ?? 0)
+            var staged = StagedValues(revision: state.revision)
             if withStagedValues, let subscriber = subscriptions.first?.identity {
                 // The subscription has already warned if rollouts are not readable.
                 staged = try await client.stagedValues(
@@ -127,9 +140,25 @@ struct ConfigurationSource: Sendable {
             var values = PrefixValues(prefix: prefix)
             values.replace(with: response.kvs + staged.pairs)
             state.prefixes.append(values)
+            state.modified = (response.kvs + staged.pairs).reduce(state.modified) {
+                max($0, $1.modRevision)
+            }
             state.revision = staged.revision == 0 ? response.header.revision : staged.revision
         }
         return state
+    }
+
+    /// Reads an earlier state, and waits out an outage. Nil if the store no longer has it.
+    func pastState(at revision: Int64) async -> ConfigurationState? {
+        while revision > 0, !Task.isCancelled {
+            do throws(KVClientError) {
+                return try await read(at: revision)
+            } catch {
+                guard error.isRetryable else { break }
+                try? await Task.sleep(for: Self.retryPause)
+            }
+        }
+        return nil
     }
 
     /// Names each prefix that has no keys, unless all are empty, which is an error.

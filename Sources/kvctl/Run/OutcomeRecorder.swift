@@ -4,8 +4,9 @@ import FileAccess
 /// neither delays a restart.
 struct OutcomeRecorder {
     enum Outcome: Sendable {
-        case applied(ConfigurationState)
-        case failed(String, ConfigurationState)
+        case applied(revision: Int64)
+        case failed(String, revision: Int64)
+        case cache(ConfigurationState)
     }
 
     /// Only the latest outcomes matter once the cluster is reachable again.
@@ -38,16 +39,16 @@ struct OutcomeRecorder {
 
     private static func record(_ outcome: Outcome, _ source: ConfigurationSource) async {
         switch outcome {
-        case .applied(let state):
-            guard let revision = state.revision else { return }
+        case .cache(let state):
             do throws(FileError) {
                 try source.save(state)
             } catch {
                 Output.printError("cannot update the cache file: \(error)")
             }
+        case .applied(0), .failed(_, 0): break
+        case .applied(let revision):
             for subscription in source.subscriptions { await subscription.reportApplied(revision) }
-        case .failed(let reason, let state):
-            guard let revision = state.revision else { return }
+        case .failed(let reason, let revision):
             for subscription in source.subscriptions {
                 await subscription.reportFailure(reason, at: revision)
             }

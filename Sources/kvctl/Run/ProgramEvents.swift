@@ -10,10 +10,10 @@ final class ProgramEvents: Sendable {
         case interrupted(KVClientError)
         /// The server has rejected the watch, as for a missing permission.
         case rejected(KVClientError)
-        /// The program with this start number has exited.
-        case exited(start: Int)
-        /// The program has run for the minimum uptime since the change with this number.
-        case survived(change: Int)
+        case exited(Int32)
+        /// The result of a check after the delivery with this number.
+        case checked(passed: Bool, delivery: Int)
+        case other(ProgramRunner.State.Event)
     }
 
     private struct Pending {

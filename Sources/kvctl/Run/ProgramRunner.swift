@@ -1,46 +1,57 @@
 import ClientCommand
+import Glibc
 import KVClient
 import Settings
 
-/// Keeps one program running with the latest configuration that works.
+/// Executes the effects of `ProgramState`, and turns their results into its events.
 struct ProgramRunner {
-    private typealias Content = Delivery.Content
-
     /// A state, and what the program sees of it.
-    private struct Version {
-        var state: ConfigurationState
-        let content: Content
+    struct Values: Equatable, Sendable {
+        let state: ConfigurationState
+        let content: Delivery.Content
+
+        static func == (left: Values, right: Values) -> Bool { left.content == right.content }
     }
 
+    typealias State = ProgramState<Values>
+
+    /// Work in the background. A new task cancels the previous one of its kind.
+    private enum Job { case values, application, timer, check, recall, write, stop }
+
+    private static let checkInterval: Duration = .seconds(1)
+    private static let startupCheckInterval: Duration = .milliseconds(200)
+    /// A program that is not ready after this long may have the wrong check.
+    private static let startupPatience: Duration = .seconds(10)
+
     private let options: RunCommand
+    private let client: KVClient
     private let source: ConfigurationSource
     private let supervisor: Supervisor
     private let registration: KeyRegistration?
+    private let application: ApplicationSession?
     private let recorder: OutcomeRecorder
     private let events: ProgramEvents
     private var delivery: Delivery
-
-    private var exit: Task<Int32, Never> = Task { ExitStatus.failure }
-    private var starts: Int = 0
-    private var changes: Int = 0
-    /// Whether the program has run for the minimum uptime with its current version.
-    private var isProven: Bool = false
-    /// Whether the running process has received the reload signal.
-    private var wasSignalled: Bool = false
-    /// The last version that has run for the minimum uptime, or else the first one that ran.
-    private var previous: Version?
-    /// The content with which the program has failed. It is not tried twice in a row.
-    private var rejected: (content: Content, reason: String)?
+    private var jobs: [Job: Task<Void, Never>] = [:]
+    /// The events to handle before the next one from the stream.
+    private var answers: [State.Event] = []
+    private var exit: Task<Void, Never>?
+    private var delivered: Delivery.Content?
+    private var deliveries: Int = 0
+    private var unreported: Application.Failure?
 
     init(
         _ options: RunCommand, _ client: KVClient, _ source: ConfigurationSource,
         _ supervisor: Supervisor
     ) {
-        self.options = options
-        self.source = source
-        self.supervisor = supervisor
+        (self.options, self.client, self.source, self.supervisor) = (
+            options, client, source, supervisor
+        )
         registration =
             options.registration.put.isEmpty ? nil : KeyRegistration(client, options.registration)
+        application = options.rolling.app.map {
+            ApplicationSession(client, $0, options.registration)
+        }
         events = ProgramEvents(debounce: options.debounce?.duration)
         recorder = OutcomeRecorder(source)
         delivery = Delivery(options.delivery, setsEnvironment: !options.noVariables)
@@ -48,24 +59,35 @@ struct ProgramRunner {
 
     /// Runs until the program exits, and returns its exit code.
     mutating func run() async throws -> Int32 {
-        let follower = Task { [events, source] in await events.follow(source) }
-        defer { follower.cancel() }
+        begin(.values) { [events, source] in await events.follow(source) }
         let result: Result<Int32, any Error>
         do {
-            let first: Version = try await firstVersion()
-            if options.once { follower.cancel() }
-            result = .success(try await runRegistered(first))
+            let first: State.Version = try await firstVersion()
+            if options.once { jobs[.values]?.cancel() }
+            let rolling: RollingState<Values>? = try await join(isOnline: first.revision > 0)
+            result = .success(
+                try await drive(State(options.policy, first: first, rolling: rolling)))
         } catch {
             result = .failure(error)
         }
+        for (job, task) in jobs where job != .write { task.cancel() }
         await registration?.end()
+        await jobs[.write]?.value
+        await Task { [application, unreported] in await application?.end(reporting: unreported) }
+            .value
+        await supervisor.finish()
+        delivery.directory?.removeReplacedVersions()
         await recorder.finish()
         return try result.get()
     }
 
+    private mutating func begin(_ job: Job, _ work: @escaping @Sendable () async -> Void) {
+        jobs.updateValue(Task(operation: work), forKey: job)?.cancel()
+    }
+
     // MARK: - Startup
 
-    private mutating func firstVersion() async throws -> Version {
+    private mutating func firstVersion() async throws -> State.Version {
         for await event in events.stream {
             switch event {
             case .changed:
@@ -74,8 +96,11 @@ struct ProgramRunner {
                 do throws(CommandFailure) {
                     return try version(of: state)
                 } catch {
-                    recorder.record(.failed(error.text, state))
-                    guard !options.once, let cached = cachedVersion(error.text) else { throw error }
+                    guard !options.once, let cached = cachedVersion(error.text) else {
+                        recorder.record(.failed(error.text, revision: state.revision))
+                        throw error
+                    }
+                    answers = [.invalid(error.text, revision: state.revision)]
                     return cached
                 }
             case .interrupted(let error):
@@ -83,13 +108,13 @@ struct ProgramRunner {
                 if options.once { throw error }
                 Output.printError("\(error); the program starts when the cluster is reachable")
             case .rejected(let error): throw error
-            case .exited, .survived: preconditionFailure("the program has not started")
+            case .exited, .checked, .other: preconditionFailure("the program has not started")
             }
         }
         throw CancellationError()
     }
 
-    private mutating func cachedVersion(_ cause: String) -> Version? {
+    private mutating func cachedVersion(_ cause: String) -> State.Version? {
         guard let path = source.cache?.path, let state = source.cachedState(),
             let version = try? version(of: state)
         else { return nil }
@@ -97,197 +122,195 @@ struct ProgramRunner {
         return version
     }
 
-    private mutating func version(of state: ConfigurationState) throws(CommandFailure) -> Version {
+    private mutating func version(of state: ConfigurationState) throws(CommandFailure)
+        -> State.Version
+    {
         guard options.allowEmpty || !state.isEmpty else {
-            let names = state.prefixes.map { String(rawBytes: $0.prefix).shellQuoted }
-            throw CommandFailure(
-                "no key starts with \(names.joined(separator: " or ")); import the configuration, "
-                    + "or add --allow-empty")
+            throw Delivery.noKeys(under: state.prefixes)
         }
-        return Version(state: state, content: try delivery.render(state.prefixes))
+        return State.Version(
+            values: Values(state: state, content: try delivery.render(state.prefixes)),
+            revision: state.revision,
+            changedAt: state.modified > 0 ? state.modified : state.revision)
     }
 
-    private mutating func runRegistered(_ first: Version) async throws -> Int32 {
-        do throws(CommandFailure) {
-            try write(first.content)
-        } catch {
-            recorder.record(.failed(error.text, first.state))
-            throw error
-        }
-        guard let registration else { return try await keepRunning(first) }
-        if first.state.revision != nil {
-            // An outage must not prevent the start, but a missing permission does.
+    /// The states that are present and valid.
+    private func versions(of states: ConfigurationState?...) -> [State.Version] {
+        var copy: ProgramRunner = self
+        return states.compactMap { $0.flatMap { try? copy.version(of: $0) } }
+    }
+
+    /// An outage must not prevent the start, but a missing permission does.
+    private mutating func join(isOnline: Bool) async throws -> RollingState<Values>? {
+        guard let application, let keys = options.rolling.app,
+            let limit = options.rolling.maxUnavailable
+        else {
             do throws(KVClientError) {
-                try await registration.start()
+                if isOnline { try await registration?.start() }
             } catch {
                 guard error.isRetryable else { throw error }
             }
+            await registration?.setRegistered(true)
+            return nil
         }
-        return try await registration.maintain { try await keepRunning(first) }
+        if isOnline { try await application.checkPermissions() }
+        begin(.application) { [client, events] in
+            await keys.follow(client) { events.send(.other(.application($0))) }
+        }
+        var host: [CChar] = Array(repeating: 0, count: 256)
+        gethostname(&host, host.count - 1)
+        let name: String =
+            source.subscriptions.first?.identity.name ?? "\(String(rawCString: host)):\(getpid())"
+        return RollingState(id: application.id, name: name, maxUnavailable: limit)
     }
 
-    // MARK: - Changes
+    // MARK: - Events
 
-    private mutating func keepRunning(_ first: Version) async throws -> Int32 {
-        var current: Version = first
-        try await start(current.content)
-        beginProbation(of: current)
-        for await event in events.stream {
-            switch event {
-            case .changed where options.once: break
-            case .changed:
-                if let state = events.takeState() { try await apply(state, to: &current) }
-            case .interrupted(let error):
-                Output.printError("\(error); the program keeps its values")
-            case .rejected(let error):
-                Output.printError("\(error); the program keeps its values, retrying")
-            case .survived(let change): if change == changes { prove(current) }
-            case .exited(let start):
-                guard start == starts else { continue }
-                let status: Int32 = await exit.value
-                guard try await recover(from: status, &current) else { return status }
+    private mutating func drive(_ initial: State) async throws -> Int32 {
+        var state: State = initial
+        defer { unreported = state.rolling?.unreported }
+        let start: ContinuousClock.Instant = .now
+        events.send(.other(.tick))
+        for await input in events.stream {
+            if let signal = await supervisor.endSignal {
+                answers.append(.terminating(signal: signal))
+            }
+            if let event = await translate(input) { answers.append(event) }
+            while !answers.isEmpty {
+                for effect in state.step(answers.removeFirst(), at: .now - start) {
+                    if let status = try await execute(effect) { return status }
+                }
+            }
+            guard let time = state.wakeAt else { continue }
+            begin(.timer) { [events] in
+                if (try? await Task.sleep(until: start + time)) != nil {
+                    events.send(.other(.tick))
+                }
             }
         }
-        // Only a signal after the program's exit cancels this task.
-        return await exit.value
+        // Only a signal while no program runs cancels this task.
+        throw CancellationError()
     }
 
-    private mutating func apply(_ state: ConfigurationState, to current: inout Version) async throws
-    {
-        let next: Version
-        do throws(CommandFailure) {
-            next = try version(of: state)
-        } catch {
-            return reject(error.text, state)
-        }
-        if let rejected, rejected.content == next.content {
-            return recorder.record(.failed(rejected.reason, state))
-        }
-        rejected = nil
-        guard next.content != current.content else {
-            current.state = state
-            if isProven { recorder.record(.applied(state)) }
-            return
-        }
-        if let signal = await supervisor.endSignal {
-            return Output.printError(
-                "ignoring a change, because signal \(signal) has asked \(options.command[0]) to exit"
-            )
-        }
-        do {
-            if let signal = options.signal {
-                try write(next.content)
-                wasSignalled = await supervisor.notify(signal.number)
-            } else {
-                // The program may have exited by itself. That event is next.
-                guard await supervisor.stop() else { return }
-                Output.note(
-                    "kvctl: restarting \(options.command[0]) for revision \(state.revision ?? 0)")
-                _ = await exit.value
-                guard await supervisor.endSignal == nil else { return }
-                // The files change only now, so that the old process never sees the new values.
-                try write(next.content)
-                try await start(next.content)
+    private mutating func translate(_ input: ProgramEvents.Event) async -> State.Event? {
+        switch input {
+        case .changed:
+            guard !options.once, let state = events.takeState() else { return nil }
+            do throws(CommandFailure) {
+                return .values(try version(of: state))
+            } catch {
+                return .invalid(error.text, revision: state.revision)
             }
-        } catch let error as CommandFailure {
-            reject(error.text, state)
-            // The files that could be replaced get their previous content back.
-            try? write(current.content)
-            if options.signal == nil { try await start(current.content) }
-            return
+        case .interrupted(let error), .rejected(let error):
+            Output.printError(
+                "\(error); the program keeps its values\(error.isRetryable ? "" : ", retrying")")
+            return .unreachable
+        case .exited(let status):
+            return .exited(status, isCausedByUser: await supervisor.isCausedBySignal(status))
+        case .checked(let passed, let delivery):
+            return delivery == deliveries ? .checked(passed: passed) : nil
+        case .other(let event): return event
         }
-        previous = previous ?? current
-        current = next
-        beginProbation(of: next)
-    }
-
-    private func reject(_ reason: String, _ state: ConfigurationState) {
-        Output.printError("\(reason); the program keeps its previous values")
-        recorder.record(.failed(reason, state))
-    }
-
-    /// Starts the program again if a change has caused its exit. Returns whether it did.
-    private mutating func recover(from status: Int32, _ current: inout Version) async throws -> Bool
-    {
-        guard await !supervisor.isCausedBySignal(status) else { return false }
-        let name: String = options.command[0]
-        if wasSignalled, options.signal?.number == status - 128 {
-            // A program that is still starting has no handler yet.
-            Output.printError("the reload signal has terminated \(name); starting it again")
-            try await start(current.content)
-            beginProbation(of: current)
-            return true
-        }
-        // A program that ends successfully after its first start has done its work.
-        guard status != ExitStatus.success || !isProven && changes > 1 else {
-            if !isProven { prove(current) }
-            return false
-        }
-        let reason: String =
-            "\(name) \(status == ExitStatus.success ? "ended" : "failed") with exit code \(status)"
-        recorder.record(.failed(reason, current.state))
-        guard !isProven, let previous = await fallback(from: current) else { return false }
-        Output.printError("\(reason); restarting it with the previous values")
-        rejected = (current.content, reason)
-        try write(previous.content)
-        try await start(previous.content)
-        (current, self.previous) = (previous, previous)
-        // A failure with these values ends kvctl, and their success needs no new report.
-        changes += 1
-        isProven = true
-        return true
-    }
-
-    /// Other values than those that have failed: the last ones that the program ran with, those in
-    /// the cache file, or a subscriber's stable ones.
-    private mutating func fallback(from failed: Version) async -> Version? {
-        if let previous, previous.content != failed.content { return previous }
-        var states: [ConfigurationState?] = [source.cachedState()]
-        if !source.subscriptions.isEmpty {
-            states.append(try? await source.read(withStagedValues: false))
-        }
-        for case let state? in states {
-            if let other = try? version(of: state), other.content != failed.content { return other }
-        }
-        return nil
-    }
-
-    private mutating func beginProbation(of version: Version) {
-        changes += 1
-        isProven = false
-        guard options.minimumUptime > .zero else { return prove(version) }
-        Task { [events, changes, uptime = options.minimumUptime] in
-            try await Task.sleep(for: uptime)
-            events.send(.survived(change: changes))
-        }
-    }
-
-    private mutating func prove(_ version: Version) {
-        (isProven, previous) = (true, version)
-        recorder.record(.applied(version.state))
     }
 
     // MARK: - Effects
 
-    private mutating func write(_ content: Content) throws(CommandFailure) {
-        try delivery.writeDirectory(content)
-        try delivery.writeFiles(content)
+    /// Returns kvctl's exit code, if the effect is to exit.
+    private mutating func execute(_ effect: State.Effect) async throws -> Int32? {
+        let send: @Sendable (State.Event) -> Void = { [events] in events.send(.other($0)) }
+        switch effect {
+        case .start(let values): try await deliver(values.content, signal: nil)
+        case .reload(let values): try await deliver(values.content, signal: options.signal?.number)
+        case .stop:
+            jobs[.check]?.cancel()
+            await supervisor.stop()
+            begin(.stop) { [exit, supervisor] in
+                await exit?.value
+                await supervisor.finish()
+                send(.treeGone)
+            }
+        case .hurry: await supervisor.stop(within: ProgramPolicy.stuckGrace)
+        case .register(let isRegistered):
+            await registration?.setRegistered(isRegistered) { send(.registered(isRegistered)) }
+        case .findFallbacks:
+            let stable: ConfigurationState? =
+                source.subscriptions.isEmpty ? nil : try? await source.read(withStagedValues: false)
+            answers.insert(.fallbacks(versions(of: source.cachedState(), stable)), at: 0)
+        case .recall(let failure):
+            begin(.recall) { [self] in
+                let failed: Values? = versions(of: await source.pastState(at: failure.revision))
+                    .first?.values
+                let good: [State.Version] =
+                    versions(of: await source.pastState(at: failure.goodRevision))
+                    + versions(of: source.cachedState()).filter { $0.values != failed }
+                guard !Task.isCancelled else { return }
+                send(.recalled(.init(revision: failure.revision, failed: failed, good: good)))
+            }
+        case .write(let write):
+            begin(.write) { [application] in
+                let isCommitted: Bool? = await application?.commit(write)
+                send(.written(isCommitted.map { $0 ? .committed : .conflict } ?? .unknown))
+            }
+        case .applied(let revision): recorder.record(.applied(revision: revision))
+        case .failed(let reason, let revision): recorder.record(.failed(reason, revision: revision))
+        case .cache(let values): recorder.record(.cache(values.state))
+        case .note(let text): Output.printError(text)
+        case .exit(let result):
+            guard result.text.isEmpty else { throw result }
+            return result.status
+        }
+        return nil
     }
 
-    private mutating func start(_ content: Content) async throws {
+    /// Writes the files, and then signals or starts the program.
+    private mutating func deliver(_ content: Delivery.Content, signal: Int32?) async throws {
         var variables: [String: String] = content.variables
         if let identity = options.delivery.subscriber {
             variables[SubscriberOption.variable] = identity
         }
-        exit = try await supervisor.start { [options, variables] () throws(CommandFailure) in
-            try ChildProcess.startGuarded(
-                options.command, environment: variables, grace: options.grace.duration)
+        do {
+            try write(content)
+            if let signal {
+                await supervisor.notify(signal)
+            } else {
+                let status: Task<Int32, Never> = try await supervisor.start {
+                    [options, variables] () throws(CommandFailure) in
+                    try ChildProcess.startGuarded(
+                        options.command, environment: variables, grace: options.grace.duration)
+                }
+                exit = Task { [events] in events.send(.exited(await status.value)) }
+            }
+        } catch let error as CommandFailure {
+            // The files that could be replaced get their previous content back.
+            if let delivered { try? write(delivered) }
+            return answers.insert(.delivered(error), at: 0)
         }
-        starts += 1
-        wasSignalled = false
-        Task { [events, exit, starts] in
-            _ = await exit.value
-            events.send(.exited(start: starts))
+        (delivered, deliveries) = (content, deliveries + 1)
+        answers.insert(.delivered(nil), at: 0)
+        if options.rolling.hasCheck { beginChecks(variables, isReady: signal != nil) }
+    }
+
+    private mutating func write(_ content: Delivery.Content) throws(CommandFailure) {
+        try delivery.writeDirectory(content)
+        try delivery.writeFiles(content)
+    }
+
+    private mutating func beginChecks(_ variables: [String: String], isReady: Bool) {
+        begin(.check) { [options, events, deliveries] in
+            let patience: ContinuousClock.Instant = .now + Self.startupPatience
+            var (isStarting, isReported): (Bool, Bool) = (!isReady, false)
+            while (try? await Task.sleep(
+                for: isStarting ? Self.startupCheckInterval : Self.checkInterval)) != nil
+            {
+                let problem: String? = await options.rolling.check(environment: variables)
+                events.send(.checked(passed: problem == nil, delivery: deliveries))
+                isStarting = isStarting && problem != nil && .now < patience
+                guard !isStarting, !Task.isCancelled else { continue }
+                if let problem, !isReported {
+                    Output.printError("the readiness check fails: \(problem)")
+                }
+                isReported = problem != nil
+            }
         }
     }
 }

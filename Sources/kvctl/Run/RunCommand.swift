@@ -17,7 +17,9 @@ struct RunCommand: AsyncParsableCommand {
             settings instead of its text.
 
             The program is restarted, or receives --signal, whenever the result changes. If the \
-            new values are invalid, or the cluster is unreachable, it keeps the previous ones.
+            new values are invalid, or the cluster is unreachable, it keeps the previous ones. \
+            With --max-unavailable, the instances of an application take turns, and a change that \
+            fails on one of them stops. Follow it with kvctl rollout status --app NAME.
 
             INT, TERM, HUP, QUIT, USR1 and USR2 are forwarded to the program. When it exits, kvctl \
             exits with its exit code. If kvctl is killed, the program is stopped too.
@@ -26,6 +28,7 @@ struct RunCommand: AsyncParsableCommand {
               kvctl run /shop/ --expand --config-profile prod --cache shop.cache -- ./shop
               kvctl run /nginx/ --dir conf.d --signal HUP -- nginx -g 'daemon off;'
               kvctl run /shop/ --once -- ./migrate
+              kvctl run /shop/ --app shop --max-unavailable 1 -- ./shop
             """)
 
     /// The values of `--signal`.
@@ -46,7 +49,11 @@ struct RunCommand: AsyncParsableCommand {
         }
     }
 
-    private static let subscriberMinUptime: Duration = .seconds(5)
+    @Flag(help: "Start nothing, and print the profiles, the files and each variable's source.")
+    var explain: Bool = false
+
+    @Flag(help: "With --explain, also print the values.")
+    var showValues: Bool = false
 
     @Flag(help: "Read the configuration once, and ignore changes.")
     var once: Bool = false
@@ -54,7 +61,7 @@ struct RunCommand: AsyncParsableCommand {
     @Option(help: "Send this signal on a change, instead of restarting the program.")
     var signal: ReloadSignal?
 
-    @Option(help: "For a restart, the time between TERM and KILL.")
+    @Option(help: "The time between TERM and KILL for the program's processes.")
     var grace: DurationArgument = DurationArgument(.seconds(30))
 
     @Option(help: "Wait this long after a change, and merge further changes into it.")
@@ -63,7 +70,8 @@ struct RunCommand: AsyncParsableCommand {
     @Option(
         help: """
             A change counts as applied once the program has run this long with it. If the program \
-            exits sooner, it is restarted with the previous values. (default: 5s with --as, else 0)
+            exits sooner, it is restarted with the previous values. (default: 5s with --as or \
+            --max-unavailable, else 0)
             """)
     var minUptime: DurationArgument?
 
@@ -82,6 +90,7 @@ struct RunCommand: AsyncParsableCommand {
 
     @OptionGroup var delivery: DeliveryOptions
     @OptionGroup var registration: RegistrationOptions
+    @OptionGroup var rolling: RollingOptions
     @OptionGroup var globals: GlobalOptions
 
     @Argument(
@@ -95,37 +104,63 @@ struct RunCommand: AsyncParsableCommand {
     var command: [String] { Array(operands.dropFirst(prefixes.count + 1)) }
 
     func validate() throws {
-        if command.isEmpty { throw ValidationError("the program is missing; put it after --") }
+        if showValues, !explain { throw ValidationError("--show-values requires --explain") }
+        if command.isEmpty, !explain {
+            throw ValidationError("the program is missing; put it after --")
+        }
         if prefixes.isEmpty || prefixes.contains("") {
             throw ValidationError("a prefix is missing or empty; name one, such as /shop/")
         }
         if cache == "" { throw ValidationError("--cache has an empty name") }
-        if once, signal != nil || debounce != nil || minUptime != nil {
+        if once, signal != nil || debounce != nil || minUptime != nil || rolling.app != nil {
             throw ValidationError(
-                "--once ignores changes; omit --signal, --debounce and --min-uptime")
+                "--once ignores changes; omit --signal, --debounce, --min-uptime and --max-unavailable"
+            )
+        }
+        if rolling.drain != nil, registration.put.isEmpty {
+            throw ValidationError("--drain requires --put")
         }
         if noVariables, !delivery.hasFiles {
             throw ValidationError("--no-variables requires --env, --json or --dir")
         }
     }
 
-    var minimumUptime: Duration {
-        minUptime?.duration
-            ?? (delivery.subscriber == nil || once ? .zero : Self.subscriberMinUptime)
+    var policy: ProgramPolicy {
+        let isRolling: Bool = rolling.app != nil
+        let isReported: Bool = isRolling || delivery.subscriber != nil && !once
+        return ProgramPolicy(
+            name: command[0], reloadSignal: signal?.number,
+            minimumUptime: minUptime?.duration ?? (isReported ? .seconds(5) : .zero),
+            hasCheck: rolling.hasCheck, registers: isRolling && !registration.put.isEmpty,
+            drain: rolling.drain?.duration ?? .seconds(2),
+            readyTimeout: rolling.readyTimeout?.duration ?? .seconds(300))
     }
 
     func run() async throws {
+        if let name = globals.connection.profile, !name.contains("/"),
+            (try? Profile.load(name)) == nil
+        {
+            Output.note(
+                "kvctl: --profile selects connection settings; for the program's profile, use "
+                    + "--expand --config-profile \(name.shellQuoted)")
+        }
         let client: KVClient = try globals.makeClient()
-        let source = try ConfigurationSource(
+        var source: ConfigurationSource = try ConfigurationSource(
             client, prefixes: prefixes.map { DirectoryPrefix($0.rawBytes).bytes },
             subscriber: delivery.subscriber, cachePath: cache)
+        source.probe = rolling.app?.probe
+        if explain { return try await printExplanation(source) }
+        if policy.registers, !rolling.hasCheck {
+            Output.printError(
+                "warning: without --ready, the program is registered before it can serve")
+        }
         if signal != nil, !delivery.hasFiles {
             Output.printError(
                 "warning: a running program's environment cannot change; with --signal, add --env, "
                     + "--json or --dir")
         }
         // Servers use HUP to reload, and the JVM uses QUIT for a thread dump.
-        try await Supervisor.supervise(reloadSignals: [SIGHUP, SIGQUIT]) { supervisor in
+        try await Supervisor.supervise(reloadSignals: [SIGHUP, SIGQUIT]) { [source] supervisor in
             var runner = ProgramRunner(self, client, source, supervisor)
             return try await runner.run()
         }

@@ -54,6 +54,9 @@ struct WatchCommand: AsyncParsableCommand {
 
     @OptionGroup var delivery: DeliveryOptions
 
+    @Flag(help: "With --dir, remove the last files too if the prefix has no keys.")
+    var allowEmpty: Bool = false
+
     @Option(help: "Wait this long after a change, and merge further changes into one run.")
     var debounce: DurationArgument?
 
@@ -123,7 +126,8 @@ struct WatchCommand: AsyncParsableCommand {
             let runner = WatchRunner(
                 feed: feed, delivery: delivery.hasFiles ? delivery : nil, emptyValues: emptyValues,
                 command: command, runsInitially: initial, debounce: debounce?.duration,
-                onFailure: onError, checkEmptyStart: { try await checkEmptyStart(client) })
+                onFailure: onError, allowsEmpty: allowEmpty,
+                checkEmptyStart: { try await checkEmptyStart(client) })
             return try await Supervisor.supervise(runner.run)
         }
         try await feed.follow { batch, _ in

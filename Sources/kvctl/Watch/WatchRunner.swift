@@ -24,6 +24,7 @@ struct WatchRunner {
     let runsInitially: Bool
     let debounce: Duration?
     let onFailure: FailurePolicy
+    let allowsEmpty: Bool
     /// Called before files are first written without any keys. It throws to prevent that.
     let checkEmptyStart: @Sendable () async throws -> Void
 
@@ -72,6 +73,7 @@ struct WatchRunner {
         -> Int32
     {
         var files: Files? = delivery.map { Files(delivery: Delivery($0), values: emptyValues) }
+        defer { files?.delivery.directory?.removeReplacedVersions() }
         // Without a command, merge pending changes, because only a file's latest content matters.
         let debounce = command.isEmpty ? debounce ?? .zero : debounce
         while true {
@@ -101,6 +103,7 @@ struct WatchRunner {
             }
             let reminder = Task { try await noteWaitingChanges(in: queue) }
             let status: Int32 = await exit.value
+            await supervisor.finish()
             reminder.cancel()
             guard await supervisor.endSignal == nil else { return status }
             guard status != 0 else {
@@ -133,9 +136,13 @@ extension WatchRunner {
         guard var files = outputs.take() else { return true }
         defer { outputs = files }
         files.values.apply(batch.events)
-        if !files.isWritten, batch.events.isEmpty { try await checkEmptyStart() }
+        let losesAllFiles: Bool =
+            !allowsEmpty && files.values.values.isEmpty
+            && files.delivery.directory?.hasFiles == true
+        if !files.isWritten, batch.events.isEmpty, !losesAllFiles { try await checkEmptyStart() }
         let content: Delivery.Content
         do throws(CommandFailure) {
+            if losesAllFiles { throw Delivery.noKeys(under: [files.values]) }
             content = try files.delivery.render([files.values])
             try files.delivery.writeDirectory(content)
         } catch {

@@ -89,6 +89,26 @@ import Testing
         #expect(try configuration.content("b") == .string("1"))
     }
 
+    @Test("a Rails profile supplies its parent directory, and its secrets stay out of the cache")
+    func rails() throws {
+        var live: StoredConfiguration = empty(secrets: ["password"], profiles: ["eu"])
+        _ = live.put([
+            "/app/settings.yml": "port: 1", "/app/settings/eu.yml": "port: 2\npassword: hidden",
+            "/app/settings/test.yml": "password: hidden", "/app/sandbox.yml": "x: 1",
+        ])
+        #expect(try live.content("port", .int) == .int(2))
+        #expect(live.ambiguousFiles == ["/app/sandbox.yml"])
+        #expect(!live.pairs(withSecrets: false).contains { $0.value.contains("hidden".utf8) })
+    }
+
+    @Test("a reference follows a key that overrides its variable")
+    func referenceToKey() throws {
+        var configuration: StoredConfiguration = empty()
+        _ = configuration.put(["/app/.env": "DB_HOST=a\nURL=${DB_HOST}"])
+        _ = configuration.put(["/app/db/host": "b:1"])
+        #expect(try configuration.content("url") == .string("b:1"))
+    }
+
     @Test("files are opaque unless expansion is on")
     func optIn() throws {
         #expect(try StoredConfiguration(["/app/app.yaml": "port: 1"]).content("port") == nil)

@@ -1,4 +1,5 @@
 import ConfigDocuments
+import TestSupport
 import Testing
 
 @Suite("Layers and profiles") struct DocumentLayersTests {
@@ -8,16 +9,66 @@ import Testing
     {
         let selection = LayerSelection(
             profiles: profiles.split(separator: ",").map(String.init), files: layers)
-        let resolved = try DocumentLayers(files: files.keys.sorted(), selection: selection) {
+        return try settings(
+            Dictionary(uniqueKeysWithValues: files.map { (DocumentFile(path: $0), $1) }), selection)
+    }
+
+    private func settings(_ files: [DocumentFile: String], _ selection: LayerSelection) throws
+        -> String
+    {
+        let resolved = DocumentLayers<any Error>(files: Array(files.keys), selection: selection) {
             try DocumentReader.read(
                 Array(try #require(files[$0]).utf8),
-                as: #require(DocumentFormat(fileName: $0.utf8)),
-                named: $0)
+                as: #require(DocumentFormat(fileName: $0.path.utf8)), named: $0.name)
         } invalid: { _, error in
             error
         }
-        return resolved.layers.flatMap { $0.settings.settings() }.map { "\($0.name)=\($0.value)" }
-            .sorted().joined(separator: " ")
+        return try resolved.directories.flatMap { directory, layers in
+            try layers.get().flatMap { $0.settings.settings() }.map {
+                "\(directory)\($0.name)=\($0.value)"
+            }
+        }.sorted().joined(separator: " ")
+    }
+
+    @Test(
+        "random layouts equal a model that applies each prefix's base and active profiles in turn")
+    func model() throws {
+        let layouts: [(base: String, profile: String)] = [
+            ("application.yml", "application-*.yml"), ("values.yaml", "values-*.yml"),
+            ("my-app.yaml", "my-app.*.yaml"), ("settings.yml", "settings/*.yml"),
+            (".env", ".env.*"),
+        ]
+        let profiles: [String] = ["dev", "prod", "prod-eu", "prod-eu-test", "sandbox", "eu"]
+        for seed: UInt64 in 0..<300 {
+            var random: Seeded = Seeded(seed: seed)
+            let layout: (base: String, profile: String) = layouts[random.below(layouts.count)]
+            let active: [String] = Array(profiles.shuffled(using: &random).prefix(random.below(4)))
+            // The base and the file that makes the family can be under different prefixes.
+            var files: [DocumentFile: String] = [
+                DocumentFile(prefix: random.below(3), path: layout.base): "",
+                DocumentFile(
+                    prefix: random.below(3), path: layout.profile.replacing("*", with: "qa")): "{",
+            ]
+            var expected: [String: String] = [:]
+            for prefix in 0..<3 {
+                for profile in [""] + active + profiles.filter({ !active.contains($0) })
+                where random.chance(50) {
+                    let path: String =
+                        profile == "" ? layout.base : layout.profile.replacing("*", with: profile)
+                    let (name, value): (String, String) = (
+                        "k\(random.below(4))", "\(prefix)\(profile)"
+                    )
+                    let applies: Bool = profile == "" || active.contains(profile)
+                    files[DocumentFile(prefix: prefix, path: path)] =
+                        applies ? name + (layout.base == ".env" ? "=" : ": ") + value : "{"
+                    if applies { expected[name] = value }
+                }
+            }
+            let result: String? = try? settings(files, LayerSelection(profiles: active))
+            try #require(
+                result == expected.map { "\($0)=\($1)" }.sorted().joined(separator: " "),
+                "seed \(seed): \(active) \(files)")
+        }
     }
 
     @Test(
@@ -30,6 +81,8 @@ import Testing
             ["appsettings.json", "appsettings.prod.json", "appsettings.Anything.json"],
             ["config.json", "config.prod.json", "config-Development.json"],
             ["default.json", "prod.json", "test.json"],
+            ["default.json", "prod.json", "prod-eu.json"],
+            ["application.yml", "application.prod.yml", "application.eu.yml"],
         ])
     func profileFiles(names: [String]) throws {
         let files = [names[0]: #"{"a": 1, "b": 1}"#, names[1]: #"{"a": 2}"#, names[2]: "{"]
@@ -153,6 +206,15 @@ import Testing
     func separators(rest: String, expected: String) throws {
         let text = "a=1\n" + rest.replacing("DEV", with: "spring.config.activate.on-profile=dev")
         #expect(try settings(["application.properties": text]) == expected)
+    }
+
+    @Test("an active profile can include another")
+    func nestedInclude() throws {
+        let files: [String: String] = [
+            "application-prod.yml": "spring.profiles.include: db", "application-db.yml": "a: db",
+        ]
+        #expect(try settings(files, "prod") == "a=db spring.profiles.include=db")
+        #expect(try settings(files) == "")
     }
 
     @Test("a Spring base file activates profiles and groups, and a selection replaces its choice")

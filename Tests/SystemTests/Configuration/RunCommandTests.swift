@@ -142,6 +142,8 @@ struct RunCommandTests {
             return runner
         }
         #expect(try await once("/app", "--cache", harness.path("cache")).exitCode() == 7)
+        _ = try harness.kvctl(
+            "run", "/app", "--once", "--cache", harness.path("cache"), "--", "true")
         let slip = try await once("app/")
         #expect(slip.output == "" && slip.errors.contains("did you mean /app/"), "\(slip.errors)")
         #expect(try await once("/app", "/typo").errors.contains("no key starts with /typo/"))

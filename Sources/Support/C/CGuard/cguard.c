@@ -4,6 +4,7 @@
 #define _GNU_SOURCE
 #include "cguard.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -11,8 +12,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
+#include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <time.h>
@@ -59,58 +62,162 @@ int martlet_outlives_terminal(int number) {
            present.sa_handler == SIG_IGN;
 }
 
+int martlet_memory_file(void) { return memfd_create("kvctl", MFD_CLOEXEC); }
+
+// MARK: - The rules for a process tree
+
+static void end_by(struct martlet_tree *tree, int64_t deadline) {
+    if (tree->has_deadline && tree->deadline_milliseconds < deadline) return;
+    tree->deadline_milliseconds = deadline;
+    tree->has_deadline = tree->terminates_orphans = true;
+}
+
+int martlet_tree_step(struct martlet_tree *tree, enum martlet_tree_event event, int64_t value,
+                      int64_t now) {
+    int number = 0;
+    switch (event) {
+    case martlet_tree_send: number = (int)value; break;
+    case martlet_tree_signalled:
+        // A command may survive the first three, and then still needs its daemons.
+        tree->is_signalled |=
+            value == SIGHUP || value == SIGINT || value == SIGQUIT || value == SIGTERM;
+        tree->terminates_orphans |= value == SIGTERM;
+        break;
+    case martlet_tree_stop:
+        if (!tree->has_deadline) number = SIGTERM;
+        end_by(tree, now + (value < tree->grace_milliseconds ? value : tree->grace_milliseconds));
+        break;
+    case martlet_tree_exited:
+        tree->has_exited = true;
+        tree->is_signalled |= value != 0;
+        break;
+    case martlet_tree_release: tree->is_released = true; break;
+    }
+    if (tree->has_exited && tree->is_signalled) end_by(tree, now + tree->grace_milliseconds);
+    return tree->has_exited ? 0 : number;
+}
+
+int martlet_tree_signal(const struct martlet_tree *tree, bool is_command, bool has_had_term,
+                        int64_t now) {
+    if (tree->has_deadline && now >= tree->deadline_milliseconds) return SIGKILL;
+    return tree->terminates_orphans && !is_command && !has_had_term ? SIGTERM : 0;
+}
+
+bool martlet_tree_is_abandoned(const struct martlet_tree *tree) {
+    return tree->has_exited && tree->is_released && !tree->has_deadline;
+}
+
 // MARK: - The guard process
 
-static const int passed_on[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2};
-enum { passed_on_count = sizeof passed_on / sizeof passed_on[0] };
+/// Linux's largest process ID, and how often to look for orphans, whose adoption raises no signal.
+enum { pid_limit = 1 << 22, scan_milliseconds = 50 };
 
-/// The owner's requests are the values of a real-time signal: a signal number, or this one.
-enum { request_stop = 0 };
+struct request {
+    int64_t event, value;
+};
 
-void martlet_guard_send(pid_t guard, int number) {
-    sigqueue(guard, SIGRTMIN, (union sigval){.sival_int = number});
+/// Only the guard process uses this.
+static struct {
+    struct martlet_tree tree;
+    pid_t owner, command;
+    int channel;
+    const int *descriptors;
+    /// One bit for each child that has received TERM.
+    uint8_t terminated[pid_limit / 8];
+} guard;
+
+void martlet_guard_request(int channel, enum martlet_tree_event event, int64_t value) {
+    struct request request = {event, value};
+    send(channel, &request, sizeof request, MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
-void martlet_guard_stop(pid_t guard) { martlet_guard_send(guard, request_stop); }
+static void report(int32_t value) { send(guard.channel, &value, sizeof value, MSG_NOSIGNAL); }
 
-static void close_others(int first, int second) {
-    int low = first < second ? first : second, high = first < second ? second : first;
-    if (low > 3) syscall(SYS_close_range, 3u, (unsigned)low - 1, 0u);
-    if (high > low + 1) syscall(SYS_close_range, (unsigned)low + 1, (unsigned)high - 1, 0u);
-    syscall(SYS_close_range, (unsigned)high + 1, ~0u, 0u);
+/// Visits the numbered entries of a directory. Every kernel has these, unlike `close_range` and the
+/// `children` file. `opendir` would allocate.
+static void each_number(const char *path, void (*visit)(int number, int directory)) {
+    int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    _Alignas(struct dirent64) char buffer[8192];
+    for (long count; (count = syscall(SYS_getdents64, directory, buffer, sizeof buffer)) > 0;) {
+        for (long offset = 0; offset < count;) {
+            struct dirent64 *entry = (struct dirent64 *)(buffer + offset);
+            int number = atoi(entry->d_name);
+            if (number > 0) visit(number, directory);
+            offset += entry->d_reclen;
+        }
+    }
+    close(directory);
 }
 
-/// Sends a signal to all children. After the command has exited, those are its orphans.
-static void signal_children(int number) {
-    char path[64], text[4096];
-    snprintf(path, sizeof path, "/proc/self/task/%d/children", (int)getpid());
-    int file = open(path, O_RDONLY | O_CLOEXEC);
-    if (file < 0) return;
-    ssize_t count = read(file, text, sizeof text - 1);
-    close(file);
-    if (count <= 0) return;
-    text[count] = 0;
-    for (char *rest = text, *end; (void)0, 1; rest = end) {
-        long child = strtol(rest, &end, 10);
-        if (end == rest) return;
-        if (child > 1) kill((pid_t)child, number);
+static void close_unless_inherited(int descriptor, int directory) {
+    if (descriptor <= 2 || descriptor == directory || descriptor == guard.channel) return;
+    for (const int *kept = guard.descriptors; *kept >= 0; kept++) {
+        if (*kept == descriptor) return;
+    }
+    close(descriptor);
+}
+
+static void deliver(pid_t process, int number) {
+    if (number != 0) kill(process, number);
+    // A suspended process could not act on it.
+    if (number == SIGTERM) kill(process, SIGCONT);
+}
+
+/// The ID of a child cannot be reused before the guard reaps it, so this never hits a stranger.
+static void signal_if_child(int process, int directory) {
+    (void)directory;
+    siginfo_t info;
+    if (process >= pid_limit || waitid(P_PID, process, &info, WEXITED | WNOHANG | WNOWAIT)) return;
+    uint8_t *byte = &guard.terminated[process / 8], bit = 1 << process % 8;
+    int number = martlet_tree_signal(&guard.tree, process == guard.command, *byte & bit,
+                                     now_nanoseconds() / 1000000);
+    if (number == SIGTERM) *byte |= bit;
+    deliver(process, number);
+}
+
+static void step(enum martlet_tree_event event, int64_t value) {
+    deliver(guard.command,
+            martlet_tree_step(&guard.tree, event, value, now_nanoseconds() / 1000000));
+}
+
+/// systemd's protocols apply only to the process that these variables name.
+static void claim_variables(char **environment) {
+    static const char *const names[] = {"LISTEN_PID=", "WATCHDOG_PID=", "SYSTEMD_EXEC_PID="};
+    static char texts[3][32];
+    for (char **entry = environment; *entry; entry++) {
+        for (int index = 0; index < 3; index++) {
+            size_t length = strlen(names[index]);
+            if (strncmp(*entry, names[index], length) || atoi(*entry + length) != guard.owner) {
+                continue;
+            }
+            snprintf(texts[index], sizeof texts[index], "%s%d", names[index], (int)getpid());
+            *entry = texts[index];
+        }
     }
 }
 
-/// Starts the command, using only functions that are safe between fork and exec.
-static pid_t start_command(char *const command[], char *const environment[], const int *defaults,
-                           int default_count, int *failure) {
+/// Returns the command's process ID, or a negative errno value.
+static pid_t start_command(char *const command[], char **environment,
+                           struct martlet_guard_options options) {
+    for (int number = 1; number < 64; number++) {
+        struct sigaction present;
+        if (sigaction(number, NULL, &present) != 0) continue;
+        if (present.sa_handler != SIG_IGN || options.default_signals >> number & 1) {
+            signal(number, SIG_DFL);
+        }
+    }
+    if (options.is_quiet) {
+        int null = open("/dev/null", O_RDWR | O_CLOEXEC);
+        dup2(null, STDIN_FILENO);
+        dup2(null, STDOUT_FILENO);
+    }
     volatile int error = 0;
-    pid_t guard = getpid();
+    pid_t parent = getpid();
     pid_t child = vfork();
     if (child == 0) {
-        prctl(PR_SET_PDEATHSIG, SIGTERM);
-        if (getppid() != guard) _exit(127);
-        struct sigaction usual = {0};
-        usual.sa_handler = SIG_DFL;
-        for (int index = 0; index < default_count; index++) {
-            sigaction(defaults[index], &usual, NULL);
-        }
+        prctl(PR_SET_PDEATHSIG, options.death_signal);
+        if (getppid() != parent) _exit(127);
+        claim_variables(environment);
         sigset_t none;
         sigemptyset(&none);
         sigprocmask(SIG_SETMASK, &none, NULL);
@@ -118,174 +225,79 @@ static pid_t start_command(char *const command[], char *const environment[], con
         error = errno;
         _exit(127);
     }
-    if (child < 0) error = errno;
-    *failure = error;
-    return child;
+    return child < 0 ? -errno : error ? -error : child;
 }
 
-static int exit_code(int status) {
-    return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
-}
-
-struct guard {
-    pid_t owner;
-    pid_t command;
-    int signals;
-    int owner_life;
-    /// The signal to send to the command's orphans; 0 until termination is requested.
-    int ending;
-    int code;
-    int is_command_running;
-    /// Negative if the command is never killed.
-    int64_t grace_nanoseconds;
-    /// The time at which all remaining processes are killed; 0 until a stop is requested.
-    int64_t deadline_nanoseconds;
-};
-
-static void pass_on(struct guard *guard, int number) {
-    if (guard->is_command_running) {
-        kill(guard->command, number);
-    } else {
-        signal_children(number);
-    }
-}
-
-static void stop(struct guard *guard) {
-    guard->ending = SIGTERM;
-    pass_on(guard, SIGTERM);
-    if (guard->grace_nanoseconds >= 0 && guard->deadline_nanoseconds == 0) {
-        guard->deadline_nanoseconds = now_nanoseconds() + guard->grace_nanoseconds;
-    }
-}
-
-/// Kills all children once the grace period is over. Their own children are then reparented to the
-/// guard, and killed by the next call. Returns the timeout for `poll`.
-static int enforce_deadline(struct guard *guard) {
-    if (guard->deadline_nanoseconds == 0) return -1;
-    int64_t milliseconds = (guard->deadline_nanoseconds - now_nanoseconds()) / 1000000;
-    if (milliseconds > 0) return milliseconds < 60000 ? (int)milliseconds : 60000;
-    if (guard->is_command_running) kill(guard->command, SIGKILL);
-    signal_children(SIGKILL);
-    return 10;
-}
-
-static void take_signal(struct guard *guard) {
-    struct signalfd_siginfo info;
-    if (read(guard->signals, &info, sizeof info) != sizeof info) return;
-    int number = (int)info.ssi_signo;
-    if (number == SIGCHLD) return;
-    if (number == SIGRTMIN) {
-        if ((pid_t)info.ssi_pid != guard->owner) return;
-        if (info.ssi_int == request_stop) {
-            stop(guard);
-        } else if (guard->is_command_running) {
-            kill(guard->command, info.ssi_int);
-        }
-        return;
-    }
-    int is_ending = number != SIGUSR1 && number != SIGUSR2;
-    if (is_ending) guard->ending = number;
-    // A signal from the terminal has already reached the command.
-    if (info.ssi_code != SI_KERNEL && (pid_t)info.ssi_pid == guard->owner) pass_on(guard, number);
-}
-
-/// Reaps the children that have exited. Returns 0 when no child is left.
-static int reap(struct guard *guard) {
+/// Reaps the children that have exited. Returns whether any is left.
+static bool reap(void) {
     int status;
     pid_t child;
     while ((child = waitpid(-1, &status, WNOHANG)) > 0) {
-        if (child != guard->command) continue;
-        guard->is_command_running = 0;
-        guard->code = exit_code(status);
-        if (WIFSIGNALED(status)) guard->ending = WTERMSIG(status);
-        // A SIGKILL was aimed only at the command, so its orphans get SIGTERM.
-        if (guard->ending == SIGKILL) guard->ending = SIGTERM;
-        if (guard->ending) signal_children(guard->ending);
+        guard.terminated[child / 8] &= ~(1 << child % 8);
+        if (child != guard.command) continue;
+        step(martlet_tree_exited, WIFSIGNALED(status) ? WTERMSIG(status) : 0);
+        guard.command = 0;
+        report(status);
     }
     return child == 0;
 }
 
-static void guard_until_end(struct guard *guard) {
-    while (reap(guard) && (guard->is_command_running || guard->ending)) {
-        struct pollfd waiting[2] = {{guard->signals, POLLIN, 0}, {guard->owner_life, POLLIN, 0}};
-        if (poll(waiting, 2, enforce_deadline(guard)) < 0) continue;
-        if (waiting[0].revents) take_signal(guard);
-        if (waiting[1].revents) {
-            // Nothing is ever written to this pipe, so an event means that the owner has exited.
-            guard->owner_life = -1;
-            stop(guard);
+static void guard_until_end(int signals) {
+    while (reap() && !martlet_tree_is_abandoned(&guard.tree)) {
+        bool is_ending = guard.tree.terminates_orphans;
+        if (is_ending) {
+            // This one needs no /proc.
+            if (guard.command) signal_if_child(guard.command, -1);
+            each_number("/proc", signal_if_child);
         }
-    }
-}
-
-static void run_guard(struct guard *guard, int started, char *const command[],
-                      char *const environment[], const int *defaults, int default_count) {
-    prctl(PR_SET_NAME, "kvctl-guard");
-    close_others(guard->owner_life, started);
-    prctl(PR_SET_CHILD_SUBREAPER, 1);
-    sigset_t wanted;
-    sigemptyset(&wanted);
-    sigaddset(&wanted, SIGCHLD);
-    sigaddset(&wanted, SIGRTMIN);
-    for (int index = 0; index < passed_on_count; index++) sigaddset(&wanted, passed_on[index]);
-    // An ignored signal never reaches a signalfd, and the owner's handlers must not run here.
-    struct sigaction usual = {0};
-    usual.sa_handler = SIG_DFL;
-    for (int number = 1; number < NSIG; number++) {
-        struct sigaction present;
-        if (martlet_outlives_terminal(number) || sigaction(number, NULL, &present) != 0) continue;
-        if (present.sa_handler != SIG_IGN || sigismember(&wanted, number) == 1) {
-            sigaction(number, &usual, NULL);
+        struct pollfd waiting[2] = {{signals, POLLIN, 0}, {guard.channel, POLLIN, 0}};
+        poll(waiting, 2, is_ending ? scan_milliseconds : -1);
+        // A signal to the whole group can end the command before the owner has reported it.
+        struct signalfd_siginfo info;
+        while (read(signals, &info, sizeof info) > 0) step(martlet_tree_signalled, info.ssi_signo);
+        if (!waiting[1].revents) continue;
+        struct request request;
+        if (read(guard.channel, &request, sizeof request) != sizeof request) {
+            guard.channel = -1;
+            request = (struct request){martlet_tree_stop, INT64_MAX};
         }
+        step((enum martlet_tree_event)request.event, request.value);
     }
-    guard->signals = signalfd(-1, &wanted, SFD_CLOEXEC | SFD_NONBLOCK);
-    int failure = 0;
-    guard->command = start_command(command, environment, defaults, default_count, &failure);
-    guard->is_command_running = 1;
-    ssize_t written = write(started, &failure, sizeof failure);
-    (void)written;
-    close(started);
-    if (failure) _exit(127);
-    sigprocmask(SIG_SETMASK, &wanted, NULL);
-    guard_until_end(guard);
-    _exit(guard->code);
 }
 
 pid_t martlet_start_guarded(char *const command[], char *const environment[],
-                            const int *defaults, int default_count, int64_t grace_nanoseconds,
-                            int *life_descriptor) {
-    int life[2], started[2];
-    if (pipe2(life, O_CLOEXEC) != 0) return -errno;
-    if (pipe2(started, O_CLOEXEC) != 0) {
-        int error = errno;
-        close(life[0]);
-        close(life[1]);
-        return -error;
-    }
-    struct guard guard = {
-        .owner = getpid(), .owner_life = life[0], .grace_nanoseconds = grace_nanoseconds};
+                            const int *descriptors, struct martlet_guard_options options,
+                            int *channel) {
+    int ends[2];
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) return -errno;
+    // If the guard is killed, its children come to this process.
+    prctl(PR_SET_CHILD_SUBREAPER, 1);
     sigset_t all, before;
     sigfillset(&all);
+    if (martlet_outlives_terminal(SIGHUP)) sigdelset(&all, SIGHUP);
     // The owner's handlers must not run in the guard.
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    pid_t child = fork();
-    if (child == 0) run_guard(&guard, started[1], command, environment, defaults, default_count);
-    int error = child < 0 ? errno : 0;
+    pid_t owner = getpid(), child = fork();
+    if (child == 0) {
+        prctl(PR_SET_NAME, "kvctl-guard");
+        prctl(PR_SET_CHILD_SUBREAPER, 1);
+        guard.tree.grace_milliseconds = options.grace_milliseconds;
+        guard.owner = owner;
+        guard.channel = ends[1];
+        guard.descriptors = descriptors;
+        close(ends[0]);
+        each_number("/proc/self/fd", close_unless_inherited);
+        int signals = signalfd(-1, &all, SFD_CLOEXEC | SFD_NONBLOCK);
+        guard.command =
+            signals < 0 ? -errno : start_command(command, (char **)environment, options);
+        report(guard.command);
+        if (guard.command > 0) guard_until_end(signals);
+        _exit(0);
+    }
+    if (child < 0) child = -errno;
     pthread_sigmask(SIG_SETMASK, &before, NULL);
-    close(life[0]);
-    close(started[1]);
-    if (child > 0) {
-        ssize_t count;
-        do count = read(started[0], &error, sizeof error);
-        while (count < 0 && errno == EINTR);
-        if (count != sizeof error) error = ECHILD;
-        if (error) waitpid(child, NULL, 0);
-    }
-    close(started[0]);
-    if (error) {
-        close(life[1]);
-        return -error;
-    }
-    *life_descriptor = life[1];
+    close(ends[1]);
+    if (child < 0) close(ends[0]);
+    *channel = ends[0];
     return child;
 }

@@ -5,6 +5,8 @@ package struct LayerSelection: Equatable, Sendable {
     /// File names. In a directory that has one of them, only these and their profile files
     /// apply, and a later one overrides an earlier one.
     package var files: [String]
+    /// Whether the profiles come from the environment instead of an option.
+    package var isInherited: Bool = false
 
     package init(profiles: [String] = [], files: [String] = []) {
         self.profiles = profiles
@@ -12,119 +14,236 @@ package struct LayerSelection: Equatable, Sendable {
     }
 }
 
-/// The settings that the files of one directory supply, after profiles and overrides.
+/// The settings of one section that no other section of its family overrides.
+package struct DocumentLayer: Equatable, Sendable {
+    package let file: DocumentFile
+    package fileprivate(set) var settings: DocumentNode
+    fileprivate let family: FileFamily
+    fileprivate var assignments: [DotenvAssignment]?
+
+    package var isSpring: Bool { family.convention == .spring }
+}
+
+/// Resolves the files of all prefixes together: classifies them, chooses the active profiles, orders
+/// the layers, replaces references and merges each family.
 ///
-/// Unrelated files have no precedence over each other, so two layers can still have the same
-/// setting. The caller decides whether they agree.
-package struct DocumentLayers: Equatable, Sendable {
-    /// The settings of one section that no other section overrides.
-    package struct Layer: Equatable, Sendable {
-        package let file: String
-        package fileprivate(set) var settings: DocumentNode
-        fileprivate var assignments: [DotenvAssignment]?
+/// Unrelated files of a prefix have no precedence over each other, so two layers can still have the
+/// same setting. The caller decides whether they agree.
+package struct DocumentLayers<Failure: Error> {
+    /// A key that holds one value. It overrides the files of its prefix.
+    package typealias PlainKey = (prefix: Int, name: String, value: [UInt8])
+
+    /// Whether a file applies, and why.
+    package struct Verdict {
+        package let file: DocumentFile
+        /// The directory that its settings belong to.
+        package let directory: String
+        package let isApplied: Bool
+        package let reason: String
+        /// Whether it belongs to no family, but could be one more profile of a family beside it.
+        package let isAmbiguous: Bool
     }
 
-    package private(set) var layers: [Layer] = []
+    /// The layers in order, by the directory that their settings belong to.
+    package private(set) var directories: [String: Result<[DocumentLayer], Failure>] = [:]
     /// The profiles that a file name, a condition or a group mentions.
     package private(set) var knownProfiles: Set<String> = []
-    /// Those that apply, which includes the ones that a Spring base file activates.
-    package private(set) var activeProfiles: Set<String> = []
+    package private(set) var profiles: ProfileChoice
+    private let members: [FileFamily.Member]
 
     /// - Parameters:
-    ///   - files: the names of the directory's configuration files, sorted.
+    ///   - files: the configuration files.
+    ///   - keys: the other keys, which can choose profiles and be referred to.
     ///   - selection: the profiles or files that apply.
     ///   - read: returns a file's sections. It is not called for the files of inactive profiles.
     ///   - invalid: makes the error for a file that does not fit with the others.
-    package init<Failure: Error>(
-        files: [String], selection: LayerSelection,
-        read: (String) throws(Failure) -> [DocumentSection],
-        invalid: (_ file: String, DocumentError) -> Failure
-    ) throws(Failure) {
-        for family in FileFamily.families(of: files, selection) {
-            var bases: [String: [DocumentSection]] = [:]
-            var lists: [String: [String]] = [:]
-            for file in family.files(for: []) {
-                let sections: [DocumentSection] = try read(file.name)
-                bases[file.name] = sections
-                for section in sections where section.condition == nil {
-                    lists.merge(section.profileLists) { _, later in later }
+    package init(
+        files: [DocumentFile], keys: [PlainKey] = [], selection: LayerSelection,
+        read: (DocumentFile) throws(Failure) -> [DocumentSection],
+        invalid: (DocumentFile, DocumentError) -> Failure
+    ) {
+        members = FileFamily.classify(
+            files.sorted { ($0.prefix, $0.path) < ($1.prefix, $1.path) }, selection)
+        profiles = ProfileChoice(selection)
+        var sections: [DocumentFile: [DocumentSection]] = [:]
+        let bases: [FileFamily.Member] = members.applying([])
+        // An error recurs below, where it fails only its own directory.
+        for base in bases { sections[base.file] = try? read(base.file) }
+        chooseProfiles(bases, sections, keys)
+        knownProfiles = Set(
+            members.filter { $0.layer != nil }.flatMap(\.profiles) + profiles.groups)
+        // Before Spring Boot 2.4, a profile could include further ones.
+        var active: [String] = []
+        while active != profiles.active {
+            active = profiles.active
+            for file in members.applying(active).map(\.file) {
+                if sections[file] == nil { sections[file] = try? read(file) }
+                for section in sections[file] ?? [] where section.applies(to: active) {
+                    profiles.add(section.profileLists.filter { $0.key == "include" })
                 }
             }
-            let active: [String] = Self.activate(selection.profiles, lists)
-            activeProfiles.formUnion(active)
-            knownProfiles.formUnion(family.files.flatMap(\.profiles))
-            for name in lists.keys where name.hasPrefix("group.") {
-                knownProfiles.insert(String(name.trimmingPrefix("group.")))
+        }
+        for (directory, members) in Dictionary(
+            grouping: members.applying(active), by: \.family.directory)
+        {
+            do throws(Failure) {
+                var stack: [(layer: DocumentLayer, lists: [String: [String]])] = []
+                for member in members {
+                    if sections[member.file] == nil {
+                        sections[member.file] = try read(member.file)
+                    }
+                    for section in sections[member.file] ?? [] {
+                        knownProfiles.formUnion(section.condition?.profiles ?? [])
+                        guard section.applies(to: active) else { continue }
+                        let layer: DocumentLayer = DocumentLayer(
+                            file: member.file, settings: section.settings, family: member.family,
+                            assignments: section.assignments)
+                        stack.append((layer, section.profileLists))
+                    }
+                }
+                var layers: [DocumentLayer] = stack.map(\.layer) + stack.compactMap(correction)
+                try Self.resolveReferences(in: &layers, of: directory, keys, invalid: invalid)
+                directories[directory] = .success(Self.withoutOverridden(layers))
+            } catch {
+                directories[directory] = .failure(error)
             }
-            var stack: [Layer] = []
-            for file in family.files(for: active) {
-                let sections = if let base = bases[file.name] { base } else { try read(file.name) }
-                stack += applicable(sections, of: file.name, Set(active))
+        }
+    }
+
+    /// One for each file, by prefix and path.
+    package var verdicts: [Verdict] {
+        let active: Set<String> = Set(profiles.active)
+        let families: Set<FileFamily> = Set(members.filter { !$0.profiles.isEmpty }.map(\.family))
+        let directories: Set<String> = Set(families.map(\.directory))
+        return members.map { member in
+            let family: FileFamily = member.family
+            let isAlone: Bool =
+                family.convention == .other && !family.base.isEmpty && !families.contains(family)
+            let obstacle: String? =
+                member.layer == nil
+                ? "not among the listed layers"
+                : member.profiles.first { !active.contains($0) }.map {
+                    "profile \($0) is not active"
+                }
+            let role: String =
+                !member.profiles.isEmpty
+                ? "profile \(member.profiles.joined(separator: " and "))"
+                : isAlone ? "belongs to no profile" : "base file"
+            return Verdict(
+                file: member.file, directory: family.directory, isApplied: obstacle == nil,
+                reason: obstacle ?? role,
+                isAmbiguous: isAlone && directories.contains(family.directory))
+        }
+    }
+
+    private mutating func chooseProfiles(
+        _ bases: [FileFamily.Member], _ sections: [DocumentFile: [DocumentSection]],
+        _ keys: [PlainKey]
+    ) {
+        func unconditional(_ isIncluded: (DocumentFile) -> Bool) -> [DocumentSection] {
+            bases.map(\.file).filter(isIncluded).flatMap { sections[$0] ?? [] }.filter {
+                $0.condition == nil
             }
-            try Self.resolveReferences(in: &stack, invalid: invalid)
-            // The application must not activate the base file's choice instead.
-            if lists["active"] != nil, !selection.profiles.isEmpty, let file = stack.first?.file {
-                let member = DocumentNode.Member(
-                    name: "spring.profiles.active",
-                    text: selection.profiles.joined(separator: ","), line: 1)
-                stack.append(Layer(file: file, settings: DocumentNode(members: [member], line: 1)))
+        }
+        // The program reads the choice of the top directory, so that one comes last.
+        for section in unconditional({ !$0.directory.isEmpty }) {
+            profiles.add(section.profileLists)
+        }
+        for prefix in Set(bases.map(\.file.prefix) + keys.map(\.prefix)).sorted() {
+            let own: [DocumentSection] = unconditional {
+                $0.prefix == prefix && $0.directory.isEmpty
             }
-            layers += Self.withoutOverridden(stack, identity: family.identity)
+            for section in own { profiles.add(section.profileLists) }
+            for section in own where section.assignments != nil {
+                for setting in section.content.settings() {
+                    profiles.add(variable: setting.name, setting.value)
+                }
+            }
+            for key in keys where key.prefix == prefix {
+                profiles.add(variable: key.name, String(decoding: key.value, as: UTF8.self))
+            }
         }
     }
 
-    private mutating func applicable(
-        _ sections: [DocumentSection], of file: String, _ active: Set<String>
-    ) -> [Layer] {
-        knownProfiles.formUnion(sections.flatMap { $0.condition?.profiles ?? [] })
-        return sections.filter { $0.condition?.holds(for: active) ?? true }
-            .map { Layer(file: file, settings: $0.settings, assignments: $0.assignments) }
-    }
-
-    private static func resolveReferences<Failure: Error>(
-        in stack: inout [Layer], invalid: (String, DocumentError) -> Failure
-    ) throws(Failure) {
-        let resolved: [[DocumentNode.Member]]
-        do throws(DotenvResolver.Failure) {
-            resolved = try DotenvResolver.resolve(
-                stack.map { $0.assignments ?? [] }, allowsUndefined: false)
-        } catch {
-            throw invalid(stack[error.file].file, error.error)
-        }
-        for index in stack.indices where stack[index].assignments != nil {
-            stack[index].settings = DocumentNode(members: resolved[index], line: 1)
-        }
-    }
-
-    /// The active profiles in Spring's order: included ones first, and each before its group.
-    private static func activate(_ selected: [String], _ lists: [String: [String]]) -> [String] {
-        var pending: [String] =
-            lists["include", default: []] + (selected.isEmpty ? lists["active"] ?? [] : selected)
-        if pending.isEmpty { pending = lists["default"] ?? ["default"] }
-        pending.reverse()
-        var active: [String] = []
-        var seen: Set<String> = []
-        while let profile = pending.popLast() {
-            guard seen.insert(profile).inserted else { continue }
-            active.append(profile)
-            pending += lists["group.\(profile)", default: []].reversed()
-        }
-        return active
-    }
-
-    /// Removes from each layer what a later one sets. Maps merge, and a list replaces a list.
-    private static func withoutOverridden(_ stack: [Layer], identity: (String) -> String) -> [Layer]
+    /// Overrides a layer's own choice, so that the program activates the profiles whose values it gets.
+    private func correction(of layer: DocumentLayer, _ lists: [String: [String]]) -> DocumentLayer?
     {
-        guard stack.count > 1 else { return stack }
-        var overridden: Set<String> = []
-        return stack.reversed().map { layer in
-            var own: [String] = []
-            let settings: DocumentNode = layer.settings.removingLeaves { name, _ in
-                own.append(identity(SettingName.list(containing: name)))
-                return overridden.contains(own[own.count - 1])
+        let final: KeyValuePairs<String, [String]> = [
+            "active": profiles.chosen, "include": profiles.included,
+        ]
+        let members: [DocumentNode.Member] = final.compactMap { name, names in
+            // A selection is always one value, which also replaces an inherited variable.
+            guard let own = lists[name], own != names || name == "active" && profiles.isSelected
+            else { return nil }
+            return DocumentNode.Member(
+                name: "spring.profiles.\(name)", text: names.joined(separator: ","), line: 1)
+        }
+        guard !members.isEmpty else { return nil }
+        return DocumentLayer(
+            file: layer.file, settings: DocumentNode(members: members, line: 1),
+            family: layer.family)
+    }
+
+    /// Plain keys, and the other formats of later prefixes, take part as literal assignments.
+    private static func resolveReferences(
+        in layers: inout [DocumentLayer], of directory: String, _ keys: [PlainKey],
+        invalid: (DocumentFile, DocumentError) -> Failure
+    ) throws(Failure) {
+        guard let first = layers.first(where: { $0.assignments != nil })?.file else { return }
+        func literal(_ name: String, _ value: some Sequence<UInt8>) -> DotenvAssignment {
+            let text: [UInt8] = value.reversed().drop { $0 == 0x0a }.reversed()
+            return DotenvAssignment(
+                name: Array(SettingName.variable(name).utf8), parts: [.text(text)], line: 1)
+        }
+        var sources: [(prefix: Int, layer: Int?, lines: [DotenvAssignment])] = []
+        for (index, layer) in layers.enumerated() {
+            if let lines = layer.assignments {
+                sources.append((layer.file.prefix, index, lines))
+            } else if layer.file.prefix > first.prefix {
+                sources.append(
+                    (
+                        layer.file.prefix, nil,
+                        layer.settings.settings().map { literal($0.name, $0.value.utf8) }
+                    ))
             }
-            overridden.formUnion(own)
-            return Layer(file: layer.file, settings: settings)
-        }.reversed()
+        }
+        for key in keys where key.name.hasPrefix(directory) {
+            sources.append(
+                (key.prefix, nil, [literal(String(key.name.dropFirst(directory.count)), key.value)])
+            )
+        }
+        sources.sort { $0.prefix < $1.prefix }
+        do throws(DotenvResolver.Failure) {
+            let resolved: [[DocumentNode.Member]] = try DotenvResolver.resolve(
+                sources.map(\.lines), allowsUndefined: false)
+            for case let (index?, members) in zip(sources.map(\.layer), resolved) {
+                layers[index].settings = DocumentNode(members: members, line: 1)
+            }
+        } catch {
+            throw invalid(sources[error.file].layer.map { layers[$0].file } ?? first, error.error)
+        }
+    }
+
+    /// Removes from each layer what a later one of its family sets. Maps merge, and a list replaces
+    /// a list.
+    private static func withoutOverridden(_ layers: [DocumentLayer]) -> [DocumentLayer] {
+        var merged: [DocumentLayer] = layers
+        for (family, stack) in Dictionary(grouping: layers.indices, by: { layers[$0].family })
+        where stack.count > 1 {
+            let identity: (String) -> String = family.identity(among: stack.map { layers[$0].file })
+            var overridden: Set<String> = []
+            // A correction overrides only its own prefix and earlier ones.
+            for index in stack.sorted(by: {
+                (layers[$0].file.prefix, $0) > (layers[$1].file.prefix, $1)
+            }) {
+                var own: [String] = []
+                merged[index].settings = layers[index].settings.removingLeaves { name, _ in
+                    own.append(identity(SettingName.list(containing: name)))
+                    return overridden.contains(own[own.count - 1])
+                }
+                overridden.formUnion(own)
+            }
+        }
+        return merged
     }
 }

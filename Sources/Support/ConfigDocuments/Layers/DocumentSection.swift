@@ -34,7 +34,7 @@ package struct DocumentSection: Equatable, Sendable {
                 needsPlatform = true
             } else if name.hasPrefix("spring.profiles.") {
                 lists[String(name.trimmingPrefix("spring.profiles.")), default: []] +=
-                    setting.value.split { $0 == "," || $0.isWhitespace }.map(String.init)
+                    ProfileChoice.names(in: setting.value)
             }
         }
         self.content = content
@@ -43,6 +43,8 @@ package struct DocumentSection: Equatable, Sendable {
         // Only the application can detect its cloud platform, so such a section never applies.
         condition = needsPlatform ? .any([]) : conditions.isEmpty ? nil : .any(conditions)
     }
+
+    func applies(to profiles: [String]) -> Bool { condition?.holds(for: Set(profiles)) ?? true }
 
     /// The content without its condition, which Spring rejects outside of a file.
     var settings: DocumentNode {

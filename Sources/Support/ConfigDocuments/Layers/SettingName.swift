@@ -15,6 +15,18 @@ package enum SettingName {
         name.lowercased().filter { $0 != "-" && $0 != "_" }
     }
 
+    /// The variables from which Spring reads a setting: `POOL_MAXSIZE` and `POOL_MAX_SIZE` for both
+    /// `pool.maxSize` and `pool.max-size`.
+    package static func springVariables(_ name: String) -> [String] {
+        var dashed: String = ""
+        for character in name {
+            if character.isUppercase, dashed.last?.isLowercase == true { dashed += "-" }
+            dashed.append(character)
+        }
+        let isVariable: Bool = name == variable(name)
+        return isVariable ? [name] : [variable(relaxed(name)), variable(dashed)]
+    }
+
     /// The form in which `server.port` equals the variable `SERVER_PORT`.
     static func variable(_ name: String) -> String {
         String(name.uppercased().map { $0.isLetter || $0.isNumber ? $0 : "_" })

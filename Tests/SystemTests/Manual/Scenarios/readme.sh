@@ -9,6 +9,7 @@ scenario() {
 
     background run
     eventually printed run "started with hello"
+    eventually kvctl rollout status --app demo
     example change
     printed change "try French"
     eventually printed run "started with bonjour"

@@ -24,6 +24,12 @@ scenario() {
     kvctl rollout abort /shop/http/port
     stop canary
 
+    background rolling
+    eventually prints yes kvctl rollout status --app shop
+    example wait
+    printed wait ready
+    stop rolling
+
     background signal
     eventually printed signal "started 81"
     kvctl put /shop/http/port 82
@@ -38,5 +44,7 @@ scenario() {
 
     example expand
     grep -qx 443 logs/expand
+    example explain
+    printed explain "profile prod"
 }
 twice scenario

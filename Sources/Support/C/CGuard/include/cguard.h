@@ -1,6 +1,7 @@
 #ifndef MARTLET_CGUARD_H
 #define MARTLET_CGUARD_H
 
+#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 
@@ -20,27 +21,69 @@ int martlet_catch_signals(const int *numbers, int count);
 /// True for SIGHUP if it is ignored, as under `nohup`. No handler is installed for it then.
 int martlet_outlives_terminal(int number);
 
-/// Starts a command, looked up in PATH, under a small supervisor process, the guard. The command is
-/// signalled however this process ends:
+/// Creates a file in memory. Swift's Glibc module lacks `memfd_create`.
+int martlet_memory_file(void);
+
+// MARK: - The rules for a process tree
+
+enum __attribute__((enum_extensibility(closed))) martlet_tree_event {
+    /// Send the signal `value` to the command.
+    martlet_tree_send,
+    /// kvctl has received the signal `value`.
+    martlet_tree_signalled,
+    /// Stop the tree within `value` milliseconds.
+    martlet_tree_stop,
+    /// The command has exited: by the signal `value`, or by itself if that is 0.
+    martlet_tree_exited,
+    /// No restart follows, so a command that has exited by itself may leave daemons behind.
+    martlet_tree_release,
+};
+
+/// The state of a command and its descendants. Its functions are pure. They are in C because they
+/// must still run after kvctl's death.
+struct martlet_tree {
+    int64_t grace_milliseconds;
+    /// The time at which all remaining processes are killed, if `has_deadline`.
+    int64_t deadline_milliseconds;
+    bool has_deadline, has_exited, is_released;
+    /// Whether the rest of the tree ends with the command.
+    bool is_signalled;
+    bool terminates_orphans;
+};
+
+/// Returns the signal to send to the command, or 0.
+int martlet_tree_step(struct martlet_tree *tree, enum martlet_tree_event event, int64_t value,
+                      int64_t now_milliseconds);
+
+/// The signal that is due for a child of the guard, or 0.
+int martlet_tree_signal(const struct martlet_tree *tree, bool is_command, bool has_had_term,
+                        int64_t now_milliseconds);
+
+/// Whether the guard may exit although it has children.
+bool martlet_tree_is_abandoned(const struct martlet_tree *tree);
+
+// MARK: - The guard process
+
+struct martlet_guard_options {
+    /// Bit N resets signal N to its default action for the command.
+    uint64_t default_signals;
+    int64_t grace_milliseconds;
+    /// What the command receives if the guard is killed.
+    int death_signal;
+    /// Replaces the command's stdin and stdout by /dev/null.
+    bool is_quiet;
+};
+
+/// Starts a command, looked up in PATH, under a small process that adopts its orphans and applies
+/// the rules above. The command inherits the standard streams and `descriptors`, which ends in -1.
 ///
-/// - The guard forwards signals to the command.
-/// - If this process exits, the guard stops the command; see `martlet_guard_stop`.
-/// - If the guard is killed, the command gets SIGTERM.
-/// - If a signal terminates the command, the guard sends it to the orphans and waits for them.
-///
-/// The guard then exits with the command's exit code, or 128 + signal. `defaults` are the signals
-/// that are reset to their default action for the command. Returns the guard's process ID, or a
-/// negative errno value if the command cannot be started. The guard detects this process's exit by
-/// `life_descriptor`, so close that only after the guard has exited.
+/// The guard writes two `int32_t` to `channel`: the command's process ID or a negative errno value,
+/// and later its wait status. It stops the tree if the channel closes, and exits with 0 when the
+/// tree is gone or abandoned. Returns the guard's process ID, or a negative errno value.
 pid_t martlet_start_guarded(char *const command[], char *const environment[],
-                            const int *defaults, int default_count, int64_t grace_nanoseconds,
-                            int *life_descriptor);
+                            const int *descriptors, struct martlet_guard_options options,
+                            int *channel);
 
-/// Sends SIGTERM to the command. After the grace period, unless that is negative, the guard kills
-/// the command and all its descendants.
-void martlet_guard_stop(pid_t guard);
-
-/// Sends a signal to the command, without treating it as a request to terminate.
-void martlet_guard_send(pid_t guard, int number);
+void martlet_guard_request(int channel, enum martlet_tree_event event, int64_t value);
 
 #endif

@@ -1,0 +1,108 @@
+import ArgumentParser
+import EtcdWire
+import FoundationEssentials
+import KVClient
+
+/// The argument of `--app`, and the stored form of its `Application`.
+struct ApplicationKeys: ExpressibleByArgument, Sendable {
+    static let root: [UInt8] = ReservedKeys.start + "apps/".utf8
+
+    let name: String
+
+    init?(argument: String) {
+        guard !argument.isEmpty, !argument.contains("/") else { return nil }
+        name = argument
+    }
+
+    var all: KeyRange { .prefix(key("")) }
+    var failure: [UInt8] { key("failure") }
+    var probe: [UInt8] { key("probe") }
+    var retry: [UInt8] { key("retry") }
+    func turn(_ id: String) -> [UInt8] { key("turns/\(id)") }
+    private func instance(_ id: String) -> [UInt8] { key("instances/\(id)") }
+    private func key(_ rest: String) -> [UInt8] { Self.root + "\(name)/\(rest)".utf8 }
+
+    func read(_ client: KVClient) async throws(KVClientError) -> Application {
+        let (pairs, revision) = try await client.state(of: all)
+        return application(pairs, revision)
+    }
+
+    /// Passes on each new state, until the task is cancelled.
+    func follow(_ client: KVClient, _ take: (Application) -> Void) async {
+        var state: Application = Application()
+        let updates = client.follow(all).retryingRejections {
+            Output.printError("\($0); changes wait until \(name)'s keys are readable")
+        }
+        for await update in updates {
+            switch update {
+            case .state(let pairs, let revision): state = application(pairs, revision)
+            case .changes(let events, _):
+                for event in events {
+                    decode(event.kv, exists: event.type == .put, into: &state)
+                    state.revision = event.kv.modRevision
+                }
+            case .interrupted, .resumed: continue
+            }
+            take(state)
+        }
+    }
+
+    private func application(_ pairs: [Etcd.KeyValue], _ revision: Int64) -> Application {
+        pairs.reduce(into: Application(revision: revision)) { decode($1, exists: true, into: &$0) }
+    }
+
+    private func decode(_ pair: Etcd.KeyValue, exists: Bool, into state: inout Application) {
+        let path: String = String(decoding: pair.key.dropFirst(all.start.count), as: UTF8.self)
+        let id: String = String(path.drop { $0 != "/" }.dropFirst())
+        let written: Int64 = exists ? pair.modRevision : 0
+        switch Array(pair.key) {
+        case instance(id):
+            // A status that this release cannot read counts against the limit.
+            let status: Application.Instance =
+                (try? JSONDecoder().decode(Application.Instance.self, from: pair.value))
+                ?? Application.Instance(
+                    name: id, state: .unready, available: false, revision: 0, probe: 0)
+            state.instances[id] = exists ? (status, written) : nil
+        case turn(id): state.turns[id] = exists ? written : nil
+        case failure:
+            state.failure = try? JSONDecoder().decode(Application.Failure.self, from: pair.value)
+            state.failureWritten = written
+            // A revision from before the cluster was rebuilt would also stop every fix.
+            if state.failure?.revision ?? 0 > written { state.failure?.revision = written }
+        case probe: state.probe = written
+        case retry: state.retry = written
+        default: break
+        }
+    }
+
+    func transaction(_ write: Application.Write, of id: String, lease: Int64) -> KVTransaction {
+        var conditions: [KVTransaction.Condition] = [
+            .modRevision(of: instance(id), .equal, write.basis.instances[id]?.written ?? 0),
+            .modRevision(of: failure, .equal, write.basis.failureWritten),
+        ]
+        if write.isClaim {
+            var unchanged: Etcd.Compare = Etcd.Compare()
+            (unchanged.key, unchanged.rangeEnd) = (Data(all.start), Data(all.end))
+            (unchanged.target, unchanged.result) = (.mod, .less)
+            unchanged.modRevision = write.basis.revision + 1
+            conditions.append(KVTransaction.Condition(unchanged))
+        }
+        var operations: [KVTransaction.Operation] = [
+            .put(instance(id), Self.encoded(write.status), lease: lease),
+            write.status.state == .updating
+                ? .put(turn(id), write.status.name) : .delete(.key(turn(id))),
+        ]
+        operations += write.removedTurns.map { .delete(.key(turn($0))) }
+        if write.failure != write.basis.failure {
+            operations.append(
+                write.failure.map { .put(failure, Self.encoded($0)) } ?? .delete(.key(failure)))
+        }
+        return KVTransaction(if: conditions, then: operations)
+    }
+
+    static func encoded(_ record: some Encodable) -> Data {
+        let encoder: JSONEncoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        return (try? encoder.encode(record)) ?? Data()
+    }
+}

@@ -1,0 +1,70 @@
+import ClientCommand
+import KVClient
+import Settings
+
+/// One instance's lease and writes under its application's keys.
+actor ApplicationSession {
+    private static let retryPause: Duration = .milliseconds(500)
+
+    nonisolated let id: String = String(UInt64.random(in: 0 ... .max), radix: 16)
+    private let client: KVClient
+    private let keys: ApplicationKeys
+    private let registration: RegistrationOptions
+    private var lease: (session: LeaseSession, renewal: Task<Void, any Error>)?
+    private var rejection: KVClientError?
+
+    init(_ client: KVClient, _ keys: ApplicationKeys, _ registration: RegistrationOptions) {
+        (self.client, self.keys, self.registration) = (client, keys, registration)
+    }
+
+    /// The server also checks the permissions for the branch of a transaction that does not run.
+    func checkPermissions() async throws(CommandFailure) {
+        let puts: [KVTransaction.Operation] = Set(registration.put.map(\.key)).map {
+            .delete(.key($0))
+        }
+        do throws(KVClientError) {
+            _ = try await client.commit(
+                KVTransaction(then: [], else: [.get(keys.all), .delete(keys.all)] + puts))
+        } catch {
+            guard error.kind == .refused(.permissionDenied) else { return }
+            throw CommandFailure(
+                "--max-unavailable needs permission to read and write the prefix "
+                    + "\(String(rawBytes: keys.all.start))\(puts.isEmpty ? "" : ", and to write the keys of --put"): \(error)"
+            )
+        }
+    }
+
+    /// Returns whether the write has committed, or after a pause nil if that is unknown.
+    func commit(_ write: Application.Write) async -> Bool? {
+        do throws(KVClientError) {
+            if lease == nil {
+                let session: LeaseSession = LeaseSession(
+                    client, ttlSeconds: registration.ttl.seconds)
+                try await session.start()
+                lease = (session, Task { try await session.run() })
+            }
+            return try await client.commit(
+                keys.transaction(write, of: id, lease: lease?.session.id ?? 0)
+            ).succeeded
+        } catch {
+            if error.kind == .refused(.notFound) {
+                lease.take()?.renewal.cancel()
+            } else if error != rejection, !Task.isCancelled {
+                rejection = error
+                Output.printError("cannot report to the other instances: \(error); retrying")
+            }
+            try? await Task.sleep(for: Self.retryPause)
+            return nil
+        }
+    }
+
+    /// Leaves the application, so that its slot does not count as lost.
+    func end(reporting failure: Application.Failure?) async {
+        guard let (session, renewal) = lease else { return }
+        renewal.cancel()
+        var operations: [KVTransaction.Operation] = [.delete(.key(keys.turn(id)))]
+        if let failure { operations.append(.put(keys.failure, ApplicationKeys.encoded(failure))) }
+        guard (try? await client.commit(KVTransaction(then: operations))) != nil else { return }
+        try? await session.end()
+    }
+}

@@ -1,0 +1,121 @@
+import ArgumentParser
+import ClientCommand
+import Glibc
+import HTTP1Client
+import NIOCore
+import NIOPosix
+import Settings
+
+/// The options of `kvctl run` for rolling changes, and their readiness check.
+struct RollingOptions: ParsableArguments {
+    /// The argument of `--ready`.
+    struct Address: ExpressibleByArgument, Sendable {
+        let host: String
+        let port: Int
+        /// Nil for TCP.
+        let path: String?
+
+        init?(argument: String) {
+            guard let scheme = ["http://", "tcp://"].first(where: argument.hasPrefix) else {
+                return nil
+            }
+            let rest: Substring = argument.dropFirst(scheme.count)
+            let authority: Substring = rest.prefix { $0 != "/" }
+            path = scheme == "tcp://" ? nil : "/" + rest.dropFirst(authority.count + 1)
+            guard let address = try? ServerAddress(String(authority)),
+                let port = address.port ?? path.map({ _ in 80 })
+            else { return nil }
+            (host, self.port) = (address.host, port)
+        }
+    }
+
+    private static let checkTimeout: Duration = .seconds(3)
+    private static let eventLoops: MultiThreadedEventLoopGroup = .init(numberOfThreads: 1)
+
+    @Option(
+        help: ArgumentHelp(
+            "Apply a change in turns, with at most this many instances of --app unavailable.",
+            valueName: "n"))
+    var maxUnavailable: Int?
+
+    @Option(
+        help: ArgumentHelp(
+            "The name that all instances of the application share, without a slash.",
+            valueName: "name"))
+    var app: ApplicationKeys?
+
+    @Option(
+        help: ArgumentHelp(
+            "The program is ready while tcp://HOST:PORT accepts connections, or "
+                + "http://HOST:PORT/PATH returns 2xx or 3xx.", valueName: "url"))
+    var ready: Address?
+
+    @Option(
+        help: ArgumentHelp(
+            "The program is ready while this shell command succeeds.", valueName: "command"))
+    var readyCommand: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "A change fails if the program is not ready after this long. (default: 5m)",
+            valueName: "time"))
+    var readyTimeout: DurationArgument?
+
+    @Option(
+        help: ArgumentHelp(
+            "The time between withdrawing the keys of --put and a restart. (default: 2s)",
+            valueName: "time"))
+    var drain: DurationArgument?
+
+    var hasCheck: Bool { ready != nil || readyCommand != nil }
+
+    func validate() throws {
+        guard let maxUnavailable else {
+            if app != nil || hasCheck || readyTimeout != nil || drain != nil {
+                throw ValidationError(
+                    "--app, --drain and the --ready options require --max-unavailable")
+            }
+            return
+        }
+        if maxUnavailable < 1 { throw ValidationError("--max-unavailable must be at least 1") }
+        if app == nil {
+            throw ValidationError(
+                "--max-unavailable requires --app NAME, with the same name on every instance")
+        }
+        if readyCommand == "" { throw ValidationError("--ready-command is empty") }
+        if readyTimeout != nil, !hasCheck {
+            throw ValidationError("--ready-timeout requires --ready or --ready-command")
+        }
+    }
+
+    /// Runs the checks once. Returns why the program is not ready, or nil.
+    func check(environment: [String: String]) async -> String? {
+        let limit: TimeAmount = TimeAmount(Self.checkTimeout)
+        do {
+            if let ready, let path = ready.path {
+                let code: UInt = try await HTTP1Request.get(
+                    path, host: ready.host, port: ready.port, maxResponseBytes: 64 << 10,
+                    timeout: limit, on: Self.eventLoops
+                ).head.status.code
+                guard 200..<400 ~= code else { return "\(path) returns status \(code)" }
+            } else if let ready {
+                try await ClientBootstrap(group: Self.eventLoops).connectTimeout(limit)
+                    .connect(host: ready.host, port: ready.port).get().close(promise: nil)
+            }
+            guard let readyCommand else { return nil }
+            let child: ChildProcess = try ChildProcess.startGuarded(
+                ["/bin/sh", "-c", readyCommand], as: .check, environment: environment, grace: .zero)
+            let timer: Task<Void, any Error> = Task {
+                try await Task.sleep(for: Self.checkTimeout)
+                child.notify(SIGKILL)
+            }
+            let status: Int32 = await child.wait()
+            timer.cancel()
+            child.stop()
+            await child.finish()
+            return status == 0 ? nil : "--ready-command exits with \(status)"
+        } catch {
+            return (error as? CommandFailure)?.text ?? "\(error)"
+        }
+    }
+}

@@ -1,0 +1,55 @@
+import ClientCommand
+import JSONCoding
+import Settings
+
+extension RunCommand {
+    /// `--explain`: prints how the values are resolved, and writes no file or key.
+    func printExplanation(_ source: ConfigurationSource) async throws {
+        let state: ConfigurationState = try await source.read()
+        await source.noteEmptyPrefixes(of: state)
+        guard allowEmpty || !state.isEmpty else { throw Delivery.noKeys(under: state.prefixes) }
+        var files: Delivery = Delivery(delivery, setsEnvironment: !noVariables)
+        let variables: [String: String] = try files.render(state.prefixes).variables
+        let reader: SettingsReader = try SettingsReader(
+            state.prefixes, as: noVariables && delivery.env == nil ? .json : .variables,
+            expansion: delivery.expansion)
+        let settings: [[String]] = (noVariables ? reader.list : reader.environment).settings
+            .compactMap {
+                let name: String = String(rawBytes: $0.name)
+                guard let value = noVariables ? String(rawBytes: $0.value) : variables[name] else {
+                    return nil
+                }
+                return [name, $0.origin] + (showValues ? [value] : [])
+            }
+        let tables: [(header: [String], rows: [[String]])] = [
+            (
+                ["file", "state", "reason"],
+                reader.files.map { [$0.key, $0.isApplied ? "applied" : "skipped", $0.reason] }
+            ),
+            (
+                ["variable", "source"] + (showValues ? ["value"] : []),
+                settings.sorted { $0[0] < $1[0] }
+            ),
+        ]
+        guard globals.writeOut != .json else {
+            let lists: [(String, JSON)] = tables.map { header, rows in
+                (
+                    header[0] + "s",
+                    .array(rows.map { .object(Array(zip(header, $0.map(JSON.string)))) })
+                )
+            }
+            return globals.writeIfJSON(
+                [("profiles", .array(reader.activeProfiles.map(JSON.string)))] + lists)
+        }
+        var text: TextBuilder = TextBuilder()
+        text.line(
+            "active profiles: "
+                + (delivery.expand
+                    ? reader.activeProfiles.joined(separator: ", ") : "none without --expand"))
+        for (header, rows) in tables where !rows.isEmpty {
+            text.line("")
+            text.raw(globals.printer.columns(header.map { $0.uppercased() }, rows))
+        }
+        Output.write(text.bytes)
+    }
+}

@@ -1,0 +1,25 @@
+import ProcessSupport
+import Testing
+
+@Suite("Process trees", .serialized, .needs(.python3))
+struct ProcessTreeTests {
+    @Test(
+        "kvctl is invisible to a command, and answers for its tree",
+        arguments: ["like_env", "trees", "terminals", "killed", "restarts"])
+    func scenario(name: String) throws {
+        try PythonScript.check("programs/trees.py", [name, PythonScript.programs])
+    }
+
+    @Test("as PID 1, kvctl reaps every orphan", .needs(.mounting))
+    func firstProcess() throws { try scenario(name: "first_process") }
+}
+
+@Suite("Delivery and rolling changes", .serialized, .needs(.python3))
+struct RollingChangeTests {
+    @Test(
+        "changes are explained, delivered and taken in turns",
+        arguments: ["explain", "files", "turns", "permissions"])
+    func scenario(name: String) throws {
+        try PythonScript.check("programs/changes.py", [name, PythonScript.programs])
+    }
+}

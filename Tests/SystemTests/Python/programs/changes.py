@@ -1,0 +1,119 @@
+"""How kvctl explains and delivers values, and how instances take turns.
+
+Usage: changes.py SCENARIO PROGRAMS
+"""
+
+import json
+from pathlib import Path
+
+from harness.martlet import Martlet, run_scenario
+from harness.processes import wait_for
+
+
+def start(martlet: Martlet, name: str, *arguments: str) -> None:
+    kvctl = [martlet.programs / "kvctl", "--endpoints", martlet.endpoint]
+    martlet.start(name, ["env", f"TMPDIR={martlet.directory}/missing", *kvctl, *arguments])
+
+
+def explain(martlet: Martlet) -> None:
+    files = {"a/application.yml": "x: 1", "b/application-prod.yml": "x: hidden", "b/application-dev.yml": "{"}
+    for key, value in {**files, "b/sandbox.json": "{}"}.items():
+        martlet.kvctl("put", key, value)
+    run = "run a/ b/ --expand --config-profile prod --explain --dir live".split()
+    result = martlet.kvctl(*run, "--", "touch", "started")
+    assert "profile dev is not active" in result.stdout and "hidden" not in result.stdout
+    assert result.stderr.count("b/sandbox.json applies to every profile") == 1
+    assert not Path("started").exists() and not Path("live").exists()
+    assert json.loads(martlet.kvctl(*run, "--show-values", "-w", "json").stdout)["variables"] == [
+        {"variable": "SPRING_PROFILES_ACTIVE", "source": "the active profiles", "value": "prod"},
+        {"variable": "X", "source": "b/application-prod.yml, line 1 (x)", "value": "hidden"}]
+    assert "--config-profile eu7" in martlet.kvctl(*"run a/ --profile eu7 -- true".split(), check=False).stderr
+
+
+def files(martlet: Martlet) -> None:
+    for value in "12":
+        martlet.kvctl("put", "app/v", value)
+        martlet.kvctl(*"run app/ --once --dir live -- true".split())
+    assert [path.read_text() for path in Path("live").glob("..martlet-*/v")] == ["2"]
+
+    assert "was permanent" in martlet.kvctl("put", "app/v", "3", "--ttl", "1h").stderr
+    assert "was permanent" not in martlet.kvctl("put", "app/v", "3", "--ttl", "1h").stderr
+    Path("source").mkdir()
+    Path("source/v").write_text("3")
+    martlet.kvctl("import", "source", "--prefix", "app/")
+    assert "lease" not in json.loads(martlet.kvctl("get", "app/v", "-w", "json").stdout)["kvs"][0]
+
+    watch = "watch app/ --dir live".split()
+    start(martlet, "watch", *watch, "--", "touch", "ran")
+    assert wait_for(Path("ran").exists)
+    martlet.kvctl("del", "app/v")
+    assert wait_for(lambda: "--allow-empty" in martlet.log("watch"))
+    martlet.kill("watch")
+    assert "--allow-empty" in martlet.kvctl(*watch, check=False).stderr and Path("live/v").read_text() == "3"
+    start(martlet, "watch", *watch, "--allow-empty")
+    assert wait_for(lambda: not Path("live/v").exists())
+
+
+def turns(martlet: Martlet) -> None:
+    program = """
+        echo $V >>starts
+        [ $V != bad -o -e repaired ] || exit 3
+        if [ $V = hang ]; then trap '' TERM; touch hung; else echo $$ >$MARTLET_INSTANCE.pid; fi
+        exec sleep 300"""
+
+    def instance(name: str) -> None:
+        start(martlet, name, *"run app/ --app shop --max-unavailable 2 --min-uptime 0 --drain 0 --grace 1h".split(),
+              "--as", name, "--put", f"svc/{name}=1", "--ready-command", f"kill -0 $(cat {name}.pid)",
+              "--", "sh", "-c", program)
+        assert wait_for(lambda: name in martlet.kvctl("rollout", "status", "--app", "shop", check=False).stdout)
+
+    def expect(code: int, starts: str, timeout: str = "50s") -> dict:
+        result = martlet.kvctl(*"rollout status --app shop --wait -w json --timeout".split(), timeout, check=False)
+        assert result.returncode == code, result
+        assert wait_for(lambda: Path("starts").read_text().split() == starts.split()), Path("starts").read_text()
+        Path("starts").unlink()
+        return json.loads(result.stdout)
+
+    def registered() -> int:
+        return int(martlet.kvctl("get", "--prefix", "svc/", "--count-only").stdout)
+
+    martlet.kvctl("put", "app/v", "1")
+    instance("web1")
+    instance("web2")
+    expect(0, "1 1")
+    martlet.kvctl("put", "app/v", "bad")
+    assert "exit code 3" in expect(1, "bad 1")["failure"]
+    instance("web3")
+    expect(1, "1")
+    Path("repaired").touch()
+    martlet.kvctl("rollout", "retry", "--app", "shop")
+    expect(0, "bad bad bad")
+    # As an instance writes it that has not yet noticed a rebuilt cluster.
+    stale = {"instance": "web0", "reason": "stale", "revision": 10**9, "goodRevision": 0}
+    martlet.kvctl("put", "martlet/apps/shop/failure", json.dumps(stale))
+    martlet.kvctl("put", "app/v", "hang")
+    assert wait_for(Path("hung").exists) and registered() == 2
+    assert expect(4, "hang", "0")["outcome"] == "timed_out"
+    revision = json.loads(martlet.kvctl("put", "app/v", "2", "-w", "json").stdout)["header"]["revision"]
+    assert [each["revision"] for each in expect(0, "2 2 2")["instances"]] == [revision] * 3 and registered() == 3
+    for name in ("web1", "web2", "web3"):
+        martlet.processes[name].terminate()
+        assert martlet.processes[name].wait(60) == 143
+    assert "no instance" in martlet.kvctl("rollout", "status", "--app", "shop", check=False).stderr
+
+
+def permissions(martlet: Martlet) -> None:
+    for command in ("put app/v 1", "user add root:secret", "role add root", "user grant-role root root",
+                    "user add web:secret", "role add web", "user grant-role web web",
+                    "role grant-permission web read app/ --prefix", "auth enable"):
+        martlet.kvctl(*command.split())
+    run = "run app/ --user web:secret --app shop --max-unavailable 1 --put svc/1=up -- echo started".split()
+    for prefix in ("martlet/apps/shop/", "svc/"):
+        result = martlet.kvctl(*run, check=False)
+        assert result.returncode == 1 and "martlet/apps/shop/" in result.stderr and not result.stdout, result
+        martlet.kvctl(*"--user root:secret role grant-permission web readwrite --prefix".split(), prefix)
+    assert martlet.kvctl(*run).stdout == "started\n"
+
+
+if __name__ == "__main__":
+    run_scenario(explain, files, turns, permissions)
