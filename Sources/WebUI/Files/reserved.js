@@ -6,6 +6,7 @@ import { keyText, startsWith, textOf, utf8 } from './bytes.js';
 export const reservedPrefix = utf8('martlet/');
 export const rolloutsPrefix = utf8('martlet/rollouts/');
 export const instancesPrefix = utf8('martlet/instances/');
+export const appsPrefix = utf8('martlet/apps/');
 /** The server's limit. */
 export const maxRules = 1000;
 

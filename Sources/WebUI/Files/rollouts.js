@@ -8,7 +8,7 @@ import { call, codes } from './gateway.js';
 import { parentOf, readKey } from './listing.js';
 import { carryOut, pairs, partsOf, stateAt } from './memory.js';
 import { mayEdit, mayRead, mayWrite, mayWriteKey } from './permissions.js';
-import { instancesPrefix, reserved, rolloutsPrefix } from './reserved.js';
+import { appsPrefix, instancesPrefix, reserved, rolloutsPrefix } from './reserved.js';
 import { prefixSpan } from './spans.js';
 import { willsOf } from './wills.js';
 
@@ -116,6 +116,23 @@ export const mayStartRollout = (key) => mayRead(prefixSpan(rolloutsPrefix)) &&
 export async function readReports(signal = null) {
   return below((await readBelow(instancesPrefix, signal)).found, instancesPrefix)
     .map(({ key, value }) => ({ name: keyText(key), ...readRecord(value) }));
+}
+
+/**
+ * The applications of `kvctl run --max-unavailable` that have an instance or a stopped change.
+ * @param {AbortSignal} signal
+ * @returns {Promise<{name: string, instances: object[], failure?: object}[]>}
+ */
+export async function readApplications(signal) {
+  const applications = new Map();
+  for (const { key, value } of below((await readBelow(appsPrefix, signal)).found, appsPrefix)) {
+    const [name, kind] = keyText(key).split('/');
+    if (kind !== 'instances' && kind !== 'failure') continue;
+    if (!applications.has(name)) applications.set(name, { name, instances: [] });
+    if (kind === 'failure') applications.get(name).failure = readRecord(value);
+    else applications.get(name).instances.push(readRecord(value));
+  }
+  return [...applications.values()];
 }
 
 /** Who is meant by `10%` or `region=eu,tier=canary`, as it is stored. */

@@ -430,10 +430,20 @@ def isolates_right_to_left_text(page: Page) -> None:
     assert_left_to_right(".change-log .key", "אחד", "שתיים", "7")
 
 
+def shows_a_stopped_rolling_change(page: Page) -> None:
+    status = {"name": "web1", "state": "stopped", "revision": 41, "reason": "web2: exit code <3>"}
+    put("martlet/apps/shop/instances/1f", json.dumps(status))
+    put("martlet/apps/shop/failure", json.dumps({"instance": "web2", "reason": "exit code <3>"}))
+    open_as(page, "carol", "#/changes")
+    for text in ("Application shop", "web1\t41\tstopped\tno", "stopped by web2: exit code <3>"):
+        page.until(text, lambda text=text: text in page.driver.execute_script("return document.body.innerText"))
+
+
 add_users()
 run([
     shows_author_rule_and_history, pages_through_a_compacted_history, confirms_and_reverts, manages_a_rollout,
     merges_changes_to_different_lines, asks_where_changes_overlap, keeps_lines_that_both_append, merges_by_the_table,
     warns_of_broken_documents, checks_syntax_only_for_writable_keys, lists_and_searches_values,
     bounds_the_values_that_it_reads, offers_only_permitted_actions, isolates_right_to_left_text,
+    shows_a_stopped_rolling_change,
 ], globals())
