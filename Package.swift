@@ -6,7 +6,7 @@ let externalModules: [String: [String]] = [
     "swift-argument-parser": ["ArgumentParser"],
     "swift-asn1": ["SwiftASN1"],
     "swift-certificates": ["X509"],
-    "swift-collections": ["HeapModule"],
+    "swift-collections": ["HashTreeCollections", "HeapModule"],
     "swift-configuration": ["Configuration", "ConfigurationTesting"],
     "swift-crypto": ["Crypto", "CryptoExtras"],
     "swift-log": ["InMemoryLogging", "Logging"],
@@ -166,7 +166,10 @@ let package = Package(
             ]),
         library(
             "Sources/Client/KVDiscovery",
-            ["FileAccess", "JSONCoding", "KVClient", "Settings", "TextDecoding"]),
+            [
+                "FileAccess", "HashTreeCollections", "JSONCoding", "KVClient", "Settings",
+                "TextDecoding",
+            ]),
         library("Sources/Client/ConsulRecords", ["JSONCoding", "KVClient"]),
         library("Sources/Client/KVRollouts", ["EtcdWire", "JSONCoding", "KVClient"]),
         library(
@@ -195,8 +198,8 @@ let package = Package(
             "Sources/Agent/AgentCore",
             [
                 "ConfigDocuments", "ConsulRecords", "Crypto", "EtcdMessages", "EtcdWire",
-                "FileAccess", "GoTemplate", "HTTP1Client", "HTTP2", "IPAddresses", "JSONCoding",
-                "KVClient", "KVDiscovery", "KVRollouts", "Logging",
+                "FileAccess", "GoTemplate", "HTTP1Client", "HTTP2", "HashTreeCollections",
+                "IPAddresses", "JSONCoding", "KVClient", "KVDiscovery", "KVRollouts", "Logging",
                 "NIOCore", "NIOHTTP1", "NIOPosix", "SecureTransport", "Settings",
                 "SocketTransport", "Subprocess", "SystemPackage", "TemplateFunctions",
                 "TextDecoding", "YAMLParsing",
@@ -247,7 +250,7 @@ let package = Package(
             "Tests/Agent/AgentCoreTests",
             [
                 "AgentCore", "ConsulRecords", "KVClient", "KVDiscovery", "LineDiff", "Logging",
-                "NIOCore", "NIOPosix", "TestSupport",
+                "NIOCore", "NIOHTTP1", "NIOPosix", "TestSupport",
             ]),
         tests(
             "Tests/Agent/GoTemplateTests", ["GoTemplate", "TestSupport"],

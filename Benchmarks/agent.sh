@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# One agent with 5,000 instances of 500 services and 200 templates: how long a change takes to be in its file, and what the agent needs meanwhile
-# and at rest. A minute, and the time to build.
+# One agent with 100,000 instances: the cost of each kind of request beside a tenth of that fleet, then
+# CPU time, disk writes and DNS latency under 100 changes a second. Ten minutes, and the time to build.
 #   Benchmarks/agent.sh [--bin DIR]     DIR has kvserver and kvagent already
 exec "$(dirname "${BASH_SOURCE[0]}")/with-programs.sh" "${BASH_SOURCE[0]}" agent.py "kvserver kvagent" "$@"

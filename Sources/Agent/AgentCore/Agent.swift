@@ -37,7 +37,6 @@ package actor Agent {
     nonisolated let clients: ClientBudget
     /// Nil unless the Consul API is enabled.
     nonisolated let consul: ConsulAPI?
-    private var hasStoredInstances: Bool = false
 
     /// Creates an agent. Call `run` to start it.
     package init(
@@ -174,18 +173,14 @@ package actor Agent {
         }
     }
 
-    private func instancesChanged(_ known: KnownInstances, changed: Set<String>) async {
+    private func instancesChanged(_ known: KnownInstances, changed: Set<InstanceCatalog.Topic>)
+        async
+    {
         await consul?.catalog.update(known, changed: changed)
-        switch known.source {
-        case .nothing: break
-        // Templates are not updated: the rendered files may be newer than the cache.
-        case .cache: await proxies.instancesChanged(known.directory)
-        case .store:
-            await templates.instancesChanged(known, changed: changed)
-            guard !hasStoredInstances || !changed.isEmpty else { return }
-            hasStoredInstances = true
-            await proxies.instancesChanged(known.directory)
-        }
+        guard known.source != .nothing else { return }
+        await proxies.instancesChanged(known.directory, changed: changed)
+        // The rendered files may be newer than the cache.
+        if known.source == .store { await templates.instancesChanged(known, changed: changed) }
     }
 
     // MARK: - HTTP and DNS servers
@@ -203,7 +198,7 @@ package actor Agent {
             let server = try await DNSServer.open(
                 host: host, port: port, self.clients, on: self.eventLoops
             ) {
-                await self.dns.resolve($0, self.instances.known)
+                await self.dns.resolve($0, self.instances.current)
             }
             await server.run()
         }
@@ -244,7 +239,7 @@ package actor Agent {
             machine: settings.machine, registration: await registrar.condition,
             registered: await registrar.registered, services: await monitor.state,
             templates: await templates.status, proxies: await proxies.status,
-            interruption: await instances.known.interruption,
+            interruption: instances.current.interruption,
             errors: faults)
     }
 }

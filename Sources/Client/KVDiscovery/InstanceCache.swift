@@ -14,13 +14,7 @@ public struct InstanceCache: Sendable {
 
     /// Replaces the file atomically.
     public func write(_ instances: [ServiceInstance]) throws {
-        let records = instances.map { instance -> LocalCacheFile.Record in
-            let key = keys.key(
-                service: instance.service, id: instance.id, isInService: instance.status.isInService
-            )
-            return (key, InstanceRecord.bytes(of: instance))
-        }
-        try file.write(records)
+        try file.write(instances.map { (keys.key(of: $0), InstanceRecord.bytes(of: $0)) })
     }
 
     /// The cached instances; nil if the file does not exist. Malformed lines are skipped.

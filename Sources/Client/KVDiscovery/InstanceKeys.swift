@@ -16,6 +16,11 @@ public struct InstanceKeys: Hashable, Sendable {
         prefix + (isInService ? "" : Self.outOfService + "/") + service + "/" + id
     }
 
+    /// The key that an instance has in its current status.
+    package func key(of instance: ServiceInstance) -> String {
+        key(service: instance.service, id: instance.id, isInService: instance.status.isInService)
+    }
+
     /// The key prefix of a service's instances that are in service.
     public func servicePrefix(of service: String) -> String { "\(prefix)\(service)/" }
 

@@ -25,7 +25,7 @@ struct CatalogIndexTests {
     private var known = KnownInstances(keys: InstanceKeys())
     private var index = CatalogIndex()
 
-    private mutating func step(_ action: (inout KnownInstances) -> Set<String>) {
+    private mutating func step(_ action: (inout KnownInstances) -> Set<InstanceCatalog.Topic>) {
         let old = known
         let changed = action(&known)
         _ = index.note(changed, from: old, to: known)
@@ -62,9 +62,9 @@ struct CatalogIndexTests {
         step { $0.update(with: change(stored(record, at: 6))) }
         #expect(index[.node("a")] == 6 && index[.registrations] == 5)
         step { $0.update(with: .state([], revision: 3)) }
-        #expect(known.nodes == ["a": record])
+        #expect(known.catalog.record(ofNode: "a") == record)
         step { $0.endRecovery() }
-        #expect(known.nodes.isEmpty)
+        #expect(known.catalog.names[.nodes].isEmpty)
     }
 
     @Test(

@@ -13,7 +13,7 @@ import Testing
         return instance
     }
 
-    private static let directory: ServiceDirectory = ServiceDirectory([
+    private static let catalog: InstanceCatalog = InstanceCatalog([
         instance("Web", "10.0.0.2", node: "N2.rack", nodeAddress: "10.1.0.2", tags: ["a.b"]),
         instance("old", "10.0.0.3", node: "n3"), instance("v6", "2001:db8::1"),
         instance("x.y", "10.0.0.4"), instance("_odd", "10.0.0.5"),
@@ -41,11 +41,12 @@ import Testing
         var zone: DNSZone = DNSZone()
         zone.machine = .init(node: "n1", address: "10.1.0.1")
         zone.machine.datacenter = datacenter
-        zone.nodes = ["Idle.row": NodeRecord(address: "10.1.0.4")]
+        var catalog: InstanceCatalog = Self.catalog
+        catalog.setRecord(NodeRecord(address: "10.1.0.4"), ofNode: "Idle.row")
         var records: StoredRecords = StoredRecords()
         for (key, value) in Self.stored { records.set("/skydns/" + key, Array(value.utf8)) }
         return DNSLookup(
-            zone: zone, directory: Self.directory, records: records, isComplete: isComplete
+            zone: zone, catalog: catalog, records: records, isComplete: isComplete
         ).resolve(try DNSRequest(DNSQuery.message(name, kind)))
     }
 

@@ -7,14 +7,14 @@ import Testing
     private func response(
         _ query: [UInt8], instances: Int = 1, text: String = "", maxBytes: Int = 65_535
     ) throws -> [UInt8] {
-        let directory: ServiceDirectory = ServiceDirectory(
+        let catalog: InstanceCatalog = InstanceCatalog(
             (0..<instances).map {
                 ServiceInstance(service: "web", id: "\($0)", host: "10.0.0.\($0)", port: 80)
             })
         var records: StoredRecords = StoredRecords()
         records.set("/skydns/test/note", Array(#"{"text":"\#(text)"}"#.utf8))
         let question: DNSRequest = try DNSRequest(query)
-        return DNSLookup(zone: DNSZone(), directory: directory, records: records, isComplete: true)
+        return DNSLookup(zone: DNSZone(), catalog: catalog, records: records, isComplete: true)
             .resolve(question).message(to: question, maxBytes: maxBytes)
     }
 

@@ -4,7 +4,7 @@ import Testing
 @testable import AgentCore
 
 @Suite("DNS queries and responses") struct DNSTests {
-    private func directory(count: Int = 2) -> ServiceDirectory {
+    private func catalog(count: Int = 2) -> InstanceCatalog {
         let instances = (0..<count).map { number in
             var instance = ServiceInstance(
                 service: "web", id: "\(number)", host: "10.0.\(number / 256).\(number % 256)",
@@ -17,13 +17,13 @@ import Testing
         sick.status = .critical
         var dotted = ServiceInstance(service: "a.b", id: "1", host: "::1", port: 81)
         dotted.weight = 3
-        return ServiceDirectory(instances + [sick, dotted])
+        return InstanceCatalog(instances + [sick, dotted])
     }
 
     private func ask(
         _ name: String, _ kind: DNSRequest.Kind, count: Int = 2
     ) throws -> DNSResponse {
-        DNSZone().resolve(try DNSRequest(DNSQuery.message(name, kind)), directory(count: count))
+        DNSZone().resolve(try DNSRequest(DNSQuery.message(name, kind)), catalog(count: count))
     }
 
     private func addresses(_ response: DNSResponse) -> [[UInt8]] {
@@ -98,7 +98,7 @@ import Testing
     func truncation() throws {
         func reply(_ bytes: UInt16?, _ limit: Int) throws -> [UInt8] {
             let question = try DNSRequest(DNSQuery.message("web.service.consul", .a, bytes: bytes))
-            let response = DNSZone().resolve(question, directory(count: 500))
+            let response = DNSZone().resolve(question, catalog(count: 500))
             return response.message(to: question, maxBytes: min(limit, question.maxResponseBytes))
         }
         let short = try reply(nil, 1_232)
@@ -106,7 +106,7 @@ import Testing
         let longer = try reply(1_232, 1_232)
         #expect((1_000...1_232).contains(longer.count) && longer[2] & 2 != 0 && longer[11] == 1)
         let question = try DNSRequest(DNSQuery.message("web.service.consul", .a))
-        let whole = DNSZone().resolve(question, directory(count: 500)).message(
+        let whole = DNSZone().resolve(question, catalog(count: 500)).message(
             to: question, maxBytes: 65_535)
         #expect(whole[2] & 2 == 0 && Int(whole[6]) << 8 | Int(whole[7]) == 500)
     }

@@ -23,7 +23,7 @@ struct EmptyServiceGuardTests {
             instances[1].status = old
         }
         let catalog = state.apply(
-            policy, to: TemplateCatalog(directory: ServiceDirectory(instances)),
+            policy, to: TemplateCatalog(current: InstanceCatalog(instances)),
             isAfterOutage: isAfterOutage)
         let definition = TemplateDefinition(.text(text), destination: "out")
         let view = TemplateView(

@@ -53,7 +53,7 @@ import Testing
                 #expect(again == instance)
             }
             guard let question = try? DNSRequest(bytes) else { continue }
-            let response = DNSZone().resolve(question, ServiceDirectory())
+            let response = DNSZone().resolve(question, InstanceCatalog())
             #expect(response.message(to: question, maxBytes: 512).count <= 512)
         }
         #expect(understood > 300)

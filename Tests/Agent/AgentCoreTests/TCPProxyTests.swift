@@ -52,7 +52,7 @@ import Testing
         let deadline = ContinuousClock.now + .seconds(5)
         while await manager.status.isEmpty, .now < deadline { await Task.yield() }
         let instance = ServiceInstance(service: "web", id: "1", host: "127.0.0.1", port: 1)
-        await manager.instancesChanged(ServiceDirectory([instance], keys: InstanceKeys()))
+        await manager.instancesChanged(ServiceDirectory([instance]), changed: [])
         gate.signal()
         await opening.value
         #expect(await manager.status.map(\.instances) == [1])

@@ -23,9 +23,9 @@ import Testing
         configure(&definition)
         var machine = ServiceDefinition.Machine(node: "n1", address: "10.0.0.1")
         machine.datacenter = "eu"
-        let catalog = TemplateCatalog(
-            directory: ServiceDirectory(instances),
-            nodes: ["n2": NodeRecord(address: "10.0.0.2", metadata: ["rack": "r1"])])
+        var catalog: TemplateCatalog = TemplateCatalog(current: InstanceCatalog(instances))
+        catalog.current.setRecord(
+            NodeRecord(address: "10.0.0.2", metadata: ["rack": "r1"]), ofNode: "n2")
         let view = TemplateView(
             definition, keys, catalog, HostAddresses(), on: machine)
         return switch LoadedTemplate(definition).render(view, revealsValues: true) {
@@ -131,7 +131,11 @@ import Testing
         let metadata = #"{{range service "redis"}}{{.NodeMeta.rack}}{{end}}"#
         #expect(render(metadata, KeyCache(), [instance]) == "r1")
         #expect(render("{{range nodes}}{{.Node}} {{.Meta.rack}}{{end}}") == "n2 r1")
-        #expect(TemplateDependency.service("redis").isAffected(["Redis"] as Set<String>))
+        let view = TemplateView(
+            TemplateDefinition(.text(""), destination: "out"), KeyCache(), nil, HostAddresses(),
+            on: .init(node: "", address: ""))
+        _ = view.instances(of: "Redis")
+        #expect(view.dependencies == [.catalog(.service("redis"))])
     }
 
     @Test("function_denylist rejects a template")

@@ -10,9 +10,9 @@ import Testing
         return instance
     }
 
-    private func machine(prefersZone: Bool = true) throws -> ServiceDefinition.Machine {
+    private func machine() throws -> ServiceDefinition.Machine {
         var machine = ServiceDefinition.Machine(node: "n1", address: "10.0.0.9")
-        (machine.zone, machine.prefersZone) = (try ZonePreference("a"), prefersZone)
+        machine.zone = try ZonePreference("a")
         return machine
     }
 
@@ -21,10 +21,10 @@ import Testing
         _ instances: [ServiceInstance], _ kind: DNSRequest.Kind,
         name: String = "web.service.consul", prefersZone: Bool = true
     ) throws -> [String] {
-        var zone: DNSZone = DNSZone()
-        zone.machine = try machine(prefersZone: prefersZone)
+        let catalog: InstanceCatalog = InstanceCatalog(
+            instances, preferring: prefersZone ? try machine().zone : nil)
         let question: DNSRequest = try DNSRequest(DNSQuery.message(name, kind))
-        return zone.resolve(question, ServiceDirectory(instances)).records.compactMap {
+        return DNSZone().resolve(question, catalog).records.compactMap {
             if case .address(let bytes) = $0.content { return bytes.last.map(String.init) }
             guard case .server(let priority, _, let port, _) = $0.content else { return nil }
             return "\(priority):\(port)"

@@ -31,6 +31,11 @@ struct SampleData: TemplateData {
         .known(instances.filter { $0.service == service })
     }
 
+    func node(_ name: String) -> LookupResult<(node: ServiceNode?, services: Set<String>)> {
+        let services: [String] = instances.filter { $0.node.name == name }.map(\.service)
+        return .known((allNodes.first { $0.name == name }, Set(services)))
+    }
+
     func nodes() -> LookupResult<[ServiceNode]> { .known(allNodes) }
     func file(_ path: String) -> LookupResult<[UInt8]?> { .known(files[path]) }
 

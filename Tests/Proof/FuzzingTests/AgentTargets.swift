@@ -150,7 +150,7 @@ struct TemplateTarget: FuzzTarget {
 /// The parser of DNS queries, and the responses to what it accepts.
 struct DNSQuestionTarget: FuzzTarget {
     private static let headerBytes: Int = 12
-    private static let directory = ServiceDirectory(
+    private static let directory = InstanceCatalog(
         (1...30).map {
             ServiceInstance(service: "web", id: "\($0)", host: "10.0.0.\($0)", port: 80)
         })

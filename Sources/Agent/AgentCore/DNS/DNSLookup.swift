@@ -1,5 +1,3 @@
-import KVDiscovery
-
 /// Resolves a query from the stored records and the zone together (RFC 1034, section 4.3.2).
 struct DNSLookup {
     private static let maxAliases: Int = 8
@@ -7,7 +5,7 @@ struct DNSLookup {
     private static let maxAdditionalLookups: Int = 256
 
     let zone: DNSZone
-    let directory: ServiceDirectory
+    let catalog: InstanceCatalog
     let records: StoredRecords
     /// False if names or records may exist that are not known yet. No negative response is sent
     /// then.
@@ -27,7 +25,7 @@ struct DNSLookup {
     private func lookUp(_ name: [String], _ kind: DNSRequest.Kind?) -> DNSResponse {
         let stored: DNSResponse? = records.resolve(name, kind)
         if let stored, !stored.records.isEmpty { return stored }
-        var response: DNSResponse = zone.resolve(name, kind, directory)
+        var response: DNSResponse = zone.resolve(name, kind, catalog)
         // The name exists, though without records of this type.
         if stored != nil { response.code = .ok }
         return response

@@ -2,7 +2,7 @@
 enum DNSName {
     /// RFC 1035, section 2.3.4.
     private static let maxLabelBytes: Int = 63
-    private static let maxNameBytes: Int = 255
+    static let maxNameBytes: Int = 255
 
     /// Whether the labels fit the wire format. Truncating them would name another host.
     static func isValid(_ labels: [String]) -> Bool {

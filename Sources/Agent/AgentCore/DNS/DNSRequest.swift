@@ -45,7 +45,7 @@ package struct DNSRequest: Hashable, Sendable {
     package let kindNumber: UInt16
     /// The RD (recursion desired) bit.
     package let wantsRecursion: Bool
-    /// The maximum size of a UDP response that the client accepts.
+    /// The maximum size of a response that the client accepts.
     package var maxResponseBytes = defaultUDPBytes
     /// Whether the query has an EDNS OPT record (RFC 6891).
     package var hasEDNS = false

@@ -19,9 +19,9 @@ actor DNSResolver {
 
     func resolve(_ question: DNSRequest, _ known: KnownInstances) -> DNSResponse {
         var zone: DNSZone = settings.zone
-        (zone.machine, zone.nodes) = (settings.machine, known.nodes)
+        (zone.machine, zone.maxResponseBytes) = (settings.machine, question.maxResponseBytes)
         return DNSLookup(
-            zone: zone, directory: known.directory, records: records,
+            zone: zone, catalog: known.catalog, records: records,
             isComplete: known.isComplete && !awaitsRecords
         ).resolve(question)
     }

@@ -96,10 +96,11 @@ package struct DNSServer: Sendable {
     private func response(_ message: ByteBuffer, isDatagram: Bool) async -> ByteBuffer? {
         let request: [UInt8] = Array(message.readableBytesView)
         do throws(DNSRequest.ParseError) {
-            let question = try DNSRequest(request)
+            var question = try DNSRequest(request)
             let limit =
                 isDatagram
                 ? min(question.maxResponseBytes, Self.maxDatagramBytes) : Self.maxMessageBytes
+            question.maxResponseBytes = limit
             let response = await resolve(question)
             return ByteBuffer(bytes: response.message(to: question, maxBytes: limit))
         } catch {

@@ -1,3 +1,4 @@
+import HashTreeCollections
 import IPAddresses
 import KVDiscovery
 
@@ -13,6 +14,8 @@ import KVDiscovery
 /// others gets a response without records, because NXDOMAIN would deny all of them (RFC 8020).
 package struct DNSZone: Sendable {
     private static let negativeSeconds: UInt32 = 0
+    /// An A record whose name is compressed.
+    private static let minRecordBytes: Int = 16
     private static let anyTag: [String] = ["tcp", "udp"]
     private static let branches: [String] = ["service", "node", "addr"]
 
@@ -21,8 +24,8 @@ package struct DNSZone: Sendable {
     private let seconds: UInt32
     /// The agent's own node, which is the zone's name server and names the datacenter.
     package var machine: ServiceDefinition.Machine = .init(node: "", address: "")
-    /// The node records in the store, by name.
-    var nodes: [String: NodeRecord] = [:]
+    /// A service that does not fit gets a random sample that just exceeds this size.
+    var maxResponseBytes: Int = 65_535
 
     /// A zone, by default `consul`.
     package init(domain: String = "consul", seconds: UInt32 = 0) {
@@ -31,18 +34,18 @@ package struct DNSZone: Sendable {
     }
 
     /// The zone's response to a question. Aliases are not followed.
-    package func resolve(_ question: DNSRequest, _ directory: ServiceDirectory) -> DNSResponse {
-        resolve(question.labels, question.kind, directory)
+    package func resolve(_ question: DNSRequest, _ catalog: InstanceCatalog) -> DNSResponse {
+        resolve(question.labels, question.kind, catalog)
     }
 
     func resolve(
-        _ name: [String], _ kind: DNSRequest.Kind?, _ directory: ServiceDirectory
+        _ name: [String], _ kind: DNSRequest.Kind?, _ catalog: InstanceCatalog
     ) -> DNSResponse {
         if let address = DNSName.address(ofReverse: name) {
-            return reverse(address, kind, directory)
+            return reverse(address, kind, catalog)
         }
         guard name.suffix(domain.count) == domain[...] else { return DNSResponse(.refused) }
-        let found: DNSResponse? = lookUp(name.dropLast(domain.count), kind, directory)
+        let found: DNSResponse? = lookUp(name.dropLast(domain.count), kind, catalog)
         var response: DNSResponse = found ?? DNSResponse(.noSuchName)
         if response.records.isEmpty {
             response.authority = [
@@ -54,7 +57,7 @@ package struct DNSZone: Sendable {
 
     /// The records of a name relative to the domain; nil if the name does not exist.
     private func lookUp(
-        _ name: [String], _ kind: DNSRequest.Kind?, _ directory: ServiceDirectory
+        _ name: [String], _ kind: DNSRequest.Kind?, _ catalog: InstanceCatalog
     ) -> DNSResponse? {
         if name.isEmpty { return apex(kind) }
         if name == ["ns"] { return resolve(hosts: [machine.address], kind) }
@@ -64,13 +67,13 @@ package struct DNSZone: Sendable {
         if rest.isEmpty, Self.branches.contains(branch) { return DNSResponse() }
         switch branch {
         case "service":
-            return underscoreService(rest, kind, directory) ?? plainService(rest, kind, directory)
-        case "node": return node(rest.joined(separator: "."), kind, directory)
+            return underscoreService(rest, kind, catalog) ?? plainService(rest, kind, catalog)
+        case "node": return node(rest.joined(separator: "."), kind, catalog)
         case "addr":
             guard rest.count == 1, let address = DNSName.address(ofHex: rest[0]) else { return nil }
             let record: DNSRecord = DNSRecord(.address(address), seconds: seconds)
             return DNSResponse(records: kind == .any || kind == record.kind ? [record] : [])
-        default: return underscoreService(labels, kind, directory)
+        default: return underscoreService(labels, kind, catalog)
         }
     }
 
@@ -107,61 +110,75 @@ package struct DNSZone: Sendable {
     // MARK: - Services
 
     private func plainService(
-        _ labels: [String], _ kind: DNSRequest.Kind?, _ directory: ServiceDirectory
+        _ labels: [String], _ kind: DNSRequest.Kind?, _ catalog: InstanceCatalog
     ) -> DNSResponse? {
         guard let name = labels.last else { return nil }
         let tag: String = labels.dropLast().joined(separator: ".")
-        let instances: [ServiceInstance] = directory.instances(matching: name)
-            .filter(\.status.isInService)
-        if let answer = resolve(instances.filter { tag.isEmpty || $0.hasTag(tag) }, kind) {
+        if let answer = resolve(service: name, tag: tag.isEmpty ? nil : tag, kind, catalog) {
             return answer
         }
-        let isParent: Bool = instances.contains {
-            $0.tags.contains { $0.lowercased().hasSuffix("." + tag) }
+        let isParent: Bool = catalog.directory.names(matching: name).contains { service in
+            catalog.names[.tags(service: service)].lazy.map { $0.lowercased() }.contains {
+                $0.hasSuffix("." + tag)
+                    && catalog.names.contains(service, under: .servicesBelow("", tag: $0))
+            }
         }
         return isParent ? DNSResponse() : nil
     }
 
     /// The form of RFC 2782. A name with dots has its underscore before the first label.
     private func underscoreService(
-        _ labels: [String], _ kind: DNSRequest.Kind?, _ directory: ServiceDirectory
+        _ labels: [String], _ kind: DNSRequest.Kind?, _ catalog: InstanceCatalog
     ) -> DNSResponse? {
         guard let last = labels.last, last.hasPrefix("_") else { return nil }
-        let tag: String = String(last.dropFirst())
+        let label: String = String(last.dropFirst())
+        let tag: String? = Self.anyTag.contains(label) ? nil : label
         let name: String = labels.dropLast().joined(separator: ".")
-        func isSelected(_ instance: ServiceInstance) -> Bool {
-            instance.status.isInService && (Self.anyTag.contains(tag) || instance.hasTag(tag))
-        }
         if name.hasPrefix("_") {
-            let instances: [ServiceInstance] = directory.instances(
-                matching: String(name.dropFirst()))
-            return resolve(instances.filter(isSelected), kind)
+            return resolve(service: String(name.dropFirst()), tag: tag, kind, catalog)
         }
         // A service whose own name begins with an underscore takes precedence.
-        guard !name.isEmpty || directory.instances(matching: last).isEmpty else { return nil }
-        let children: [ServiceInstance] = directory.filter { instance in
-            (name.isEmpty || instance.service.lowercased().hasSuffix("." + name))
-                && isSelected(instance)
-        }
-        return children.isEmpty ? nil : DNSResponse()
+        guard !name.isEmpty || catalog.directory.names(matching: last).isEmpty else { return nil }
+        return catalog.names.contains(.servicesBelow(name, tag: tag)) ? DNSResponse() : nil
     }
 
-    private func resolve(_ instances: [ServiceInstance], _ kind: DNSRequest.Kind?) -> DNSResponse? {
-        guard !instances.isEmpty else { return nil }
-        let preference: ZonePreference? = machine.prefersZone ? machine.zone : nil
-        let preferred: [ServiceInstance] = preference?.select(from: instances) ?? instances
-        guard kind == .srv else {
-            let local: DNSResponse = resolve(hosts: preferred.map(\.host), kind)
-            // The preferred instances may lack an address of the requested family.
-            return local.records.isEmpty ? resolve(hosts: instances.map(\.host), kind) : local
+    private func resolve(
+        service: String, tag: String?, _ kind: DNSRequest.Kind?, _ catalog: InstanceCatalog
+    ) -> DNSResponse? {
+        // The preferred instances, then the others.
+        let groups: [InstanceCatalog.Selection] = [true, false]
+            .map { .init(service: service.lowercased(), tag: tag, isPreferred: $0) }
+            .filter(catalog.targets.contains)
+        guard !groups.isEmpty else { return nil }
+        let limit: Int = maxResponseBytes / Self.minRecordBytes
+        guard kind != .srv else {
+            return servers(groups.map { catalog.targets.sample($0, limit: limit) })
         }
-        // SRV clients fall back to the next priority by themselves (RFC 2782). Preferred instances
-        // come first, so that a truncated response keeps them.
-        let others: [ServiceInstance] =
-            preferred.count == instances.count
-            ? [] : instances.filter { preference?.prefers($0) == false }
-        let ranked: [(priority: UInt16, instance: ServiceInstance)] =
-            preferred.shuffled().map { (1, $0) } + others.shuffled().map { (2, $0) }
+        // One address of another family is enough to hide the host names.
+        let limits: [(InstanceCatalog.Selection.Kind, Int)] = [
+            (.ipv4, kind == .a || kind == .any ? limit : 1),
+            (.ipv6, kind == .aaaa || kind == .any ? limit : 1), (.hostNames, limit),
+        ]
+        var hosts: [String] = []
+        for var group in groups {
+            for (family, limit) in limits {
+                group.kind = family
+                hosts += catalog.targets.sample(group, limit: limit).map(\.host)
+            }
+            // The preferred instances may lack an address of the requested family.
+            let response: DNSResponse = resolve(hosts: hosts, kind)
+            if !response.records.isEmpty { return response }
+        }
+        return DNSResponse()
+    }
+
+    /// SRV clients fall back to the next priority by themselves (RFC 2782). Preferred instances come
+    /// first, so that a truncated response keeps them.
+    private func servers(_ groups: [[InstanceCatalog.Target]]) -> DNSResponse {
+        let ranked: [(UInt16, InstanceCatalog.Target)] = groups.enumerated().flatMap {
+            rank, group in
+            group.shuffled().map { (UInt16(rank + 1), $0) }
+        }
         var records: [DNSRecord] = []
         var additions: [DNSRecord] = []
         for (priority, instance) in ranked {
@@ -169,8 +186,7 @@ package struct DNSZone: Sendable {
             let addressName: [String]? = address.map { [DNSName.hex($0), "addr"] + domain }
             guard let target = addressName ?? DNSName.labels(instance.host) else { continue }
             let server: DNSRecord.Content = .server(
-                priority: priority, weight: UInt16(clamping: instance.currentWeight),
-                port: UInt16(clamping: instance.port), target: target)
+                priority: priority, weight: instance.weight, port: instance.port, target: target)
             records.append(DNSRecord(server, seconds: seconds))
             if let address {
                 additions.append(DNSRecord(.address(address), seconds: seconds, labels: target))
@@ -182,44 +198,36 @@ package struct DNSZone: Sendable {
     // MARK: - Nodes and reverse names
 
     private func node(
-        _ name: String, _ kind: DNSRequest.Kind?, _ directory: ServiceDirectory
+        _ name: String, _ kind: DNSRequest.Kind?, _ catalog: InstanceCatalog
     ) -> DNSResponse? {
         if name == machine.node.lowercased() { return resolve(hosts: [machine.address], kind) }
-        let recorded: [String] = nodes.filter { $0.key.lowercased() == name }.map(\.value.address)
+        let nodes: [String] = catalog.names[.spellings(node: name)]
+        let recorded: [String] = nodes.compactMap { catalog.records[$0]?.address }
             .filter { !$0.isEmpty }
         guard recorded.isEmpty else { return resolve(hosts: recorded, kind) }
-        let instances: [ServiceInstance] = directory.filter { $0.node.lowercased() == name }
+        let instances: [ServiceInstance] = nodes.flatMap(catalog.instances).filter {
+            !$0.node.isEmpty
+        }
         guard instances.isEmpty else {
             // Earlier releases and other clients do not record the node's address.
             let addresses: [String] = instances.map(\.nodeAddress).filter { !$0.isEmpty }
             return resolve(hosts: addresses.isEmpty ? instances.map(\.host) : addresses, kind)
         }
-        func isBelow(_ node: String) -> Bool { node.lowercased().hasSuffix("." + name) }
         let isParent: Bool =
-            isBelow(machine.node) || nodes.keys.contains(where: isBelow)
-            || !directory.filter { isBelow($0.node) }.isEmpty
+            machine.node.lowercased().hasSuffix("." + name)
+            || catalog.names.contains(.nodesBelow(name))
         return isParent ? DNSResponse() : nil
     }
 
     /// As in Consul, an address points to its node, or else to its services in any state.
     private func reverse(
-        _ address: [UInt8], _ kind: DNSRequest.Kind?, _ directory: ServiceDirectory
+        _ address: [UInt8], _ kind: DNSRequest.Kind?, _ catalog: InstanceCatalog
     ) -> DNSResponse {
-        // Most instances share their node's address, so each string is parsed only once.
-        var matches: [String: Bool] = [:]
-        func isMatch(_ host: String) -> Bool {
-            if let known = matches[host] { return known }
-            let isEqual: Bool = IPAddress(host)?.bytes == address
-            matches[host] = isEqual
-            return isEqual
-        }
-        var names: [String] = directory.filter { !$0.node.isEmpty && isMatch($0.nodeAddress) }
-            .map { $0.node + ".node" }
-        names += nodes.filter { isMatch($0.value.address) }.map { $0.key + ".node" }
-        if isMatch(machine.address) { names.append(machine.node + ".node") }
+        var names: [String] = catalog.names[.nodesAt(address)].map { $0 + ".node" }
+        if IPAddress(machine.address)?.bytes == address { names.append(machine.node + ".node") }
         if names.isEmpty {
-            names = directory.filter { !$0.service.contains(".") && isMatch($0.host) }
-                .map { $0.service + ".service" }
+            names = catalog.names[.servicesAt(address)].filter { !$0.contains(".") }
+                .map { $0 + ".service" }
         }
         let suffix: String = ([""] + [machine.datacenter] + domain).joined(separator: ".")
         let records: [DNSRecord] = Set(names).sorted().compactMap { DNSName.labels($0 + suffix) }
@@ -228,9 +236,4 @@ package struct DNSZone: Sendable {
         guard !records.isEmpty else { return DNSResponse(.refused) }
         return DNSResponse(records: kind == .ptr || kind == .any ? records : [])
     }
-}
-
-extension ServiceInstance {
-    /// - Parameter tag: in lower case.
-    fileprivate func hasTag(_ tag: String) -> Bool { tags.contains { $0.lowercased() == tag } }
 }

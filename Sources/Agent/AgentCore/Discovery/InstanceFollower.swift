@@ -1,34 +1,33 @@
 import EtcdMessages
-import FileAccess
-import FoundationEssentials
 import KVClient
 import KVDiscovery
 import Logging
+import NIOPosix
+import Synchronization
 
 /// Follows the instances in the store, and keeps the local cache for a start during an outage.
 actor InstanceFollower {
-    /// Receives the view after each change, with the names of the services that differ.
-    typealias Observer = @Sendable (KnownInstances, _ changed: Set<String>) async -> Void
+    /// Receives the view after each change, with the topics that differ.
+    typealias Observer =
+        @Sendable (KnownInstances, _ changed: Set<InstanceCatalog.Topic>) async -> Void
 
     /// Changes within this interval are batched into one write of the cache.
-    private static let cacheWriteDelay: Duration = .seconds(5)
+    private static let cacheWriteDelay: Duration = .seconds(1)
+    private static let minCacheWritePause: Duration = .seconds(4)
     /// After a restore, other agents need time to reconnect, whatever this agent's TTL is.
     private static let shortestRecoverySeconds: Int64 = 15
 
     private let client: KVClient
     private let settings: AgentSettings
     private let log: Logger
-    private let cache: InstanceCache
-    private let nodeCache: LocalCacheFile
-    /// The revision and the cluster of the cached instances, which reveal a restore across a
-    /// restart.
-    private let revisionPath: String
-    private let clusterPath: String
-    private(set) var known: KnownInstances
-    /// The services that have changed since the observer was last called.
-    private var unreported: Set<String> = []
+    private let cache: CatalogCache
+    private var known: KnownInstances
+    private let published: Mutex<KnownInstances>
+    /// The topics that have changed since the observer was last called.
+    private var unreported: Set<InstanceCatalog.Topic> = []
     private let updates: Wakeups = Wakeups()
-    private var pendingCacheWrite: Task<Void, Never>?
+    private let cacheWrites: Wakeups = Wakeups()
+    private var isCacheOutdated: Bool = false
     private var recovery: Task<Void, Never>?
     private var settling: Task<Void, Never>?
 
@@ -36,17 +35,20 @@ actor InstanceFollower {
         self.client = client
         self.settings = settings
         self.log = log
-        cache = InstanceCache(
-            path: settings.stateDirectory + "/instances", keys: settings.instances)
-        nodeCache = LocalCacheFile(path: settings.stateDirectory + "/nodes", isPrivate: false)
-        revisionPath = settings.stateDirectory + "/instances-revision"
-        clusterPath = settings.stateDirectory + "/instances-cluster"
-        known = KnownInstances(keys: settings.instances)
+        cache = CatalogCache(directory: settings.stateDirectory)
+        let machine: ServiceDefinition.Machine = settings.machine
+        let empty: KnownInstances = KnownInstances(
+            keys: settings.instances, preferring: machine.prefersZone ? machine.zone : nil)
+        known = empty
+        published = Mutex(empty)
     }
 
+    /// The latest view. A reader does not wait while the next one is built.
+    nonisolated var current: KnownInstances { published.withLock { $0 } }
+
     /// Keys of instances that cannot be read; the others are unaffected.
-    var errors: [DefinitionError] {
-        known.directory.faults.sorted { $0.key < $1.key }.map {
+    nonisolated var errors: [DefinitionError] {
+        current.directory.faults.sorted { $0.key < $1.key }.map {
             DefinitionError(file: $0.key, cause: $0.value)
         }
     }
@@ -54,6 +56,7 @@ actor InstanceFollower {
     /// Runs until the task is cancelled.
     func run(events: @escaping @Sendable ([Etcd.Event]) async -> Void, observer: Observer) async {
         async let following: Void = follow(events: events)
+        async let caching: Void = keepCache()
         // Changes that arrive while the observer is busy reach it together, and never out of order.
         for await _ in updates {
             let changed = unreported
@@ -63,10 +66,13 @@ actor InstanceFollower {
         await following
         recovery?.cancel()
         settling?.cancel()
-        if pendingCacheWrite != nil { writeCache() }
+        await caching
+        _ = await writeCache()
     }
 
-    private func report(_ changed: Set<String>) {
+    private func report(_ changed: Set<InstanceCatalog.Topic>) {
+        // The previous view is freed outside the lock.
+        _ = published.withLock { [known] in exchange(&$0, with: known) }
         unreported.formUnion(changed)
         updates.wake()
     }
@@ -90,11 +96,26 @@ actor InstanceFollower {
             case .changes(let changes, _): Task { await events(changes) }
             case .resumed: break
             }
-            let (earlierFaults, earlier) = (errors, (known.revision, known.clusterID))
+            let earlier: KnownInstances = known
             report(known.update(with: notice, of: cluster))
-            if case .changes = notice {} else { scheduleEndOfOutage() }
-            for fault in errors where !earlierFaults.contains(fault) { log.error("\(fault)") }
-            if (known.revision, known.clusterID) != earlier { scheduleCacheWrite() }
+            if case .changes(let changes, _) = notice {
+                logFaults(of: changes.map(\.kv.keyText), since: earlier)
+            } else {
+                logFaults(of: known.directory.faults.keys.sorted(), since: earlier)
+                scheduleEndOfOutage()
+            }
+            if (known.revision, known.clusterID) != (earlier.revision, earlier.clusterID) {
+                scheduleCacheWrite()
+            }
+        }
+    }
+
+    private func logFaults(of keys: [String], since earlier: KnownInstances) {
+        for key in keys {
+            guard let fault = known.directory.fault(of: key),
+                fault != earlier.directory.fault(of: key)
+            else { continue }
+            log.error("\(DefinitionError(file: key, cause: fault))")
         }
     }
 
@@ -125,37 +146,30 @@ actor InstanceFollower {
     }
 
     private func loadCache() {
-        guard known.source == .nothing, let instances = cache.read() else { return }
-        func text(_ path: String) -> String {
-            String(decoding: (try? FileBytes.read(path, maxBytes: 32)) ?? [], as: UTF8.self)
-        }
-        var nodes: [String: NodeRecord] = [:]
-        for (name, payload) in nodeCache.read() ?? [] { nodes[name] = NodeRecord(payload) }
-        let attributes = try? FileManager.default.attributesOfItem(
-            atPath: settings.stateDirectory + "/instances")
-        let written: Date = attributes?[.modificationDate] as? Date ?? Date()
-        known.load(
-            cached: instances, nodes: nodes, revision: Int64(text(revisionPath)) ?? 0,
-            of: UInt64(text(clusterPath), radix: 16),
-            age: .seconds(max(Date().timeIntervalSince(written), 0)))
+        guard known.source == .nothing else { return }
+        cache.load(into: &known)
+        published.withLock { [known] in $0 = known }
     }
 
     private func scheduleCacheWrite() {
-        guard pendingCacheWrite == nil else { return }
-        pendingCacheWrite = Task {
+        isCacheOutdated = true
+        cacheWrites.wake()
+    }
+
+    private func keepCache() async {
+        for await _ in cacheWrites {
             try? await Task.sleep(for: Self.cacheWriteDelay)
-            if !Task.isCancelled { writeCache() }
+            try? await Task.sleep(for: max(await writeCache(), Self.minCacheWritePause))
         }
     }
 
-    /// Ignores failures, which affect only the next start during an outage.
-    private func writeCache() {
-        pendingCacheWrite?.cancel()
-        pendingCacheWrite = nil
-        guard (try? cache.write(known.all)) != nil else { return }
-        try? nodeCache.write(known.nodes.sorted { $0.key < $1.key }.map { ($0, $1.bytes) })
-        try? AtomicFile.write(Array("\(known.revision)".utf8), to: revisionPath, isSynced: false)
-        let cluster: String = known.clusterID.map { String($0, radix: 16) } ?? ""
-        try? AtomicFile.write(Array(cluster.utf8), to: clusterPath, isSynced: false)
+    /// Returns the time that must pass before the next write.
+    private func writeCache() async -> Duration {
+        guard isCacheOutdated else { return .zero }
+        isCacheOutdated = false
+        return await withCheckedContinuation { [cache, known] continuation in
+            NIOThreadPool.singleton.submit { _ in continuation.resume(returning: cache.write(known))
+            }
+        }
     }
 }

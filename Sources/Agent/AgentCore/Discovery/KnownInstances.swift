@@ -1,5 +1,6 @@
 import EtcdMessages
 import FoundationEssentials
+import HashTreeCollections
 import KVClient
 import KVDiscovery
 
@@ -15,8 +16,7 @@ struct KnownInstances: Sendable {
     /// A restore raises the revision by at least this much by default.
     private static let restoreRevisionGap: Int64 = 1_000_000_000
 
-    private(set) var directory: ServiceDirectory
-    private(set) var nodes: [String: NodeRecord] = [:]
+    private(set) var catalog: InstanceCatalog
     private(set) var source: Source = .nothing
     /// The view includes every change up to this revision.
     private(set) var revision: Int64 = 0
@@ -35,11 +35,15 @@ struct KnownInstances: Sendable {
     /// and their agents to register again.
     var isAfterOutage: Bool = false
     /// Instances that a restore removed, which stay visible during the recovery.
-    private var retained: [ServiceDefinition.QualifiedID: ServiceInstance] = [:]
+    private var retained: TreeDictionary<ServiceDefinition.QualifiedID, Etcd.KeyValue> = [:]
     /// The nodes whose records are retained likewise.
-    private var retainedNodes: Set<String> = []
+    private var retainedNodes: TreeSet<String> = []
 
-    init(keys: InstanceKeys) { directory = ServiceDirectory(keys: keys) }
+    init(keys: InstanceKeys, preferring zone: ZonePreference? = nil) {
+        catalog = InstanceCatalog(keys: keys, preferring: zone)
+    }
+
+    var directory: ServiceDirectory { catalog.directory }
 
     /// Whether an instance that is missing from the directory is known not to exist.
     var isComplete: Bool { source == .store && !isRecovering }
@@ -67,61 +71,61 @@ struct KnownInstances: Sendable {
         cached instances: [ServiceInstance], nodes: [String: NodeRecord] = [:], revision: Int64,
         of cluster: UInt64? = nil, age: Duration = .zero
     ) {
-        (self.nodes, lastContact) = (nodes, .now - age)
-        clusterID = cluster
-        directory = ServiceDirectory(instances, keys: directory.keys)
+        (clusterID, lastContact) = (cluster, .now - age)
+        catalog = InstanceCatalog(instances, keys: directory.keys, preferring: catalog.preference)
+        for (name, record) in nodes { catalog.setRecord(record, ofNode: name) }
         self.revision = revision
         source = .cache
     }
 
-    /// Returns the names of the services that have changed.
+    /// Returns the topics that have changed.
     ///
     /// - Parameter cluster: the cluster that a `state` comes from, if known.
-    mutating func update(with update: RangeUpdate, of cluster: UInt64? = nil) -> Set<String> {
+    mutating func update(with update: RangeUpdate, of cluster: UInt64? = nil) -> Set<
+        InstanceCatalog.Topic
+    > {
         switch update {
         case .interrupted(let error):
             isAfterOutage = true
             (interruption, lastContact) = (error, lastContact ?? .now)
-            return []
-        case .resumed:
-            (interruption, lastContact) = (nil, nil)
-            return []
-        case .state(let pairs, let revision): return replace(pairs, at: revision, of: cluster)
-        case .changes(let events, _): return apply(events)
+        case .resumed: (interruption, lastContact) = (nil, nil)
+        case .state(let pairs, let revision): replace(pairs, at: revision, of: cluster)
+        case .changes(let events, _): apply(events)
         }
+        return catalog.takeChanges()
     }
 
     /// Drops the retained instances that have not been registered again.
-    mutating func endRecovery() -> Set<String> {
-        defer { (isRecovering, retained, retainedNodes) = (false, [:], []) }
-        for name in retainedNodes { nodes[name] = nil }
-        return simulate(.delete, retained.values)
+    mutating func endRecovery() -> Set<InstanceCatalog.Topic> {
+        for name in retainedNodes { catalog.setRecord(nil, ofNode: name) }
+        catalog.apply(.changes(retained.values.map(Self.deletion), revision: revision))
+        (isRecovering, retained, retainedNodes) = (false, [:], [])
+        return catalog.takeChanges()
     }
 
-    private mutating func replace(_ pairs: [Etcd.KeyValue], at next: Int64, of cluster: UInt64?)
-        -> Set<String>
-    {
-        let before = directory
+    private mutating func replace(_ pairs: [Etcd.KeyValue], at next: Int64, of cluster: UInt64?) {
         if isRestore(revision: next, of: cluster) {
-            (isRecovering, isAfterOutage, retainedNodes) = (true, true, Set(nodes.keys))
+            (isRecovering, isAfterOutage) = (true, true)
+            retainedNodes = TreeSet(catalog.records.keys)
             for instance in all {
-                retained[.init(service: instance.service, id: instance.id)] = instance
+                var pair: Etcd.KeyValue = Etcd.KeyValue()
+                pair.key = Data(directory.keys.key(of: instance).utf8)
+                pair.value = Data(InstanceRecord.bytes(of: instance))
+                retained[.init(service: instance.service, id: instance.id)] = pair
             }
         }
         (source, revision, keyCount, interruption) = (.store, next, Int64(pairs.count), nil)
         (clusterID, lastContact) = (cluster, nil)
-        nodes = nodes.filter { retainedNodes.contains($0.key) }
+        var removed: Set<String> = Set(catalog.records.keys).subtracting(retainedNodes)
         for pair in pairs {
-            noteNode(pair, isPresent: true)
+            if let name = noteNode(pair, isPresent: true) { removed.remove(name) }
             _ = release(pair.keyText)
         }
-        let changed = directory.take(.state(pairs, revision: next))
-        return changed.union(simulate(.put, retained.values)).filter {
-            before.instances(of: $0) != directory.instances(of: $0)
-        }
+        for name in removed { catalog.setRecord(nil, ofNode: name) }
+        catalog.apply(.state(pairs + retained.values, revision: next))
     }
 
-    private mutating func apply(_ events: [Etcd.Event]) -> Set<String> {
+    private mutating func apply(_ events: [Etcd.Event]) {
         for event in events {
             revision = event.kv.modRevision
             if event.type == .delete {
@@ -129,40 +133,29 @@ struct KnownInstances: Sendable {
             } else if event.kv.version == 1 {
                 keyCount += 1
             }
-            noteNode(event.kv, isPresent: event.type == .put)
+            _ = noteNode(event.kv, isPresent: event.type == .put)
         }
-        let replaced = events.compactMap { release($0.kv.keyText) }
-        return simulate(.delete, replaced).union(
-            directory.take(.changes(events, revision: revision)))
+        let replaced: [Etcd.KeyValue] = events.compactMap { release($0.kv.keyText) }
+        catalog.apply(.changes(replaced.map(Self.deletion) + events, revision: revision))
     }
 
     /// Stops retaining the instance that a key in the store belongs to.
-    private mutating func release(_ key: String) -> ServiceInstance? {
+    private mutating func release(_ key: String) -> Etcd.KeyValue? {
         guard !retained.isEmpty, let place = directory.keys.place(of: key) else { return nil }
         return retained.removeValue(forKey: .init(service: place.service, id: place.id))
     }
 
-    private mutating func noteNode(_ pair: Etcd.KeyValue, isPresent: Bool) {
-        guard let name = NodeRecord.name(inKey: pair.keyText, directory.keys) else { return }
+    /// Returns the node's name; nil if the key is no node's record.
+    private mutating func noteNode(_ pair: Etcd.KeyValue, isPresent: Bool) -> String? {
+        guard let name = NodeRecord.name(inKey: pair.keyText, directory.keys) else { return nil }
         retainedNodes.remove(name)
-        nodes[name] = isPresent ? NodeRecord(Array(pair.value)) : nil
+        catalog.setRecord(isPresent ? NodeRecord(Array(pair.value)) : nil, ofNode: name)
+        return name
     }
 
-    /// Changes the directory as if the store had put or deleted these instances.
-    private mutating func simulate(
-        _ type: Etcd.Event.EventType, _ instances: some Sequence<ServiceInstance>
-    ) -> Set<String> {
-        let events = instances.map { instance in
-            var event = Etcd.Event()
-            event.type = type
-            event.kv.key = Data(
-                directory.keys.key(
-                    service: instance.service, id: instance.id,
-                    isInService: instance.status.isInService
-                ).utf8)
-            event.kv.value = Data(InstanceRecord.bytes(of: instance))
-            return event
-        }
-        return directory.take(.changes(events, revision: revision))
+    private static func deletion(of pair: Etcd.KeyValue) -> Etcd.Event {
+        var event: Etcd.Event = Etcd.Event()
+        (event.type, event.kv) = (.delete, pair)
+        return event
     }
 }

@@ -29,6 +29,12 @@ package actor HealthMonitor {
     private let publishNode: PublishNode
     private var publishedNode: [ServiceInstance.Check]?
     private var services: [QualifiedID: Watched] = [:]
+    /// The TTL checks, by their IDs and their legacy IDs.
+    private var ttlChecks: [String: [(place: QualifiedID, check: CheckDefinition)]] = [:]
+    /// The services, by their names and by their IDs in Consul's API.
+    private var placesByName: [String: Set<QualifiedID>] = [:]
+    /// From then on, the instances can differ from the published ones without a new status.
+    private var nextDeregistration: ContinuousClock.Instant?
     private var published: (instances: [ServiceInstance], areAll: Bool)?
     /// How completely the definitions are loaded. Nothing is published until all sources have been
     /// read, so the registrations from before a restart stay in place.
@@ -70,6 +76,12 @@ package actor HealthMonitor {
             .map { ($0.key, $0.value.health) }
     }
 
+    /// The health of the services with this name or ID; of all for nil.
+    func health(of name: String?) -> [ServiceHealth] {
+        guard let name else { return state.map(\.health) }
+        return (placesByName[name] ?? []).sorted().compactMap { services[$0]?.health }
+    }
+
     /// The node's own checks, with their latest output.
     var nodeChecks: [ServiceInstance.Check] { services[Self.nodePlace]?.health.latestResults ?? [] }
 
@@ -97,7 +109,7 @@ package actor HealthMonitor {
     /// Cancels all checks.
     package func stop() {
         for service in services.values { for task in service.tasks.values { task.cancel() } }
-        services = [:]
+        (services, ttlChecks) = ([:], [:])
         saveTTLStates()
     }
 
@@ -183,6 +195,19 @@ package actor HealthMonitor {
             startChecks(of: place)
             takeOver(place)
         }
+        (ttlChecks, placesByName) = ([:], [:])
+        for service in serviceDefinitions {
+            for name in [service.name, service.consulID] {
+                placesByName[name, default: []].insert(service.qualifiedID)
+            }
+        }
+        for place in services.keys {
+            for (_, check) in ownChecks(of: place) where check.ttl != nil {
+                for id in Set([check.id, check.legacyID]) {
+                    ttlChecks[id, default: []].append((place, check))
+                }
+            }
+        }
         shareNodeHealth()
         if coverage == .complete { ttlStates.keep(ttlKeys) }
         scheduleSave()
@@ -250,6 +275,7 @@ package actor HealthMonitor {
 
     /// Restarts the TTL and the deregistration timer of checks that were registered again.
     func noteRegistration(ofChecks ids: Set<String>) {
+        nextDeregistration = .now
         for place in services.keys {
             for (index, check) in ownChecks(of: place) where ids.contains(check.id) {
                 services[place]?.health.noteRegistration(ofCheck: index, at: .now)
@@ -313,12 +339,7 @@ package actor HealthMonitor {
 
     /// Records a result for the one TTL check that `id` names.
     package func report(_ result: CheckResult, check id: String) async -> ReportOutcome {
-        var matches: [(place: QualifiedID, check: CheckDefinition)] = []
-        for place in services.keys {
-            for (_, check) in ownChecks(of: place) where [check.id, check.legacyID].contains(id) {
-                if case .report = check.probe { matches.append((place, check)) }
-            }
-        }
+        var matches: [(place: QualifiedID, check: CheckDefinition)] = ttlChecks[id] ?? []
         let copies = matches.filter { $0.check.isShared && $0.check.id == id }
         matches.removeAll { $0.check.isShared }
         for (place, check) in copies {
@@ -345,6 +366,7 @@ package actor HealthMonitor {
         guard var health = services[place]?.health,
             let index = health.definition.checks.firstIndex(of: check)
         else { return }
+        let before: ServiceHealth = health
         let hasChanged = health.record(result, ofCheck: index, at: .now)
         services[place]?.health = health
         if place == Self.nodePlace { shareNodeHealth() }
@@ -359,6 +381,12 @@ package actor HealthMonitor {
                 "\(subject) is \(now.status.rawValue)",
                 metadata: ["check": "\(check.name)", "reason": "\(now.reason)"])
         }
+        // Most results repeat the last one, and must not cost a pass over all services.
+        guard
+            health.results != before.results
+                || health.deregistrationTime != before.deregistrationTime
+                || nextDeregistration.map({ $0 <= .now }) == true || !failureNotices.isEmpty
+        else { return }
         await publishIfChanged()
     }
 
@@ -387,6 +415,9 @@ package actor HealthMonitor {
         }
         let now = ContinuousClock.now
         let instances = state.compactMap { $0.health.instance(on: machine, at: now) }
+        nextDeregistration = services.values.compactMap(\.health.deregistrationTime).filter {
+            $0 > now
+        }.min()
         let areAll = coverage == .complete
         guard coverage > .partial, published.map({ $0 != (instances, areAll) }) ?? true else {
             return

@@ -63,10 +63,12 @@ package actor ProxyManager {
         return machine.zone
     }
 
-    /// Updates the instances of all proxies.
-    package func instancesChanged(_ directory: ServiceDirectory) {
+    /// Updates the proxies whose services have changed, and all of them at the first call.
+    func instancesChanged(_ directory: ServiceDirectory, changed: Set<InstanceCatalog.Topic>) {
+        let isFirst: Bool = self.directory == nil
         self.directory = directory
-        for open in proxies.values {
+        for open in proxies.values
+        where isFirst || changed.contains(.service(open.proxy.definition.service.lowercased())) {
             open.proxy.update(directory.instances(matching: open.proxy.definition.service))
         }
     }

@@ -50,6 +50,8 @@ package actor Registrar {
     /// Fires when a round of writes has finished or failed.
     private var roundEnded: ChangeSignal = ChangeSignal()
     private var stepCount: Int = 0
+    /// True from a round that has left nothing to write until the next change.
+    private var isIdle: Bool = false
 
     /// Creates a registrar. Call `run` to start it.
     ///
@@ -101,7 +103,7 @@ package actor Registrar {
             purpose:
                 "other agents lack this node's metadata, and list it only while it has services"
         )
-        wakeups.wake()
+        wake()
     }
 
     /// Records reflect overrides for readers that are unaware of them, such as gRPC's resolver.
@@ -110,7 +112,7 @@ package actor Registrar {
         registration.setDesired(
             published.instances.map { $0.applying(overrides[$0.service, storedID($0)]) },
             isComplete: published.areAll)
-        wakeups.wake()
+        wake()
     }
 
     private func followOverrides() async {
@@ -127,7 +129,7 @@ package actor Registrar {
     package func handleEvents(_ events: [Etcd.Event]) async {
         for event in events where event.type == .delete && event.kv.keyText == nodeRecord?.key {
             auxiliary.lost(event.kv.keyText)
-            wakeups.wake()
+            wake()
         }
         let suspects = events.filter { event in
             guard event.type == .delete || event.kv.lease != leaseID else { return false }
@@ -149,15 +151,19 @@ package actor Registrar {
                 metadata: ["key": "\(key)"])
             registration.lost(service: instance.service, id: instance.id)
         }
-        wakeups.wake()
+        wake()
     }
 
     /// The registered instance that belongs under a key.
     private func ownInstance(at key: String) -> ServiceInstance? {
         guard let place = keys.place(of: key) else { return nil }
-        return registration.registered.first {
-            $0.service == place.service && storedID($0) == place.id
-                && $0.status.isInService == place.isInService
+        // A stored ID is the instance's own, or that followed by `@` and more.
+        let ends: [String.Index] =
+            place.id.indices.filter { place.id[$0] == "@" } + [place.id.endIndex]
+        return ends.compactMap {
+            registration.stored[.init(service: place.service, id: String(place.id[..<$0]))]
+        }.first {
+            storedID($0) == place.id && $0.status.isInService == place.isInService
         }
     }
 
@@ -211,7 +217,7 @@ package actor Registrar {
         while (try? await Task.sleep(for: Self.rejectionRetryInterval)) != nil {
             guard auxiliary.retryRejected() || !registration.rejections.isEmpty else { continue }
             registration.retryRejected()
-            wakeups.wake()
+            wake()
         }
     }
 
@@ -242,7 +248,7 @@ package actor Registrar {
         if lease != leaseID { auxiliary = AuxiliaryKeys() }
         leaseID = lease
         leaseFile.save(lease, log)
-        wakeups.wake()
+        wake()
     }
 
     private func sessionChanged(_ state: LeaseSession.State) {
@@ -287,12 +293,17 @@ package actor Registrar {
     /// Waits until the store has what was published, and returns the number of writes so far; nil
     /// if the store is unavailable or the deadline passes.
     func awaitRegistration(until deadline: NIODeadline) async -> Int? {
-        while !hasReadPrevious || !registration.isSettled || nextAuxiliaryWrite() != nil {
+        while !isIdle, !hasReadPrevious || !registration.isSettled || nextAuxiliaryWrite() != nil {
             if case .waiting = condition { return nil }
             guard !Task.isCancelled, .now() < deadline else { return nil }
             await roundEnded.wait(until: deadline)
         }
         return stepCount
+    }
+
+    private func wake() {
+        isIdle = false
+        wakeups.wake()
     }
 
     private func endRound() {
@@ -316,6 +327,7 @@ package actor Registrar {
                     } else if let step = registration.next {
                         try await attempt(step)
                     } else {
+                        isIdle = registration.isSettled
                         break
                     }
                 } catch {

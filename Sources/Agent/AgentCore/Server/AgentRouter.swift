@@ -101,7 +101,7 @@ struct AgentRouter: Sendable {
 
     private func services() async -> Response {
         var services: [JSON] = []
-        let known = await agent.instances.known
+        let known = agent.instances.current
         guard known.source != .nothing else { return Self.unknown(known) }
         let directory = known.directory
         for name in directory.names {
@@ -117,7 +117,7 @@ struct AgentRouter: Sendable {
     }
 
     private func instances(of name: String) async -> Response {
-        let known = await agent.instances.known
+        let known = agent.instances.current
         let instances = known.directory.instances(matching: name)
         guard !instances.isEmpty else {
             guard known.isComplete else { return Self.unknown(known) }
@@ -147,7 +147,7 @@ struct AgentRouter: Sendable {
     /// their metrics matter most.
     private func targets(of name: String?) async -> Response {
         var groups: [JSON] = []
-        let known = await agent.instances.known
+        let known = agent.instances.current
         let instances = name.map(known.directory.instances(matching:)) ?? known.all
         guard known.isComplete || !instances.isEmpty else { return Self.unknown(known) }
         for instance in instances where instance.port != 0 {

@@ -41,10 +41,10 @@ package struct EmptyServiceGuard: Sendable {
         _ dependencies: Set<TemplateDependency>, of catalog: TemplateCatalog
     ) -> [String] {
         serving = [:]
-        for case .service(let name) in dependencies {
+        for case .catalog(.service(let name)) in dependencies {
             let instances: [ServiceInstance] = catalog.instances(matching: name)
             if instances.contains(where: \.status.isInService) {
-                serving[name.lowercased()] = instances
+                serving[name] = instances
             }
         }
         return serving.keys.filter { catalog.retained[$0] != nil }.sorted()

@@ -1,51 +1,72 @@
+import HashTreeCollections
 import KVDiscovery
 import TemplateFunctions
 
 /// The services and nodes that a template sees.
 struct TemplateCatalog {
-    let directory: ServiceDirectory
-    var nodes: [String: NodeRecord] = [:]
+    var current: InstanceCatalog
     /// Earlier instances that replace those of a service, by its name in lower case.
     var retained: [String: [KVDiscovery.ServiceInstance]] = [:]
     /// The services that are listed even though the directory may lack them.
     var retainedNames: Set<String> = []
 
-    var names: [String] { retainedNames.union(directory.names).sorted() }
-
-    func instances(matching name: String) -> [KVDiscovery.ServiceInstance] {
-        retained[name.lowercased()] ?? directory.instances(matching: name)
+    var services: [ServiceSummary] {
+        retainedNames.union(current.names[.services]).map { name in
+            let kept: [String]? = retained[name.lowercased()]?.filter { $0.service == name }
+                .flatMap(\.tags)
+            return ServiceSummary(
+                name: name, tags: Set(kept ?? current.names[.tags(service: name)]).sorted())
+        }
     }
 
-    /// The instances of the service with exactly this name.
-    func instances(of name: String) -> [KVDiscovery.ServiceInstance] {
-        retained[name.lowercased()]?.filter { $0.service == name } ?? directory.instances(of: name)
+    func instances(matching name: String) -> [KVDiscovery.ServiceInstance] {
+        retained[name.lowercased()] ?? current.directory.instances(matching: name)
     }
 
     func node(of instance: KVDiscovery.ServiceInstance) -> ServiceNode {
-        ServiceNode(CatalogEntry(instance, nodes: nodes, datacenter: "").node)
+        ServiceNode(
+            CatalogEntry(instance, node: current.records[instance.nodeName], datacenter: "").node)
     }
 
-    /// The nodes that have a record or an instance, by name.
+    /// A node, and the services that it has instances of.
+    func node(named name: String) -> (node: ServiceNode?, services: Set<String>) {
+        let kept: [KVDiscovery.ServiceInstance] = listedRetained.filter { $0.nodeName == name }
+        return (
+            currentNode(name) ?? kept.first.map(node(of:)),
+            Set((current.instances(onNode: name) + kept).map(\.service))
+        )
+    }
+
+    /// The nodes that have a record or an instance.
     var allNodes: [ServiceNode] {
-        var all: [String: ServiceNode] = [:]
-        for (name, record) in nodes {
-            all[name] = ServiceNode(CatalogNode(name: name, datacenter: "", record: record))
+        var seen: Set<String> = []
+        return (current.names[.nodes].compactMap(currentNode) + listedRetained.map(node(of:)))
+            .filter { seen.insert($0.name).inserted }
+    }
+
+    private func currentNode(_ name: String) -> ServiceNode? {
+        current.record(ofNode: name).map {
+            ServiceNode(CatalogNode(name: name, datacenter: "", record: $0))
         }
-        // Only some writers record the node's own address.
-        for instance in names.flatMap(instances(of:))
-        where all[instance.nodeName] == nil || !instance.nodeAddress.isEmpty {
-            all[instance.nodeName] = node(of: instance)
+    }
+
+    private var listedRetained: [KVDiscovery.ServiceInstance] {
+        retained.values.joined().filter {
+            retainedNames.contains($0.service)
+                || current.names.contains($0.service, under: .services)
         }
-        return all.values.sorted { $0.name < $1.name }
     }
 }
 
 extension TemplateCatalog {
     /// - Parameter labels: the metadata of the agent's own node, whose record may not be stored.
     init(_ known: KnownInstances, on machine: ServiceDefinition.Machine, labels: [String: String]) {
-        self.init(directory: known.directory, nodes: known.nodes.mapValues(\.withoutHealth))
+        self.init(current: known.catalog)
         guard !labels.isEmpty else { return }
-        nodes[machine.node, default: NodeRecord(address: machine.address)].metadata = labels
+        var record: NodeRecord =
+            current.records[machine.node] ?? NodeRecord(address: machine.address)
+        record.metadata = labels
+        current.setRecord(record, ofNode: machine.node)
     }
 }
 

@@ -3,9 +3,7 @@
 enum TemplateDependency: Hashable, Sendable {
     case key([UInt8])
     case prefix([UInt8])
-    case service(String)
-    /// The list of all services or of all nodes.
-    case allServices
+    case catalog(InstanceCatalog.Topic)
     case file(String)
     /// The addresses of a host.
     case host(String)
@@ -15,26 +13,11 @@ enum TemplateDependency: Hashable, Sendable {
         switch self {
         case .key(let key): keys.contains(key)
         case .prefix(let prefix): keys.contains { $0.starts(with: prefix) }
-        case .service, .allServices, .file, .host: false
+        case .catalog, .file, .host: false
         }
     }
 
-    /// Whether a change of these services may affect the data.
-    func isAffected(_ services: Set<String>) -> Bool {
-        switch self {
-        case .service(let name): services.contains { $0.lowercased() == name.lowercased() }
-        case .allServices: !services.isEmpty
-        case .key, .prefix, .file, .host: false
-        }
-    }
-
-    /// Whether the data includes nodes.
-    var readsNodes: Bool {
-        switch self {
-        case .service, .allServices: true
-        case .key, .prefix, .file, .host: false
-        }
-    }
+    var readsCatalog: Bool { if case .catalog = self { true } else { false } }
 
     /// The key prefix to watch; nil if the dependency is not on keys.
     ///
@@ -48,7 +31,7 @@ enum TemplateDependency: Hashable, Sendable {
             let folder = key.lastIndex(of: slash).map { key[...$0] } ?? []
             // The parent of a top-level key would be the whole store.
             return folder.contains { $0 != slash } ? Array(folder) : key
-        case .service, .allServices, .file, .host: return nil
+        case .catalog, .file, .host: return nil
         }
     }
 }

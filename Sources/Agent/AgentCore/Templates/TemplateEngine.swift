@@ -55,6 +55,8 @@ package actor TemplateEngine {
     private var templates: [String: Watched] = [:]
     private var keys = KeyCache()
     private var catalog: TemplateCatalog?
+    /// The paths of the templates that read each part of the catalog.
+    private var readers: CountedIndex<InstanceCatalog.Topic, String> = CountedIndex()
     /// Why the catalog may be stale.
     private var catalogInterruption: KVClientError?
     private var isAfterOutage: Bool = false
@@ -104,6 +106,7 @@ package actor TemplateEngine {
         let wanted = Dictionary(
             definitions.map { ($0.destination, $0) }, uniquingKeysWith: { first, _ in first })
         for (path, watched) in templates where wanted[path] == nil {
+            setDependencies([], of: path)
             templates[path] = nil
             await deployers[watched.definition.reload]?.0.forget(path)
         }
@@ -111,26 +114,32 @@ package actor TemplateEngine {
             if let earlier = templates[path]?.definition, earlier.reload != definition.reload {
                 await deployers[earlier.reload]?.0.forget(path)
             }
+            setDependencies([], of: path)
             templates[path] = Watched(definition: definition, template: LoadedTemplate(definition))
             markDirty(path)
         }
     }
 
     /// Updates the catalog, and schedules the templates that depend on what has changed.
-    func instancesChanged(_ known: KnownInstances, changed: Set<String>) {
+    func instancesChanged(_ known: KnownInstances, changed: Set<InstanceCatalog.Topic>) {
         let next = TemplateCatalog(known, on: machine, labels: labels)
-        let (isFirst, hasOtherNodes) = (catalog == nil, catalog?.nodes != next.nodes)
+        let isFirst: Bool = catalog == nil
         let hasSettled: Bool = isAfterOutage && !known.isAfterOutage
         (catalog, isAfterOutage) = (next, known.isAfterOutage)
         catalogInterruption = known.interruption
-        for (path, watched) in templates
-        where isFirst || hasSettled && !watched.retained.isEmpty
-            || watched.dependencies.contains(where: {
-                $0.isAffected(changed) || hasOtherNodes && $0.readsNodes
-            })
-        {
+        for path in Set(changed.flatMap { readers[$0] }) { markDirty(path) }
+        guard isFirst || hasSettled else { return }
+        for (path, watched) in templates where isFirst || !watched.retained.isEmpty {
             markDirty(path)
         }
+    }
+
+    private func setDependencies(_ new: Set<TemplateDependency>, of path: String) {
+        for case .catalog(let topic) in new.symmetricDifference(templates[path]?.dependencies ?? [])
+        {
+            readers.count(path, under: topic, new.contains(.catalog(topic)) ? 1 : -1)
+        }
+        templates[path]?.dependencies = new
     }
 
     private func keysChanged(_ update: RangeUpdate, of prefix: [UInt8]) {
@@ -210,7 +219,7 @@ package actor TemplateEngine {
         let view = TemplateView(
             watched.template.effectiveDefinition, keys, catalog, hosts, on: machine)
         let outcome = watched.template.render(view)
-        templates[path]?.dependencies = view.dependencies
+        setDependencies(view.dependencies, of: path)
         templates[path]?.template.track(view.dependencies)
         switch outcome {
         case .waiting(let calls):
@@ -368,7 +377,7 @@ package actor TemplateEngine {
     private func doubt(about watched: Watched) -> String? {
         guard watched.retained.isEmpty else { return Self.retentionText(watched.retained) }
         return watched.dependencies
-            .compactMap { $0.readsNodes ? catalogInterruption : keys.interruption(of: $0) }
+            .compactMap { $0.readsCatalog ? catalogInterruption : keys.interruption(of: $0) }
             .map { "may be stale: \($0)" }.min()
     }
 

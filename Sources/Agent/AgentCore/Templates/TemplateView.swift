@@ -109,7 +109,8 @@ final class TemplateView: TemplateData {
         var rooted: [StoredPair] = []
         if case .known(let pairs) = response {
             // Agents register their instances in every store, so those show nothing about its keys.
-            let instances = (catalog?.directory.keys ?? InstanceKeys()).prefix.utf8.dropFirst()
+            let instances = (catalog?.current.directory.keys ?? InstanceKeys()).prefix.utf8
+                .dropFirst()
             guard pairs.allSatisfy({ isWholeStore && $0.key.starts(with: instances) }) else {
                 return response
             }
@@ -176,17 +177,12 @@ final class TemplateView: TemplateData {
     // MARK: - Services
 
     func services() -> LookupResult<[ServiceSummary]> {
-        dependencies.insert(.allServices)
-        guard let catalog else { return .notYet }
-        return .known(
-            catalog.names.map { name in
-                let tags = Set(catalog.instances(of: name).flatMap(\.tags))
-                return ServiceSummary(name: name, tags: tags.sorted())
-            })
+        dependencies.insert(.catalog(.services))
+        return catalog.map { .known($0.services) } ?? .notYet
     }
 
     func instances(of service: String) -> LookupResult<[TemplateFunctions.ServiceInstance]> {
-        dependencies.insert(.service(service))
+        dependencies.insert(.catalog(.service(service.lowercased())))
         guard let catalog else { return .notYet }
         return .known(
             catalog.instances(matching: service).map {
@@ -195,8 +191,13 @@ final class TemplateView: TemplateData {
     }
 
     func nodes() -> LookupResult<[ServiceNode]> {
-        dependencies.insert(.allServices)
+        dependencies.insert(.catalog(.nodes))
         return catalog.map { .known($0.allNodes) } ?? .notYet
+    }
+
+    func node(_ name: String) -> LookupResult<(node: ServiceNode?, services: Set<String>)> {
+        dependencies.insert(.catalog(.node(name.lowercased())))
+        return catalog.map { .known($0.node(named: name)) } ?? .notYet
     }
 
     var ownNode: String { machine.node }

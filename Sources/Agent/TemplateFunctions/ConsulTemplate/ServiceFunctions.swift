@@ -34,16 +34,14 @@ struct ServiceFunctions {
 
     /// A node with all of its instances.
     private func node(_ name: String, _ meter: Meter) throws -> Value {
-        let nodes = try data.nodes().get("the nodes")
-        let services = try data.services().get("the services")
+        let (node, services) = try data.node(name).get("the nodes")
         var instances: [ServiceInstance] = []
         for service in services {
-            instances += try self.instances(of: service.name, meter).filter {
-                $0.node.name == name && $0.service == service.name
+            instances += try self.instances(of: service, meter).filter {
+                $0.node.name == name && $0.service == service
             }
         }
         instances.sort { ($0.service, $0.id) < ($1.service, $1.id) }
-        let node = nodes.first { $0.name == name }
         return .object(
             Record(
                 "*dependency.CatalogNode",

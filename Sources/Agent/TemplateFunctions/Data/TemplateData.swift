@@ -19,6 +19,8 @@ public protocol TemplateData {
     func instances(of service: String) -> LookupResult<[ServiceInstance]>
     /// All nodes.
     func nodes() -> LookupResult<[ServiceNode]>
+    /// One node, and the services that it has instances of.
+    func node(_ name: String) -> LookupResult<(node: ServiceNode?, services: Set<String>)>
     /// The name of the node on which the template is rendered.
     var ownNode: String { get }
     /// The name of the local datacenter.

@@ -10,6 +10,9 @@ struct UnknownData: TemplateData {
     func services() -> LookupResult<[ServiceSummary]> { .notYet }
     func instances(of service: String) -> LookupResult<[ServiceInstance]> { .notYet }
     func nodes() -> LookupResult<[ServiceNode]> { .notYet }
+    func node(_ name: String) -> LookupResult<(node: ServiceNode?, services: Set<String>)> {
+        .notYet
+    }
     func file(_ path: String) -> LookupResult<[UInt8]?> { .notYet }
     func exists(_ path: String) -> LookupResult<Bool> { .notYet }
     func environment(_ name: String) -> [UInt8]? { nil }

@@ -58,20 +58,19 @@ struct CatalogEntry: Sendable {
     /// The instance ID, which is unique on its node only if the registering client ensured that.
     let id: String
 
-    init(_ instance: ServiceInstance, nodes: [String: NodeRecord], datacenter: String) {
+    init(_ instance: ServiceInstance, node stored: NodeRecord?, datacenter: String) {
         self.instance = instance
-        let name = instance.nodeName
-        var record = nodes[name] ?? NodeRecord(address: instance.host)
-        record.address = instance.nodeAddress.isEmpty ? instance.host : instance.nodeAddress
-        node = CatalogNode(name: name, datacenter: datacenter, record: record)
-        id = instance.localID.isEmpty ? instance.id : instance.localID
+        var record: NodeRecord = stored ?? NodeRecord(address: "")
+        record.address = instance.nodeHost
+        node = CatalogNode(name: instance.nodeName, datacenter: datacenter, record: record)
+        id = instance.consulID
     }
 
     /// An entry in which no list is empty, against which filters are validated.
     static var example: CatalogEntry {
         var instance = ServiceInstance(service: "", id: "", host: "", port: 0)
         instance.tags = [""]
-        return CatalogEntry(instance, nodes: [:], datacenter: "")
+        return CatalogEntry(instance, node: nil, datacenter: "")
     }
 
     /// Builds an object of entries by ID. Clients that bypass the Consul API can use one ID for two
@@ -163,11 +162,6 @@ struct CatalogEntry: Sendable {
             ("Node", .object(node.fields())), ("Service", serviceJSON), ("Checks", .array(checks)),
         ])
     }
-}
-
-extension ServiceInstance {
-    /// An instance that an etcd client registered has a node named after its host.
-    var nodeName: String { node.isEmpty ? host : node }
 }
 
 extension ServiceInstance.Check {

@@ -1,3 +1,4 @@
+import HashTreeCollections
 import JSONCoding
 import KVDiscovery
 
@@ -59,12 +60,19 @@ struct CatalogQuery: Hashable, Sendable {
         filter = try Filter(request, example: route.example)
     }
 
+    /// The topic whose index the response has. As in Consul, every registration wakes the clients
+    /// that wait for the list of services.
+    var indexTopic: CatalogIndex.Topic { route == .services ? .registrations : topic }
+
+    /// The topic that the response depends on.
     var topic: CatalogIndex.Topic {
         switch route {
         case .healthService, .healthChecks, .service: .service(name)
         case .healthNode, .node, .nodeServices: .node(name)
-        case .services, .nodes: .registrations
-        case .healthState: .everything
+        case .services: nodeMetadata.isEmpty && filter == nil ? .services : .registrations
+        case .nodes: .nodes
+        case .healthState where name == "warning": .state(.warning)
+        case .healthState: name == "critical" ? .state(.critical) : .everything
         }
     }
 
@@ -75,9 +83,9 @@ struct CatalogQuery: Hashable, Sendable {
         let isEmpty = ["[]", "{}"].contains { body.elementsEqual($0.utf8) }
         if isEmpty, isFiltered || route == .services { return true }
         return switch topic {
-        case .service: view.known.directory.instances(matching: name).isEmpty
-        case .node: !view.nodes(with: view.entries()).contains { $0.name.lowercased() == name }
-        case .registrations, .everything: false
+        case .service: view.known.directory.names(matching: name).isEmpty
+        case .node: !view.catalog.names.contains(.spellings(node: name))
+        case .services, .nodes, .registrations, .state, .everything: false
         }
     }
 
@@ -93,7 +101,7 @@ struct CatalogQuery: Hashable, Sendable {
         case .healthNode, .healthState: return checks(in: view)
         case .services: return Array(services(in: view).text.utf8)
         case .nodes:
-            let nodes = view.nodes(with: view.entries()).filter(selects)
+            let nodes = view.nodes(.nodes).filter(selects)
             return list(nodes.lazy.map { .object($0.fields()) })
         case .node, .nodeServices: return Array(node(in: view).text.utf8)
         }
@@ -136,17 +144,15 @@ struct CatalogQuery: Hashable, Sendable {
     }
 
     private func checks(in view: CatalogView) -> [UInt8] {
-        let entries = view.entries()
-        let byNode = Dictionary(grouping: entries, by: \.node.name)
-        let nodes = view.nodes(with: entries).filter {
-            selects($0) && (route == .healthState || $0.name.lowercased() == name)
-        }
+        var term: InstanceCatalog.Term = route == .healthNode ? .spellings(node: name) : .nodes
+        if case .state(let status) = topic { term = .nodesIn(status) }
+        let nodes: [CatalogNode] = view.nodes(term).filter(selects)
         func isWanted(_ check: ServiceInstance.Check) -> Bool {
             route == .healthNode || name == "any" || name == min(check.status, .critical).rawValue
         }
         return list(
             nodes.lazy.flatMap { node -> [JSON] in
-                let entries = byNode[node.name] ?? []
+                let entries = view.entries(on: node)
                 let recorded = node.agentChecks + node.record.checks
                 let own =
                     node.record.checks.isEmpty ? entries.first?.nodeChecks ?? recorded : recorded
@@ -158,16 +164,22 @@ struct CatalogQuery: Hashable, Sendable {
     }
 
     private func services(in view: CatalogView) -> JSON {
-        var tags: [String: Set<String>] = [:]
-        for entry in view.entries() where selects(entry.node) && accepts(entry.catalogJSON) {
-            tags[entry.instance.service, default: []].formUnion(entry.instance.tags)
-        }
-        return .object(tags.sorted { $0.key < $1.key }.map { ($0, .strings($1.sorted())) })
+        .object(
+            view.catalog.names[.services].sorted().compactMap { service -> (String, JSON)? in
+                guard topic != .services else {
+                    return (service, .strings(view.catalog.names[.tags(service: service)].sorted()))
+                }
+                let entries: [CatalogEntry] = view.known.directory.instances(of: service)
+                    .map(view.entry).filter { selects($0.node) && accepts($0.catalogJSON) }
+                let tags: Set<String> = Set(entries.flatMap(\.instance.tags))
+                return entries.isEmpty ? nil : (service, .strings(tags.sorted()))
+            })
     }
 
     private func node(in view: CatalogView) -> JSON {
-        let entries = view.entries().filter { $0.node.name.lowercased() == name }
-        guard let node = view.nodes(with: entries).first(where: { $0.name.lowercased() == name })
+        let nodes: [CatalogNode] = view.nodes(.spellings(node: name))
+        let entries: [CatalogEntry] = nodes.flatMap(view.entries(on:))
+        guard let node = nodes.first
         else { return route == .node ? .null : .object([("Node", .null), ("Services", .null)]) }
         let selected: [CatalogEntry] = entries.filter { accepts($0.serviceJSON) }
         let services: JSON =
@@ -179,27 +191,38 @@ struct CatalogQuery: Hashable, Sendable {
 
 /// The known instances as Consul's nodes and services.
 struct CatalogView: Sendable {
-    var known: KnownInstances
-    /// The agent's own node, which is listed even before its record is stored.
+    let known: KnownInstances
     let ownNode: CatalogNode
+    /// Has the agent's own node even before its record is stored.
+    private(set) var catalog: InstanceCatalog
 
-    /// The instances of one service or of all, ordered by node and ID.
-    func entries(of service: String? = nil) -> [CatalogEntry] {
-        let instances = service.map(known.directory.instances(matching:)) ?? known.all
-        let nodes = records
-        return instances.map { CatalogEntry($0, nodes: nodes, datacenter: ownNode.datacenter) }
+    init(known: KnownInstances, ownNode: CatalogNode) {
+        (self.known, self.ownNode, catalog) = (known, ownNode, known.catalog)
+        guard catalog.records[ownNode.name] == nil else { return }
+        catalog.setRecord(ownNode.record, ofNode: ownNode.name)
+    }
+
+    func entry(_ instance: ServiceInstance) -> CatalogEntry {
+        CatalogEntry(
+            instance, node: catalog.records[instance.nodeName], datacenter: ownNode.datacenter)
+    }
+
+    /// The instances of a service, ordered by node and ID.
+    func entries(of service: String) -> [CatalogEntry] {
+        known.directory.instances(matching: service).map(entry)
             .sorted { ($0.node.name, $0.id) < ($1.node.name, $1.id) }
     }
 
-    /// The nodes that have a record or one of these entries, ordered by name.
-    func nodes(with entries: [CatalogEntry]) -> [CatalogNode] {
-        records.merging(entries.lazy.map { ($0.node.name, $0.node.record) }) { first, _ in first }
-            .sorted { $0.key < $1.key }
-            .map { CatalogNode(name: $0, datacenter: ownNode.datacenter, record: $1) }
+    func entries(on node: CatalogNode) -> [CatalogEntry] {
+        catalog.instances(onNode: node.name).map(entry)
     }
 
-    private var records: [String: NodeRecord] {
-        guard known.nodes[ownNode.name] == nil else { return known.nodes }
-        return known.nodes.merging([ownNode.name: ownNode.record]) { $1 }
+    /// The nodes that an index lists, ordered by name.
+    func nodes(_ term: InstanceCatalog.Term) -> [CatalogNode] {
+        catalog.names[term].sorted().compactMap { name in
+            catalog.record(ofNode: name).map {
+                CatalogNode(name: name, datacenter: ownNode.datacenter, record: $0)
+            }
+        }
     }
 }

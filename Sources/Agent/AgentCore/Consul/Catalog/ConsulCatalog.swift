@@ -26,9 +26,9 @@ actor ConsulCatalog {
         prefix = view.known.directory.keys.prefix
     }
 
-    func update(_ known: KnownInstances, changed: Set<String>) {
+    func update(_ known: KnownInstances, changed: Set<InstanceCatalog.Topic>) {
         let topics = index.note(changed, from: view.known, to: known)
-        view.known = known
+        view = CatalogView(known: known, ownNode: view.ownNode)
         if let topics {
             for topic in topics {
                 cachedBytes -=
@@ -55,18 +55,18 @@ actor ConsulCatalog {
         var after = options.index
         // An index from another agent can be ahead of this view. One that is ahead of the store
         // comes from another cluster, and must neither block nor be echoed.
-        var isVerified = after <= max(view.known.revision, index[query.topic])
+        var isVerified = after <= max(view.known.revision, index[query.indexTopic])
         if !isVerified, view.known.interruption == nil,
             let revision = try? await client.range(.keys(.key(prefix))).header.revision
         {
             isVerified = true
             if after > revision { after = 0 }
         }
-        while view.known.source != .nothing, index[query.topic] <= after, options.mayWait {
-            await signals.next(query.topic).wait(until: options.deadline)
+        while view.known.source != .nothing, index[query.indexTopic] <= after, options.mayWait {
+            await signals.next(query.indexTopic).wait(until: options.deadline)
         }
         var response = HTTPReply(body: try body(for: query)).indexed(
-            max(index[query.topic], isVerified ? after : 0),
+            max(index[query.indexTopic], isVerified ? after : 0),
             hasLeader: view.known.interruption == nil)
         if let contact = view.known.lastContact {
             let milliseconds = Int64((ContinuousClock.now - contact) / .milliseconds(1))
@@ -100,10 +100,17 @@ actor ConsulCatalog {
 
     /// Returns when the view includes every write that was acknowledged before the call.
     func catchUp(until deadline: NIODeadline) async throws(ConsulError) {
-        var target: Int64?
+        let target: Etcd.ResponseHeader = try await ConsulError.onStore {
+            try await client.range(.keys(.key(prefix + "\0"))).header
+        }
         while !Task.isCancelled, .now() < deadline {
-            // No newer key and an equal count mean no put and no delete since the view's revision.
             let (known, signal) = (view.known, updated)
+            if known.source == .store, known.revision >= target.revision,
+                known.clusterID ?? target.clusterID == target.clusterID
+            {
+                return
+            }
+            // No newer key and an equal count mean no put and no delete since the view's revision.
             var request = Etcd.RangeRequest.keys(.prefix(prefix))
             (request.minModRevision, request.limit, request.keysOnly) = (
                 known.revision + 1, 1, true
@@ -111,9 +118,7 @@ actor ConsulCatalog {
             let newer: Etcd.RangeResponse
             do { newer = try await client.range(request) } catch { throw ConsulError(store: error) }
             if known.source == .store, newer.kvs.isEmpty, newer.count == known.keyCount { return }
-            target = target ?? newer.header.revision
             await signal.wait(until: deadline)
-            if view.known.source == .store, view.known.revision >= target ?? .max { return }
         }
         throw ConsulError(
             .internalServerError, "the agent's view is behind the store; retry, or omit ?consistent"

@@ -1,4 +1,5 @@
 import EtcdMessages
+import HashTreeCollections
 import JSONCoding
 import KVClient
 import KVDiscovery
@@ -52,10 +53,12 @@ struct ExternalCatalog: Sendable {
         }
         let record: NodeRecord? = pair.flatMap { NodeRecord(Array($0.value)) }
         // The view can be newer than the record, and then its instances do not belong to it.
-        guard view.spelling(ofNode: change.node) == name, view.known.nodes[name] == record else {
+        guard view.spelling(ofNode: change.node) == name, view.known.catalog.records[name] == record
+        else {
             return false
         }
-        let before = view.known.directory.filter { $0.node == name }.map(\.withoutOverride)
+        let before = view.catalog.instances(onNode: name).filter { $0.node == name }.map(
+            \.withoutOverride)
         guard name != view.ownNode.name,
             record?.external != nil || pair == nil && before.isEmpty
         else {
@@ -123,10 +126,7 @@ struct ExternalCatalog: Sendable {
 extension CatalogView {
     /// The name under which a node is stored. As in Consul, letter case does not distinguish nodes.
     fileprivate func spelling(ofNode name: String) -> String {
-        guard known.nodes[name] == nil else { return name }
-        let (wanted, names) = (name.lowercased(), Set(known.all.map(\.node)))
-        guard !names.contains(name) else { return name }
-        return names.union(known.nodes.keys).union([ownNode.name])
-            .filter { $0.lowercased() == wanted }.min() ?? name
+        let names: [String] = catalog.names[.spellings(node: name.lowercased())]
+        return names.contains(name) ? name : names.min() ?? name
     }
 }

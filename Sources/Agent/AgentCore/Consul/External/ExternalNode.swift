@@ -17,7 +17,7 @@ struct ExternalNode {
         let nodeChecks: Set<String> = Set(record?.checks.map(\.id) ?? [])
         for var instance in instances {
             instance.checks.removeAll { nodeChecks.contains($0.id) }
-            services[instance.localID.isEmpty ? instance.id : instance.localID] = instance
+            services[instance.consulID] = instance
         }
     }
 

@@ -21,7 +21,7 @@ struct AgentRoutes: Sendable {
     func read(_ path: String, _ request: ConsulRequest) async throws(ConsulError) -> HTTPReply? {
         if let query = try LocalHealthQuery(path, request) {
             try request.require(.GET)
-            return query.response(from: await effectiveEntries())
+            return query.response(from: await effectiveEntries(of: query.name))
         }
         let id = path.suffix(after: "service/")
         guard id != nil || ["self", "members", "services", "checks"].contains(path) else {
@@ -38,11 +38,11 @@ struct AgentRoutes: Sendable {
                 throw .unsupported("WAN members and network segments; remove wan and segment")
             }
             let filter = try Filter(request, example: Self.member(view.ownNode))
-            let members = view.nodes(with: view.entries()).filter { $0.record.external == nil }.map(
+            let members = view.nodes(.nodes).filter { $0.record.external == nil }.map(
                 Self.member)
             return HTTPReply(.array(members.filter { filter?.accepts($0) ?? true }))
         }
-        let (node, entries) = await localState(view.ownNode)
+        let (node, entries) = await localState(view.ownNode, of: id)
         let example = CatalogEntry.example
         if let id {
             guard request["hash"] == nil else { throw .unsupported("blocking on a content hash") }
@@ -69,33 +69,36 @@ struct AgentRoutes: Sendable {
 
     /// This node and its entries. They are read from the health monitor, so that they are current
     /// during an outage and have the latest output.
-    private func localState(_ node: CatalogNode) async -> (CatalogNode, [CatalogEntry]) {
+    private func localState(_ node: CatalogNode, of service: String? = nil) async -> (
+        CatalogNode, [CatalogEntry]
+    ) {
         var node: CatalogNode = node
         node.record.checks = await monitor.nodeChecks
-        let entries: [CatalogEntry] = await monitor.state.compactMap { _, health in
+        let entries: [CatalogEntry] = await monitor.health(of: service).compactMap { health in
             guard var instance = health.instance(on: machine, at: .now) else { return nil }
             instance.checks = health.latestResults
             return CatalogEntry(
-                instance, nodes: [node.name: node.record], datacenter: machine.datacenter)
+                instance, node: node.record, datacenter: machine.datacenter)
         }
         return (node, entries)
     }
 
     /// This node's entries with their last known overrides.
-    private func effectiveEntries() async -> [CatalogEntry] {
+    private func effectiveEntries(of service: String) async -> [CatalogEntry] {
         let view: CatalogView = await catalog.view
-        let (node, entries) = await localState(view.ownNode)
-        let stored: [ServiceInstance] = view.known.directory.filter {
-            $0.node == node.name && !$0.override.isEmpty
-        }
+        let (node, entries) = await localState(view.ownNode, of: service)
+        let directory: ServiceDirectory = view.known.directory
         return entries.map { entry in
+            let name: String = entry.instance.service
+            let stored: [ServiceInstance] = (directory.overrides.services[name] ?? [:]).keys
+                .flatMap { directory.instances(of: name, id: $0) }
             guard
                 let override = stored.first(where: {
-                    $0.service == entry.instance.service && $0.localID == entry.id
+                    $0.node == node.name && $0.localID == entry.id
                 })?.override
             else { return entry }
             return CatalogEntry(
-                entry.instance.applying(override), nodes: [node.name: node.record],
+                entry.instance.applying(override), node: node.record,
                 datacenter: node.datacenter)
         }
     }

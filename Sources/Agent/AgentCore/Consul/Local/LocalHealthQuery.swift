@@ -6,7 +6,7 @@ import NIOHTTP1
 /// load balancer.
 struct LocalHealthQuery {
     private let isByID: Bool
-    private let name: String
+    let name: String
     private let wantsText: Bool
 
     /// Nil if the path, which is relative to `agent/`, is none of these routes.

@@ -1,0 +1,55 @@
+import FileAccess
+import FoundationEssentials
+import KVDiscovery
+
+/// The files from which an agent serves instances when it starts during an outage.
+struct CatalogCache: Sendable {
+    /// The average rate of writes stays below this, which is 7 GB a day.
+    private static let maxBytesPerSecond: Int = 80_000
+
+    let directory: String
+
+    private var instancesPath: String { directory + "/instances" }
+    private var nodesPath: String { directory + "/nodes" }
+    private var nodesFile: LocalCacheFile { LocalCacheFile(path: nodesPath, isPrivate: false) }
+    /// The revision and the cluster reveal a restore across a restart.
+    private var revisionPath: String { directory + "/instances-revision" }
+    private var clusterPath: String { directory + "/instances-cluster" }
+
+    func load(into known: inout KnownInstances) {
+        guard let instances = InstanceCache(path: instancesPath, keys: known.directory.keys).read()
+        else { return }
+        func text(_ path: String) -> String {
+            String(decoding: (try? FileBytes.read(path, maxBytes: 32)) ?? [], as: UTF8.self)
+        }
+        var nodes: [String: NodeRecord] = [:]
+        for (name, payload) in nodesFile.read() ?? [] { nodes[name] = NodeRecord(payload) }
+        let attributes = try? FileManager.default.attributesOfItem(atPath: instancesPath)
+        let written: Date = attributes?[.modificationDate] as? Date ?? Date()
+        known.load(
+            cached: instances, nodes: nodes, revision: Int64(text(revisionPath)) ?? 0,
+            of: UInt64(text(clusterPath), radix: 16),
+            age: .seconds(max(Date().timeIntervalSince(written), 0)))
+    }
+
+    /// Blocks its thread, and returns the time that must pass before the next write. It ignores
+    /// failures, which affect only the next start during an outage.
+    func write(_ known: KnownInstances) -> Duration {
+        let services: ServiceDirectory = known.directory
+        let instances: [LocalCacheFile.Record] = services.names.flatMap { name in
+            services.instances(of: name).map {
+                (services.keys.key(of: $0), InstanceRecord.bytes(of: $0))
+            }
+        }
+        let nodes: [LocalCacheFile.Record] = known.catalog.records.map { ($0.key, $0.value.bytes) }
+        if (try? LocalCacheFile(path: instancesPath, isPrivate: false).write(instances)) != nil {
+            try? nodesFile.write(nodes)
+            let cluster: String = known.clusterID.map { String($0, radix: 16) } ?? ""
+            for (text, path) in [("\(known.revision)", revisionPath), (cluster, clusterPath)] {
+                try? AtomicFile.write(Array(text.utf8), to: path, isSynced: false)
+            }
+        }
+        let bytes: Int = (instances + nodes).reduce(0) { $0 + $1.key.utf8.count + $1.payload.count }
+        return .seconds(bytes / Self.maxBytesPerSecond)
+    }
+}
