@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Locks and transactions on kvagent beside a Consul server that syncs to disk: the time to hand a lock
-# over, fenced transactions per second, and memory with 10,000 sessions. Takes about three minutes.
+# Locks and transactions on kvagent beside Consul, with and without a client agent: the time to hand a
+# lock over, fenced transactions per second, and the cost of 10,000 holders. Takes about six minutes.
 #   Benchmarks/consul-locks.sh [--bin DIR]     DIR has kvserver and kvagent already
 set -euo pipefail
 here=$(dirname "${BASH_SOURCE[0]}")

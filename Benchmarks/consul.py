@@ -91,7 +91,7 @@ def start_martlet(stack: contextlib.ExitStack, programs: str, directory: str) ->
 
 def start_consul_server(stack: contextlib.ExitStack, *mode: str) -> System:
     port = free_port()
-    settings = (f"disable_update_check=true limits {{http_max_conns_per_client=10000}} ports {{http={port} dns=-1 "
+    settings = (f"disable_update_check=true limits {{http_max_conns_per_client=20000}} ports {{http={port} dns=-1 "
                 f"grpc=-1 server={free_port()} serf_lan={free_port()} serf_wan=-1}}")
     process = subprocess.Popen([CONSUL, "agent", *mode, "-bind", HOST, "-log-level", "err", "-hcl", settings],
                                stdout=subprocess.DEVNULL)

@@ -5,6 +5,7 @@ import concurrent.futures
 import contextlib
 import itertools
 import json
+import resource
 import select
 import socket
 import statistics
@@ -12,9 +13,10 @@ import sys
 import tempfile
 import time
 
-from consul import HOST, System, call, is_complete, megabytes, start_agent, start_consul_server
+from consul import HOST, System, await_text, call, is_complete, megabytes, start_agent, start_consul_server
 
 HANDOVERS, WRITERS, VALUE_BYTES, LOAD_SECONDS, ROUNDS, SESSIONS = 100, 32, 256, 5, 3, 10_000
+IDLE_SECONDS = 30
 serial = itertools.count()
 
 
@@ -68,16 +70,17 @@ def measure_handovers(system: System) -> None:
 
 
 def measure_transactions(system: System) -> None:
-    """Vault's write: `check-session` and `set`, each time with a new value."""
+    """Vault's write: `check-session` and `set`, each time of a new key, as for its tokens and leases."""
     lock, session = f"lock{next(serial)}", create_session(system)
     acquire(system, lock, session)
-    values: dict[int, bytes] = {}
+    last: dict[int, int] = {}
 
     def write(connection: socket.socket) -> None:
-        value = values[connection.fileno()] = b"%*d" % (VALUE_BYTES, next(serial))
+        number = last[connection.fileno()] = next(serial)
+        value = b"%*d" % (VALUE_BYTES, number)
         send(connection, "PUT", "txn", json.dumps([
             {"KV": {"Verb": "check-session", "Key": lock, "Session": session}},
-            {"KV": {"Verb": "set", "Key": f"data/{connection.fileno()}", "Value": base64.b64encode(value).decode()}}]))
+            {"KV": {"Verb": "set", "Key": f"data/{number}", "Value": base64.b64encode(value).decode()}}]))
 
     with contextlib.ExitStack() as stack:
         connections = [stack.enter_context(connect(system)) for _ in range(WRITERS)]
@@ -95,8 +98,9 @@ def measure_transactions(system: System) -> None:
                 else:
                     connections.remove(connection)
         system.rates.append(count / (time.monotonic() - start))
-    for number, value in values.items():
-        assert call(system.port, "GET", f"/v1/kv/data/{number}?raw")[0] == value
+    for number in last.values():
+        assert call(system.port, "GET", f"/v1/kv/data/{number}?raw")[0] == b"%*d" % (VALUE_BYTES, number)
+    call(system.port, "DELETE", "/v1/kv/data/?recurse")
 
 
 def add_sessions(system: System) -> None:
@@ -110,22 +114,53 @@ def add_sessions(system: System) -> None:
     assert sum(session["Behavior"] == "delete" for session in sessions) == SESSIONS
 
 
+def measure_idle_holders(system: System) -> float:
+    """The share of a core while each session's client waits on its key."""
+    def cpu_seconds() -> float:
+        # Linux encodes the ID of a process's CPU clock in this way.
+        return time.clock_gettime(~system.process.pid << 3 | 2)
+
+    poll = select.poll()
+    with contextlib.ExitStack() as stack:
+        for entry in json.loads(call(system.port, "GET", "/v1/kv/results/?recurse")[0]):
+            connection = stack.enter_context(connect(system))
+            send(connection, "GET", f"kv/{entry['Key']}?consistent&index={entry['ModifyIndex']}")
+            poll.register(connection, select.POLLIN)
+        time.sleep(IDLE_SECONDS / 2)
+        before = cpu_seconds()
+        assert not poll.poll(IDLE_SECONDS * 1_000), f"{system.name}: a holder's query has ended"
+        return (cpu_seconds() - before) / IDLE_SECONDS
+
+
+def start_consul_client(stack: contextlib.ExitStack, directory: str) -> System:
+    """The usual deployment: a client agent before a server."""
+    server = start_consul_server(stack, "-server", "-bootstrap", "-data-dir", f"{directory}/server")
+    gossip = json.loads(call(server.port, "GET", "/v1/agent/self")[0])["Member"]["Port"]
+    client = start_consul_server(stack, "-node", "c", "-data-dir", f"{directory}/c", "-join", f"{HOST}:{gossip}")
+    await_text(client.port, "/v1/health/node/c", b"serfHealth")
+    client.name = "Consul client agent"
+    return client
+
+
 def main(programs: str) -> None:
+    files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
     with contextlib.ExitStack() as stack:
         directory = stack.enter_context(tempfile.TemporaryDirectory())
         consul = start_consul_server(stack, "-server", "-bootstrap", "-data-dir", f"{directory}/consul")
-        systems = [consul, start_agent(stack, programs, directory)[0]]
+        systems = [consul, start_consul_client(stack, directory), start_agent(stack, programs, directory)[0]]
         for _ in range(ROUNDS):
             for system in systems:
                 measure_handovers(system)
                 measure_transactions(system)
-        print(f"| System | Hand-over, median | 99th percentile | Transactions | Peak memory, {SESSIONS:,} sessions |")
-        print("|---|---|---|---|---|")
+        print("| System | Hand-over, median | 99th percentile | Transactions | Peak memory | CPU, idle holders |")
+        print("|---|---|---|---|---|---|")
         for system in systems:
             add_sessions(system)
             print(f"| {system.name} | {statistics.median(system.latencies) * 1e3:.1f} ms "
                   f"| {statistics.quantiles(system.latencies, n=100)[-1] * 1e3:.1f} ms "
-                  f"| {statistics.median(system.rates):,.0f}/s | {megabytes(system.process, 'VmHWM'):.0f} MB |")
+                  f"| {statistics.median(system.rates):,.0f}/s | {megabytes(system.process, 'VmHWM'):.0f} MB "
+                  f"| {measure_idle_holders(system):.1%} |", flush=True)
 
 
 if __name__ == "__main__":

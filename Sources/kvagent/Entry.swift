@@ -54,9 +54,10 @@ struct KVAgentCommand: ParsableCommand {
             docs/guides/agent.md.
 
             EXIT CODES
-              0  success, or a requested shutdown
-              1  failure; see stderr
-              2  invalid arguments
+              0   success, or a requested shutdown
+              1   failure; see stderr
+              2   an invalid setting, or flags that conflict
+              64  a command line that cannot be parsed, such as an unknown flag
             """,
         version: "kvagent version: \(Release.version)"
             + (Release.commit.map { "\nCommit: \($0)" } ?? ""),

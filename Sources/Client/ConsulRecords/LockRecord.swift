@@ -10,11 +10,17 @@ package struct LockRecord: Equatable, Sendable {
         package let agent: String?
         package let delaySeconds: Int64
         /// Whether the end of the session deletes the key instead of releasing it.
-        package let deletesKey: Bool
+        package var deletesKey: Bool
+        /// The session's node; nil in the records of earlier releases.
+        package let node: String?
+        /// Set once the session has ended with its agent. It names the key below
+        /// `ConsulKeys.agents` that exists during the grace period, in which the holder still shows.
+        package var grace: String?
 
-        /// The session is alive while all of these exist.
+        /// The key shows this holder while all of these exist.
         package var livenessKeys: [[UInt8]] {
-            [ConsulKeys.session(session)] + (agent.map { [ConsulKeys.agent($0)] } ?? [])
+            if let grace { return [ConsulKeys.agent(grace)] }
+            return [ConsulKeys.session(session)] + (agent.map { [ConsulKeys.agent($0)] } ?? [])
         }
     }
 
@@ -35,18 +41,25 @@ package struct LockRecord: Equatable, Sendable {
             Holder(
                 session: $0, agent: fields.string("Agent"),
                 delaySeconds: fields.integer("DelaySeconds") ?? 0,
-                deletesKey: fields.string("Behavior") == "delete")
+                deletesKey: fields.string("Behavior") == "delete", node: fields.string("Node"),
+                grace: fields.string("Grace"))
         }
     }
 
     /// Decodes the record of a key; nil if the key was deleted and created again since.
     ///
-    /// A write without the record keeps the holder and resets the index, as in Consul.
+    /// A write without the record keeps the holder and resets the index, as in Consul. It may have
+    /// followed the end of the session, which therefore must not delete it.
     package init?(_ stored: Etcd.KeyValue, of pair: Etcd.KeyValue) {
         guard stored.modRevision >= pair.createRevision else { return nil }
         self.init(stored)
-        if stored.modRevision < pair.modRevision { index = 0 }
+        guard stored.modRevision < pair.modRevision else { return }
+        index = 0
+        holder?.deletesKey = false
     }
+
+    /// The holder, unless it is in its grace period.
+    package var owner: Holder? { holder?.grace == nil ? holder : nil }
 
     /// The stored form.
     package var bytes: [UInt8] {
@@ -57,6 +70,8 @@ package struct LockRecord: Equatable, Sendable {
                 ("Agent", holder.agent.map(JSON.string) ?? .null),
                 ("DelaySeconds", .integer(holder.delaySeconds)),
                 ("Behavior", .string(holder.deletesKey ? "delete" : "release")),
+                ("Node", holder.node.map(JSON.string) ?? .null),
+                ("Grace", holder.grace.map(JSON.string) ?? .null),
             ]
         }
         return Array(JSON.object(fields).text.utf8)

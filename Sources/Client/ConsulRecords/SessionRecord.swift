@@ -21,6 +21,8 @@ package struct SessionRecord: Equatable, Sendable {
     package var serviceChecks: [String] = []
     /// The agent that the session ends with; nil if it has no checks.
     package var agent: String?
+    /// The key prefixes of the agent that created it; empty in the records of earlier releases.
+    package var prefixes: [String] = []
 
     /// Creates a session with Consul's defaults.
     package init(id: String, node: String) { (self.id, self.node) = (id, node) }
@@ -37,6 +39,7 @@ package struct SessionRecord: Equatable, Sendable {
         nodeChecks = fields.strings("NodeChecks")
         serviceChecks = fields.strings("ServiceChecks")
         agent = fields.string("Agent")
+        prefixes = fields.strings("Prefixes")
     }
 
     /// The fields that Consul's API and the stored form have in common.
@@ -54,6 +57,7 @@ package struct SessionRecord: Equatable, Sendable {
         let others: [(String, JSON)] = [
             ("ServiceChecks", .array(serviceChecks.map(JSON.string))),
             ("Agent", agent.map(JSON.string) ?? .null),
+            ("Prefixes", .array(prefixes.map(JSON.string))),
         ]
         return Array(JSON.object(fields + others).text.utf8)
     }
@@ -64,6 +68,6 @@ package struct SessionRecord: Equatable, Sendable {
         let seconds: Int64 = isDelayed ? (lockDelayNanoseconds - 1) / 1_000_000_000 + 1 : 0
         return LockRecord.Holder(
             session: id, agent: agent, delaySeconds: min(seconds, Self.maxDelaySeconds),
-            deletesKey: deletesKeys)
+            deletesKey: deletesKeys, node: node)
     }
 }

@@ -64,7 +64,7 @@ package struct HTTP1Request: Sendable {
         configuration.automaticallySetFramingHeaders = false
         let pipeline = channel.pipeline.syncOperations
         try pipeline.addHandlers(
-            HTTPRequestEncoder(configuration: configuration),
+            HTTPRequestEncoder(configuration: configuration), LineEndNormalizer(),
             ByteToMessageHandler(HTTPResponseDecoder()))
         let promise = channel.eventLoop.makePromise(of: HTTP1Response.self)
         try pipeline.addHandler(HTTP1Exchange(self, deadline: deadline, promise))

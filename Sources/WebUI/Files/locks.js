@@ -38,8 +38,8 @@ async function read(key, signal, options = {}) {
 /** @returns {Promise<Lock | null>} */
 async function heldLock(record, signal) {
   const key = fromBase64(record.key).subarray(locks.length);
-  const { Session: id, Agent: agent } = fieldsOf(record);
-  if (typeof id !== 'string') return null;
+  const { Session: id, Agent: agent, Grace: grace } = fieldsOf(record);
+  if (typeof id !== 'string' || grace) return null;
   const [pair, session, agentPair] = await Promise.all([
     read(key, signal, { keys_only: true }), read(concat(sessions, utf8(id)), signal),
     agent ? read(concat(agents, utf8(agent)), signal) : undefined,

@@ -56,7 +56,7 @@ struct ConsulLock {
         ).pairs
         let holders: [(record: Etcd.KeyValue, key: Data, holder: LockRecord.Holder)] =
             records.compactMap { record in
-                LockRecord(record).holder.map {
+                LockRecord(record).owner.map {
                     (record, Data(record.key.dropFirst(ConsulKeys.locks.count)), $0)
                 }
             }

@@ -12,11 +12,8 @@ struct ConsulLockTests {
     private static let seeds: Range<UInt64> = 0..<16
     private let exposed: ExposedKeys = ExposedKeys(allowed: [""], hidden: ["b/"])
     private var store: ModelStore = ModelStore()
-    /// Set to let transactions guess. Time stands still, so nothing in it expires.
-    private var recent: RecentKeys?
-    private var requestCount: Int = 0
 
-    @Test("two holders never overlap, and a former holder cannot write")
+    @Test("holders never exceed their limit, a former one cannot write, and later writes stay")
     func mutualExclusion() {
         var (acquisitions, settlements) = (0, 0)
         for seed in Self.seeds {
@@ -38,18 +35,13 @@ struct ConsulLockTests {
         _ operations: [KVOperation], beforeCommit: ((inout Self) -> Void)? = nil
     ) -> ConsulTransaction.Outcome {
         var transaction: ConsulTransaction = ConsulTransaction(operations, exposed: exposed)
-        var (step, interference) = (
-            transaction.start { recent?.recall($0, at: .distantPast) }, beforeCommit
-        )
+        var (step, interference) = (transaction.start(), beforeCommit)
         while true {
             switch step {
-            case .finish(let outcome):
-                recent?.remember(transaction.knownKeys, at: .distantPast)
-                return outcome
+            case .finish(let outcome): return outcome
             case .grant(let seconds):
                 step = transaction.granted(store.grant(seconds: seconds, at: 0))
             case .send(let request):
-                requestCount += 1
                 if !request.isReadOnly { interference.take()?(&self) }
                 guard let response = store.run(request) else { return .contended }
                 step = transaction.received(response)
@@ -109,35 +101,63 @@ struct ConsulLockTests {
         #expect(store[Array("b/hidden".utf8)] != nil)
     }
 
-    @Test("a guess changes no outcome, however outdated it is")
-    mutating func guesses() {
-        var random: Seeded = Seeded(seed: 2)
-        let agents: [RecentKeys] = [RecentKeys(), RecentKeys()]
-        var sessions = [createSession(), createSession()]
-        let verbs: [KVOperation.Verb] = [
-            .set, .set, .cas, .lock, .unlock, .checkSession, .delete, .get,
-        ]
-        var (saved, wasted) = (0, 0)
-        for _ in 0..<1_000 {
-            if random.chance(2) {
-                store.revoke(sessions.removeFirst().lease)
-                sessions.append(createSession())
+    /// Acquires the key `a` for a session that deletes it. Returns the leases whose end ends that.
+    private mutating func holdUntilDeleted(delaySeconds: Int64 = 0) -> (
+        id: String, own: Int64, agent: Int64
+    ) {
+        var record: SessionRecord = SessionRecord(id: SessionID.random(), node: "n")
+        let (own, agent) = (store.grant(seconds: 99, at: 0), store.grant(seconds: 99, at: 0))
+        (record.deletesKeys, record.agent) = (true, SessionStore.agentName(lease: agent))
+        record.lockDelayNanoseconds = delaySeconds * 1_000_000_000
+        _ = store.run(SessionStore.creation(of: record, lease: own, agentLease: agent))
+        #expect(results([operation(.lock, "a", session: record.id)]) != nil)
+        return (record.id, own, agent)
+    }
+
+    @Test(
+        "after its agent's end, a holder shows for 20 s while its lock delay runs",
+        arguments: [0, 15, 30])
+    mutating func gracePeriod(delay: Int) {
+        let (id, _, agent) = holdUntilDeleted(delaySeconds: Int64(delay))
+        store.revoke(agent)
+        for now in [0, 19_999, 20_000, 29_999, 30_000] {
+            store.expire(at: now)
+            #expect(
+                results([operation(.get, "a")])?.map(\.lock.holder?.session)
+                    == (now < 20_000 ? [id] : nil))
+            for verb: KVOperation.Verb in [.checkSession, .unlock, .lock] {
+                #expect(results([operation(verb, "a", session: id)]) == nil)
             }
-            if random.chance(10) { store.expire(at: 19_000) }
-            let operations: [KVOperation] = (0...random.below(2)).map { _ in
-                operation(
-                    verbs[random.below(verbs.count)], "\(random.below(2))", "\(random.below(3))",
-                    flags: UInt64(random.below(2)), session: sessions[random.below(2)].id)
-            }
-            var reading: Self = self
-            (reading.recent, recent) = (nil, agents[random.chance(80) ? 0 : 1])
-            #expect(run(operations) == reading.run(operations), "\(operations)")
-            if requestCount < reading.requestCount { saved += 1 }
-            if requestCount > reading.requestCount { wasted += 1 }
-            let everything: [KVOperation] = [operation(.getTree, "")]
-            #expect(run(everything) == reading.run(everything))
+            var rival: Self = self
+            _ = rival.run([operation(.delete, "a")])
+            let lock: KVOperation = operation(.lock, "a", session: rival.createSession().id)
+            #expect((rival.results([lock]) != nil) == (now >= 1_000 * max(delay, 20)))
         }
-        #expect(saved > 100 && wasted > 20)
+    }
+
+    enum Write: CaseIterable { case before, racing, after, sameValueAfter, etcd, etcdOnceNoticed }
+
+    @Test(
+        "a session's end deletes only the writes before it", arguments: Write.allCases,
+        [false, true])
+    mutating func laterWrites(write: Write, endsWithAgent: Bool) throws {
+        let (_, own, agent) = holdUntilDeleted()
+        let lease: Int64 = endsWithAgent ? agent : own
+        let value: String = write == .sameValueAfter ? "" : "new"
+        let (set, get) = ([operation(.set, "a", value)], [operation(.get, "a")])
+        if write == .before || write == .sameValueAfter { _ = run(set) }
+        if write == .racing { _ = run(set) { $0.store.revoke(lease) } }
+        store.revoke(lease)
+        if write == .after || write == .sameValueAfter { _ = run(set) }
+        if write == .etcdOnceNoticed { _ = run(get) }
+        if write == .etcd || write == .etcdOnceNoticed {
+            _ = store.run(try #require(Etcd.TxnRequest(nesting: [.put(set[0].key, set[0].value)])))
+        }
+        _ = run(get)
+        store.expire(at: 20_000)
+        let entry: KVEntry? = results(get)?.first
+        #expect(entry?.pair.valueText == (write == .before ? nil : value))
+        #expect(entry?.lock.holder == nil)
     }
 
     @Test("a tree is returned as it was at the commit")
@@ -201,6 +221,6 @@ struct ConsulLockTests {
             [4, 7, 8].map { contact.staleness(of: $0, at: now) } == [
                 nil, .seconds(10), .seconds(8),
             ])
-        #expect(contact.deadline(since: start) == start + .seconds(7))
+        #expect(contact.deadline == start + .seconds(7))
     }
 }

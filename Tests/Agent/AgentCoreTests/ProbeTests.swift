@@ -43,6 +43,19 @@ import Testing
         return (server, try #require(server.localAddress?.port))
     }
 
+    @Test(
+        "the lines of a response's head may end in a bare line feed",
+        arguments: ["\n\n", "\nContent-Length: 5\n\n", "\r\nA: b\n\r\n"],
+        ["", "HTTP/1.1 100 Continue\n\n"])
+    func bareLineFeeds(headers: String, interim: String) async throws {
+        let (server, port) = try await listen { request in
+            request.hasSuffix("\r\n\r\n") ? "\(interim)HTTP/1.1 429 Busy\(headers)a\nend" : nil
+        }
+        let result: CheckResult = await run(.http(.init(url: "http://127.0.0.1:\(port)/"), .init()))
+        #expect(result.status == .warning && result.reason.hasSuffix("end"), "\(result)")
+        try await server.close()
+    }
+
     @Test("a URL's credentials are sent as basic authentication, and never reported")
     func credentials() async throws {
         let (server, port) = try await listen { request in

@@ -18,6 +18,6 @@ struct ConsulLockProcessTests {
 
     @Test(
         "sessions survive restarts, watches stay narrow, and access control applies",
-        arguments: ["restarts", "watches", "access"])
+        arguments: ["restarts", "watches", "ends", "access"])
     func agent(scenario: String) throws { try check("consul_api/locks.py", scenario) }
 }

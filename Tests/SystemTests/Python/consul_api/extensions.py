@@ -33,6 +33,11 @@ def sharing(martlet):
     a.put("catalog/register", {"Node": "ext", "Address": "10.0.0.7", "Service": {"Service": "sql", "Port": 5}})
     assert instances(b, "sql") == [("ext", "sql", 5)]
     assert "10.0.0.7:5" in martlet.kvctl("get", "/services/sql/sql@ext").stdout
+    martlet.kvctl("put", "/services/sql/w@ext", "10.0.0.8:6")
+    assert a.call("PUT", "catalog/register", {
+        "Node": "ext", "Address": "10.0.0.7", "Service": {"Service": "sql", "ID": "w"}}).status == 409
+    assert "10.0.0.8:6" in martlet.kvctl("del", "--prev-kv", "/services/sql/w@ext").stdout
+    assert a.call("PUT", "agent/service/register", {"Name": "mesh", "Connect": {"SidecarService": {}}}).status == 501
     assert a.get("agent/members?wan=1").status == 501
     assert "127.0.0.1:81" in martlet.kvctl("get", "/services/web/web").stdout
 

@@ -85,8 +85,39 @@ def consul_lock(setup):
         setup.cluster.processes[name].terminate()
         setup.cluster.processes[name].wait(60)
     assert writers() == ["0", "1", "2"], writers()
-    semaphore = setup.isolated(setup.consul, "lock", f"-http-addr={setup.addresses[1]}", "-n=2", "slots", "echo ran")
-    assert subprocess.check_output(semaphore, timeout=60) == b"ran\n"
+
+
+def consul_semaphore(setup):
+    """One holder stays. The other is cut off, first with the default retries and then with more."""
+    turns = setup.write("turns", "")
+
+    def lock(name, agent, *flags):
+        return setup.cluster.start(name, setup.isolated(
+            setup.consul, "lock", f"-http-addr={setup.addresses[agent]}", "-n=2", *flags, "slots",
+            f"while echo {name} >>{turns}; do sleep 0.1; done"))
+
+    def runs(name):
+        return wait_for(lambda: name in turns.read_text().split(), 90)
+
+    steady = lock("steady", 1)
+    assert runs("steady")
+    for retries in 3, 10:
+        old, new = f"old{retries}", f"new{retries}"
+        former = lock(old, 0, f"-monitor-retry={retries}")
+        assert runs(old)
+        successor = lock(new, 1)
+        setup.cluster.cut()
+        assert runs(new)
+        setup.cluster.heal()
+        former.wait(60)
+        successor.terminate()
+        successor.wait(60)
+        lines = turns.read_text().split()
+        assert old not in lines[lines.index(new):] and steady.poll() is None
+        assert wait_for(lambda: setup.apis[0].call("PUT", "session/create").status == 200)
+        assert wait_for(lambda: setup.apis[0].get("session/list").status == 200)
+    steady.terminate()
+    steady.wait(60)
 
 
 def vault(setup):
@@ -214,7 +245,7 @@ def patroni(setup):
 
 def main(programs, consul, tools, *selected):
     consul, tools = os.path.abspath(consul), os.path.abspath(tools)
-    for part in consul_lock, vault, opentofu, patroni:
+    for part in consul_lock, consul_semaphore, vault, opentofu, patroni:
         if selected and part.__name__ not in selected:
             continue
         with Cluster(programs) as cluster:

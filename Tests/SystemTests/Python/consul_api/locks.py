@@ -13,17 +13,25 @@ import sys
 import time
 
 from consul_api.lock_contract import create, create_when_known, failures, operation, results, txn
+from harness.api import Api
 from harness.martlet import Martlet, run_scenario
 from harness.processes import wait_for
 from harness.relays import Cluster
 
 
-def hold(api, key, session):
-    """Acts as Go's lock does, and returns when the holder learned of its loss."""
+def hold(api, key, session, retries=5):
+    """Acts as Vault's lock does, and returns when the holder gave up. A key that ends in a slash is a semaphore."""
+    path, index, failed = f"kv/{key}?consistent" + "&recurse" * key.endswith("/"), 0, 0
     with contextlib.suppress(OSError, http.client.HTTPException):
-        response = api.get(f"kv/{key}?consistent")
-        while response.status == 200 and response.json[0].get("Session") == session:
-            response = api.get(f"kv/{key}?consistent&index={response.index}")
+        while True:
+            response = api.get(f"{path}&index={index}")
+            if response.status == 500 and failed < retries:
+                index, failed = 0, failed + 1
+                time.sleep(2)
+            elif response.status == 200 and response.json[0].get("Session") == session:
+                index, failed = response.index, 0
+            else:
+                break
     return time.monotonic()
 
 
@@ -51,10 +59,14 @@ def faults(cluster):
     unread = create(apis["killed"], Behavior="delete")
     assert apis["killed"].put(f"kv/unread?acquire={unread}") == b"true"
     survivor = create(apis["killed"], Checks=[], TTL="1h")
-    pool = concurrent.futures.ThreadPoolExecutor(6)
+    pool = concurrent.futures.ThreadPoolExecutor(10)
     losses = {name: pool.submit(hold, api, name, held[name]) for name, api in apis.items()}
+    assert apis["cut"].put(f"kv/slots/1?acquire={held['cut']}") == b"true"
+    losses["slot"] = pool.submit(hold, apis["cut"], "slots/", held["cut"])
+    losses["first error"] = pool.submit(hold, apis["cut"], "cut", held["cut"], retries=0)
     session = create(rival)
     gains = {name: pool.submit(contend, rival, name, session) for name in apis}
+    gains["slot"] = pool.submit(hold, rival, "slots/", held["cut"])
 
     leader = cluster.kill_leader()
     for name, api in apis.items():
@@ -62,10 +74,15 @@ def faults(cluster):
     assert not any(future.done() for future in [*losses.values(), *gains.values()])
 
     cluster.cut()
+    cut = time.monotonic()
     cluster.processes["frozen"].send_signal(signal.SIGSTOP)
     cluster.kill("killed")
-    for name in "cut", "killed":
-        assert losses[name].result(60) < gains[name].result(60), name
+    # The bounds are 5 s and 15 s. The rest is allowed for a busy machine.
+    assert losses["first error"].result(60) < cut + 9
+    for path in "kv/other", "kv/cut?index=1", "session/list":
+        assert b"no contact with the store's leader" in apis["cut"].get(path).body, path
+    for name in "cut", "slot", "killed":
+        assert losses[name].result(60) < cut + 20 < gains[name].result(60), name
     # A frozen agent cannot notify its client, whose writes are fenced instead.
     assert gains["frozen"].result(60)
     late_write = pool.submit(fenced_write, apis["frozen"], "frozen", held["frozen"])
@@ -96,7 +113,8 @@ def without_leader(cluster, api, members):
     assert stale.json == current.json and stale.headers["X-Consul-KnownLeader"] == "false"
     age = int(stale.headers["X-Consul-LastContact"]) / 1000
     assert sent - lost - 0.01 <= age <= time.monotonic() - began, age
-    assert [entry["Key"] for entry in api.get("kv/?recurse&stale").json] == ["cut", "data", "frozen", "killed"]
+    assert [entry["Key"] for entry in api.get("kv/?recurse&stale").json] == [
+        "cut", "data", "frozen", "killed", "slots/1"]
     cluster.start_member(members[0])
     assert wait_for(lambda: api.call("PUT", "kv/data", "new").status == 200)
     assert patient.result(30).json == api.get("kv/data").json
@@ -170,6 +188,39 @@ def watches(martlet):
         assert response.result(30).status == 200, key
 
 
+def ends(martlet):
+    """Who can end a session, who learns of it, and what its holders cost until then."""
+    a = martlet.start_agent("a", "--consul-api")
+    b, c = (martlet.start_agent(node, "--consul-api", "--consul-kv-prefix", "app/") for node in "bc")
+    session = create(a, Behavior="delete")
+    assert b.call("PUT", "session/destroy/" + session).status == 403
+    for api in a, b, c:
+        assert api.put("session/destroy/" + create(b)) == b"true"
+
+    def requests(method):
+        lines = Api(martlet.members["store"].port).get("/metrics").body.decode().splitlines()
+        return sum(float(line.split()[-1]) for line in lines
+                   if line.startswith("grpc_server_started_total") and f'"{method}"' in line)
+
+    def is_idle():
+        """Each of the three agents probes once a second."""
+        reads, probes = requests("Txn"), requests("Range")
+        return wait_for(lambda: requests("Range") > probes + 3) and requests("Txn") == reads
+
+    assert a.put(f"kv/app/1?acquire={session}") == b"true"
+    holder = a.block("kv/app/1", a.get("kv/app/1").index)
+    assert wait_for(is_idle) and not holder.done()
+
+    # The agent's lease ends although it has contact, as after an outage that is just too long.
+    martlet.kvctl("lease", "revoke", (martlet.directory / "a/state/lease").read_text().strip())
+    assert "Session" not in holder.result(30).json[0]
+    assert a.get("kv/app/?recurse&consistent").status == 500
+    for api, path in (a, "kv/app/?recurse"), (b, "kv/app/?recurse&consistent"), (b, "kv/app/1"):
+        assert api.get(path).json[0]["Session"] == session
+    assert b.get("session/info/" + session).json == []
+    assert [lock["state"] for lock in json.loads(martlet.kvctl("locks", "-w", "json").stdout)] == ["delayed"]
+
+
 def access(martlet):
     token = martlet.directory / "token"
     token.write_text("secret\n")
@@ -211,4 +262,4 @@ def access(martlet):
 
 
 if __name__ == "__main__":
-    run_scenario(faults, restarts, watches, access, kind=Cluster if sys.argv[1] == "faults" else Martlet)
+    run_scenario(faults, restarts, watches, ends, access, kind=Cluster if sys.argv[1] == "faults" else Martlet)

@@ -69,6 +69,7 @@ struct ExternalCatalog: Sendable {
         }
         var node = ExternalNode(name: name, record: record, instances: before)
         try node.apply(change.action)
+        let claimed: Set<String> = try newKeys(of: node.instances, in: view.known.directory)
         let batches: [[Etcd.RequestOp]] = batches(from: before, to: node.instances)
         guard node.record != record || batches.contains(where: { !$0.isEmpty }) else { return true }
         // The record changes last, so that a request that fails halfway can be repeated.
@@ -77,6 +78,11 @@ struct ExternalCatalog: Sendable {
             let next: NodeRecord? = index == batches.count - 1 ? node.record : record ?? node.record
             var request = Etcd.TxnRequest()
             request.compare = [.unchanged(Array(key.utf8), since: revision)]
+            request.compare += operations.map {
+                Array($0.requestPut.key) + $0.requestDeleteRange.key
+            }
+            .filter { claimed.contains(String(decoding: $0, as: UTF8.self)) }
+            .map { .unchanged($0, since: 0) }
             request.success =
                 [next.map { .put(Array(key.utf8), $0.bytes) } ?? .deletion(.key(key))] + operations
             let response: Etcd.TxnResponse
@@ -87,6 +93,28 @@ struct ExternalCatalog: Sendable {
             revision = response.header.revision
         }
         return true
+    }
+
+    /// The keys of the instances that are new. `ID@NODE` can also be the plain ID of another node's
+    /// instance, which must not be overwritten.
+    private func newKeys(of instances: [ServiceInstance], in directory: ServiceDirectory)
+        throws(ConsulError) -> Set<String>
+    {
+        var new: Set<String> = []
+        for instance in instances {
+            let stored: [ServiceInstance] = directory.instances(
+                of: instance.service, id: instance.id)
+            if stored.contains(where: { $0.node == instance.node }) { continue }
+            let own: [String] = [true, false].map {
+                keys.key(service: instance.service, id: instance.id, isInService: $0)
+            }
+            guard stored.isEmpty, own.allSatisfy({ directory.fault(of: $0) == nil }) else {
+                throw ConsulError(
+                    .conflict, "another instance has the key \(own[0]); use another service ID")
+            }
+            new.formUnion(own)
+        }
+        return new
     }
 
     /// The writes of the instances that differ, in at least one batch. An instance's two keys are in

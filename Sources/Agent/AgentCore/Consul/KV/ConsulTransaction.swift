@@ -11,9 +11,6 @@ import KVClient
 ///
 /// An outcome without writes needs no commit: the keys were read at one revision, and a session
 /// that is alive at a later read was alive then.
-///
-/// A guess of the keys can replace the first read. Its commit requires that every key is as
-/// guessed, and no other outcome rests on a guess.
 struct ConsulTransaction {
     /// What the caller must do next.
     enum Step {
@@ -36,7 +33,7 @@ struct ConsulTransaction {
         case reading
         case granting(seconds: Int64)
         case settling
-        case committing(KVEvaluation, writes: [Etcd.RequestOp])
+        case committing(KVEvaluation)
     }
 
     /// The keys that all `get-tree` operations can return, in equal shares.
@@ -69,16 +66,6 @@ struct ConsulTransaction {
         (self.operations, self.exposed) = (operations, exposed)
         self.likelyAgent = likelyAgent.map(ConsulKeys.agent)
         families = [[], ConsulKeys.flags] + (readsLocks ? [ConsulKeys.locks] : [])
-    }
-
-    /// The single keys as the transaction has left them, for later guesses.
-    var knownKeys: RecentKeys.Known {
-        RecentKeys.Known(uniqueKeysWithValues: requested.lazy.map { ($0, stored[$0]) })
-    }
-
-    /// - Parameter guess: those of the keys that probably exist; nil if any is unknown.
-    mutating func start(guessing guess: (Set<[UInt8]>) -> [Etcd.KeyValue]?) -> Step {
-        commitGuess(guess) ?? start()
     }
 
     mutating func start() -> Step {
@@ -115,10 +102,9 @@ struct ConsulTransaction {
         case .settling:
             unsettled = unsettled.dropFirst(Self.maxSettledPerCommit)
             return unsettled.isEmpty ? start() : settle()
-        case .committing(let evaluation, let writes):
+        case .committing(let evaluation):
             let final: KVEvaluation =
                 trees.isEmpty ? evaluation : withTrees(of: response)
-            stored.apply(writes, at: response.header.revision)
             return succeed(final, at: response.header.revision)
         }
     }
@@ -183,7 +169,9 @@ struct ConsulTransaction {
     /// The leases are granted after the holders have ended, so no delay is too short.
     private mutating func settle() -> Step {
         let batch: [KVEntry] = Array(unsettled.prefix(Self.maxSettledPerCommit))
-        let delays: [Int64] = batch.map { KVCommit.delaySeconds(of: $0, on: stored) }
+        let delays: [Int64] = batch.map { KVCommit.seconds(after: $0, on: stored) }.flatMap {
+            [$0.delay, $0.grace]
+        }
         if let seconds = delays.first(where: { $0 > 0 && leases[$0] == nil }) {
             phase = .granting(seconds: seconds)
             return .grant(seconds: seconds)
@@ -202,27 +190,9 @@ struct ConsulTransaction {
         let commit: KVCommit = KVCommit(
             evaluation, on: stored, exposed: exposed, families: families)
         guard !commit.writes.isEmpty else { return succeed(evaluation, at: 0) }
-        phase = .committing(evaluation, writes: commit.writes)
+        phase = .committing(evaluation)
         // No condition can detect a deletion in a range, so the commit reads the trees again.
         return send(treeReads(limit: 0) + commit.writes, if: commit.guards)
-    }
-
-    /// Nil unless the guessed keys lead straight to a commit.
-    private mutating func commitGuess(_ guess: (Set<[UInt8]>) -> [Etcd.KeyValue]?) -> Step? {
-        guard !operations.contains(where: \.verb.isTree), operations.contains(where: \.verb.writes)
-        else { return nil }
-        var (missing, ended): (Set<[UInt8]>, [KVEntry]) = (namedKeys, [])
-        while !missing.isEmpty {
-            guard let pairs = guess(missing) else { return nil }
-            stored.add(pairs)
-            requested.formUnion(missing)
-            (missing, ended) = liveness
-        }
-        guard ended.isEmpty, requested.count <= Etcd.TxnRequest.maxOperations / 2,
-            case .send(var request) = evaluate()
-        else { return nil }
-        request.compare = requested.map(stored.unchanged)
-        return .send(request)
     }
 
     /// The evaluation with the trees as they were at the commit. Only its results can differ.

@@ -34,7 +34,7 @@ struct ExposedKeys: Sendable {
     /// Keys with a leading slash belong to etcd's clients, and `martlet/` to the cluster.
     private static let alwaysHidden: [String] = ["/", "martlet/"]
 
-    private let allowed: [[UInt8]]
+    let allowed: [[UInt8]]
     private let hidden: [[UInt8]]
 
     init(allowed: [String], hidden: [String]) {

@@ -3,10 +3,10 @@ import KVClient
 
 /// The guarded writes that take the store from the keys that were read to their next state.
 struct KVCommit {
-    /// After its agent's lease has expired, a lock stays unavailable at least this long, whatever
-    /// the agent's `--ttl`. That covers a late response to the holder, and the failure of its next
-    /// query.
-    static let agentLossDelaySeconds: Int64 = 2 * StoreContact.limitSeconds
+    /// How long a key shows a holder whose session has ended with its agent. That outlasts
+    /// `StoreContact.limitSeconds` and five retries at intervals of two seconds. A lock delay alone
+    /// would not do, because a semaphore's slot is free as soon as its key has no session.
+    static let graceSeconds: Int64 = 20
 
     private(set) var guards: [Etcd.Compare] = []
     private(set) var writes: [Etcd.RequestOp] = []
@@ -56,36 +56,50 @@ struct KVCommit {
             writes.append(.deletion(.key(ConsulKeys.flags + key)))
         }
         // A plain write is not guarded against a change of the holder, so it leaves the record.
-        if new.lock != LockRecord(holder: old?.lock.holder) {
+        // The exception is a holder that deletes the key: see `KVEvaluation.set`.
+        if new.lock != LockRecord(holder: old?.lock.holder) || new.lock.holder?.deletesKey == true {
             writes.append(.put(ConsulKeys.locks + key, new.lock.bytes))
         }
     }
 
-    /// Ends the locks of sessions that have ended, and starts their delays at the same revision.
+    /// Ends the locks of sessions that have ended, or starts their grace period. Their delays start at
+    /// the same revision.
     ///
     /// A release leaves the key itself alone, so it keeps its flags and no validation rule applies.
     ///
-    /// - Parameter leases: a new lease for each `delaySeconds` of the entries.
+    /// - Parameter leases: a new lease for each of the entries' `seconds`.
     init(settling entries: [KVEntry], on stored: StoredKeys, leases: [Int64: Int64]) {
+        var graceWrite: Etcd.RequestOp?
         for entry in entries {
+            let (delay, grace): (Int64, Int64) = Self.seconds(after: entry, on: stored)
             let key: [UInt8] = Array(entry.pair.key)
             guards += [key, ConsulKeys.locks + key].map(stored.unchanged)
-            if entry.lock.holder?.deletesKey == true {
+            if let lease = leases[grace] {
+                let name: String = "grace-" + String(lease, radix: 16)
+                var lock: LockRecord = entry.lock
+                lock.holder?.grace = name
+                writes.append(.put(ConsulKeys.locks + key, lock.bytes))
+                graceWrite = .put(ConsulKeys.agent(name), [], lease: lease)
+            } else if entry.lock.holder?.deletesKey == true {
                 writes += [[], ConsulKeys.flags, ConsulKeys.locks].map { .deletion(.key($0 + key)) }
             } else {
                 writes.append(
                     .put(ConsulKeys.locks + key, LockRecord(index: entry.lock.index).bytes))
             }
-            if let lease = leases[Self.delaySeconds(of: entry, on: stored)] {
+            if let lease = leases[delay] {
                 writes.append(.put(ConsulKeys.delays + key, [], lease: lease))
             }
         }
+        if let graceWrite { writes.append(graceWrite) }
     }
 
-    /// The lock delay that follows the end of an entry's holder.
-    static func delaySeconds(of entry: KVEntry, on stored: StoredKeys) -> Int64 {
-        guard let holder = entry.lock.holder else { return 0 }
+    /// The lock delay and the grace period that start when an entry is settled. The delay covers the
+    /// grace period, because a deletion of the key removes its holder.
+    static func seconds(after entry: KVEntry, on stored: StoredKeys) -> (delay: Int64, grace: Int64)
+    {
+        guard let holder = entry.lock.owner else { return (0, 0) }
         let hasLostAgent: Bool = holder.agent.map { stored[ConsulKeys.agent($0)] == nil } ?? false
-        return max(holder.delaySeconds, hasLostAgent ? agentLossDelaySeconds : 0)
+        let grace: Int64 = hasLostAgent ? graceSeconds : 0
+        return (max(holder.delaySeconds, grace), grace)
     }
 }

@@ -41,23 +41,6 @@ struct StoredKeys: Sendable {
         for pair in found { pairs[Array(pair.key)] = pair }
     }
 
-    /// Applies the puts and the deletions of single keys that the store has committed.
-    mutating func apply(_ writes: [Etcd.RequestOp], at revision: Int64) {
-        for write in writes {
-            switch write.request {
-            case .requestPut(let put):
-                let key: [UInt8] = Array(put.key)
-                var pair: Etcd.KeyValue = Etcd.KeyValue()
-                (pair.key, pair.value, pair.modRevision) = (put.key, put.value, revision)
-                pair.createRevision = pairs[key]?.createRevision ?? revision
-                pairs[key] = pair
-            case .requestDeleteRange(let deletion) where deletion.rangeEnd.isEmpty:
-                pairs[Array(deletion.key)] = nil
-            default: break
-            }
-        }
-    }
-
     func entry(_ key: [UInt8]) -> KVEntry? { pairs[key].map(entry) }
 
     /// Joins a key with its flags and its lock.

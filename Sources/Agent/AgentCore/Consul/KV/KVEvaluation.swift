@@ -5,8 +5,8 @@ import KVClient
 
 /// Applies a transaction's operations in order to the keys that were read, as Consul would.
 ///
-/// Every lock in those keys must have a live holder. The messages are part of Consul's API: Patroni
-/// and Vault match on them.
+/// Every lock in those keys must be settled. The messages are part of Consul's API: Patroni and
+/// Vault match on them.
 struct KVEvaluation {
     /// An entry in the response.
     struct Result: Equatable, Sendable {
@@ -74,12 +74,12 @@ struct KVEvaluation {
             observed.insert(key)
         }
         switch operation.verb {
-        case .set: write(operation, LockRecord(holder: current?.lock.holder))
+        case .set: set(operation, heldBy: current?.lock.holder)
         case .cas:
             guard operation.index == current?.pair.modRevision ?? 0 else {
                 throw KVFailure(message: "failed to set key \(name), index is stale")
             }
-            write(operation, LockRecord(holder: current?.lock.holder))
+            set(operation, heldBy: current?.lock.holder)
         case .lock: try lock(operation, current?.lock ?? LockRecord())
         case .unlock: try unlock(operation, current?.lock ?? LockRecord())
         case .get:
@@ -112,6 +112,18 @@ struct KVEvaluation {
         return KVEntry(pair: pair)
     }
 
+    /// A write that keeps the holder. The session's end deletes it only if the commit proves that
+    /// the session was still alive.
+    private mutating func set(_ operation: KVOperation, heldBy holder: LockRecord.Holder?) {
+        var lock: LockRecord = LockRecord(holder: holder)
+        if let holder, holder.deletesKey {
+            observed.insert(operation.key)
+            conditions.formUnion(holder.livenessKeys)
+            lock.holder?.deletesKey = holder.grace == nil
+        }
+        write(operation, lock)
+    }
+
     private mutating func write(_ operation: KVOperation, _ lock: LockRecord) {
         let current: KVEntry? = entries[operation.key] ?? nil
         var next: KVEntry = current ?? Self.emptyEntry(operation.key)
@@ -141,9 +153,10 @@ struct KVEvaluation {
 
     private mutating func lock(_ operation: KVOperation, _ lock: LockRecord) throws(KVFailure) {
         guard !operation.session.isEmpty else { throw Self.missingSession }
-        guard let id = SessionID.canonical(operation.session) else {
-            throw KVFailure(message: SessionID.problem, isError: true)
+        if let problem = SessionID.problem(operation.session) {
+            throw KVFailure(message: problem, isError: true)
         }
+        let id: String = operation.session.lowercased()
         guard let holder = stored[ConsulKeys.session(id)].map({ SessionRecord($0).holder }),
             stored.isAlive(holder)
         else { throw KVFailure(message: "invalid session \"\(operation.session)\"", isError: true) }
@@ -158,7 +171,7 @@ struct KVEvaluation {
 
     private mutating func unlock(_ operation: KVOperation, _ lock: LockRecord) throws(KVFailure) {
         guard !operation.session.isEmpty else { throw Self.missingSession }
-        guard let holder = lock.holder, holder.session == operation.session.lowercased() else {
+        guard let holder = lock.owner, holder.session == operation.session.lowercased() else {
             throw KVFailure(
                 message: "failed to unlock key \(operation.quotedKey), "
                     + "lock isn't held, or is held by another session")
@@ -194,7 +207,7 @@ struct KVEvaluation {
             throw KVFailure(
                 message: "failed to check session, key \(operation.quotedKey) doesn't exist")
         }
-        let session: String = current.lock.holder?.session ?? ""
+        let session: String = current.lock.owner?.session ?? ""
         guard session == operation.session.lowercased() else {
             throw KVFailure(
                 message: "failed session check for key \(operation.quotedKey), "

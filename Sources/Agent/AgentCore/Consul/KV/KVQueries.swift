@@ -14,8 +14,6 @@ actor KVQueries {
         let staleness: TimeAmount?
         /// Taken before the read, so that no later change is missed.
         fileprivate let nextChange: ChangeSignal
-        /// Set for a result with a lock's holder: when it stops being evidence of that.
-        fileprivate let expiry: NIODeadline?
     }
 
     private struct Query: Hashable {
@@ -32,21 +30,11 @@ actor KVQueries {
         init(after: ChangeSignal?) { self.after = after }
     }
 
-    /// The waiting queries whose result changes when a session or an agent ends.
-    private struct Dependents {
-        var count: Int = 0
-        var keys: Set<[UInt8]> = []
-        var isPolled: Bool = false
-    }
-
     private static let probeInterval: Duration = .seconds(1)
     private static let failedProbeInterval: Duration = .milliseconds(200)
     private static let probeTimeout: TimeAmount = .seconds(2)
-    /// A watch on a failed member stays silent for seconds, which is too long for a lock's
-    /// holder. So results with a holder are also read again after each probe, unless they are
-    /// larger than this.
-    private static let maxPolledEntries: Int = 256
-    private static let maxPolledBytes: Int = 2 << 20
+    /// Further reads wait in the agent, so that the probe never queues behind a crowd of them.
+    private static let maxConcurrentReads: Int = 128
     /// How long a `?stale` read waits for a leader.
     private static let leaderWait: Duration = .seconds(1)
     private static let livenessIntervals: [ExposedKeys.Interval] = [
@@ -65,7 +53,12 @@ actor KVQueries {
     private var index: KVIndex
     private var signals: ChangeSignals<KVSelection> = ChangeSignals()
     private var reads: [Query: SharedRead] = [:]
-    private var dependents: [KVSelection: Dependents] = [:]
+    private var readCount: Int = 0
+    private var queuedReads: [CheckedContinuation<Void, Never>] = []
+    /// The waiting queries, by the keys of the sessions and agents whose end changes their result.
+    private var dependents: CountedIndex<[UInt8], KVSelection> = CountedIndex()
+    /// Whether a query has been served without a leader since the last successful probe.
+    private var hasServedStale: Bool = false
     /// The revision at which a session or an agent was last seen to end.
     private var lastEndRevision: Int64 = 0
     private var contact: StoreContact = StoreContact()
@@ -86,9 +79,8 @@ actor KVQueries {
         _ selection: KVSelection, _ options: BlockingOptions, allowsStale: Bool
     ) async throws(ConsulError) -> Reading {
         let query: Query = Query(selection: selection, allowsStale: allowsStale)
-        guard options.index > 0 else { return try await read(query) }
-        let start: NIODeadline = .now()
-        var reading: Reading = try await read(query, after: nil, since: start)
+        var reading: Reading = try await read(query, after: nil)
+        guard options.index > 0 else { return reading }
         // An index that is ahead of the store comes from another cluster.
         while options.index <= reading.snapshot.revision {
             // Patroni compares a key's `ModifyIndex` with the index of the response.
@@ -107,8 +99,7 @@ actor KVQueries {
             await wait(after: reading, selection, options)
             guard !Task.isCancelled else { break }
             let signal: ChangeSignal = reading.nextChange
-            reading = try await read(
-                query, after: signal.hasFired ? signal : nil, since: start, expiry: reading.expiry)
+            reading = try await read(query, after: signal.hasFired ? signal : nil)
         }
         return reading
     }
@@ -135,11 +126,7 @@ actor KVQueries {
         let snapshot: KVSnapshot = reading.snapshot
         let livenessKeys: Set<[UInt8]> = snapshot.livenessKeys
         let isDependent: Bool = !livenessKeys.isEmpty || selection.kind == .sessions
-        if isDependent {
-            dependents[selection, default: Dependents()].count += 1
-            dependents[selection]?.keys = livenessKeys
-            dependents[selection]?.isPolled = Self.isPolled(snapshot)
-        }
+        for key in livenessKeys { dependents.count(selection, under: key, 1) }
         let membership: KVWatches.Membership = await watches.join(
             keys: store.intervals(of: selection),
             reserved: isDependent ? Self.livenessIntervals : [], after: snapshot.revision
@@ -150,23 +137,14 @@ actor KVQueries {
         if mayHaveMissed, reading.staleness == nil { signals.fire(selection) }
         await waitAsSubscriber(after: reading, selection, options)
         await watches.leave(membership)
-        guard isDependent else { return }
-        dependents[selection]?.count -= 1
-        if dependents[selection]?.count == 0 { dependents[selection] = nil }
-    }
-
-    private static func isPolled(_ snapshot: KVSnapshot) -> Bool {
-        snapshot.entries.count <= maxPolledEntries
-            && snapshot.entries.contains { $0.lock.holder != nil }
-            && snapshot.entries.reduce(0) { $0 + $1.pair.value.count } <= maxPolledBytes
+        for key in livenessKeys { dependents.count(selection, under: key, -1) }
     }
 
     private func waitAsSubscriber(
         after reading: Reading, _ selection: KVSelection, _ options: BlockingOptions
     ) async {
         let wait: @Sendable () async -> Void = {
-            await reading.nextChange.wait(
-                until: min(options.deadline, reading.expiry ?? .distantFuture))
+            await reading.nextChange.wait(until: options.deadline)
         }
         // An operator would wait in vain for a client to apply a staged key that is hidden from it.
         guard let subscriptions,
@@ -195,14 +173,13 @@ actor KVQueries {
             snapshot = confirmed
             contact.confirm(sent: sent, revision: snapshot.revision)
         } else {
+            hasServedStale = true
             snapshot = try await store.readStale(selection, as: subscriber)
             staleness = contact.staleness(of: snapshot.revision, at: .now()) ?? .nanoseconds(.max)
         }
         return Reading(
             snapshot: snapshot, index: index.index(of: snapshot, selection), staleness: staleness,
-            nextChange: nextChange,
-            expiry: !query.allowsStale && Self.isPolled(snapshot)
-                ? StoreContact.deadline(forLockReadAt: sent) : nil)
+            nextChange: nextChange)
     }
 
     /// Whether a linearizable read is likely to succeed soon.
@@ -216,25 +193,44 @@ actor KVQueries {
         }
     }
 
-    /// Reads for a blocking query, which fails as soon as the agent has lost the store.
-    private func read(
-        _ query: Query, after signal: ChangeSignal?, since start: NIODeadline,
-        expiry: NIODeadline? = nil
-    ) async throws(ConsulError) -> Reading {
+    /// Reads for a query, which fails as soon as the agent has lost the store.
+    private func read(_ query: Query, after signal: ChangeSignal?) async throws(ConsulError)
+        -> Reading
+    {
         var shared: SharedRead?
         while true {
+            if !query.allowsStale { try checkContact() }
             if let result = shared?.result { return try result.get() }
-            let deadline =
-                query.allowsStale ? .distantFuture : expiry ?? contact.deadline(since: start)
-            guard .now() < deadline, !Task.isCancelled else {
-                throw ConsulError(
-                    .internalServerError,
-                    "no contact with the store's leader for \(StoreContact.limitSeconds) s; "
-                        + "retry, or read with ?stale" + (probeError.map { ": \($0)" } ?? ""))
+            guard !Task.isCancelled else {
+                throw ConsulError(.internalServerError, "the request was cancelled")
             }
             shared = shared ?? share(query, after: signal)
-            await shared?.finished.wait(until: deadline)
+            await shared?.finished.wait(
+                until: query.allowsStale ? .distantFuture : contact.deadline)
         }
+    }
+
+    private func checkContact() throws(ConsulError) {
+        guard .now() >= contact.deadline else { return }
+        throw ConsulError(
+            .internalServerError,
+            "no contact with the store's leader for \(StoreContact.limitSeconds) s; "
+                + "retry, or read with ?stale" + (probeError.map { ": \($0)" } ?? ""))
+    }
+
+    private func readInTurn(_ query: Query) async throws(ConsulError) -> Reading {
+        // During an outage, these must not wait behind reads that hang.
+        if query.allowsStale, probeError != nil { return try await read(query) }
+        readCount += 1
+        if readCount > Self.maxConcurrentReads {
+            await withCheckedContinuation { queuedReads.append($0) }
+        }
+        defer {
+            readCount -= 1
+            if !queuedReads.isEmpty { queuedReads.removeFirst().resume() }
+        }
+        if !query.allowsStale { try checkContact() }
+        return try await read(query)
     }
 
     private func share(_ query: Query, after signal: ChangeSignal?) -> SharedRead {
@@ -243,7 +239,7 @@ actor KVQueries {
         if signal != nil { reads[query] = shared }
         Task {
             do throws(ConsulError) {
-                shared.result = .success(try await read(query))
+                shared.result = .success(try await readInTurn(query))
             } catch {
                 shared.result = .failure(error)
             }
@@ -285,9 +281,7 @@ actor KVQueries {
         guard !isSession, !key.starts(with: ConsulKeys.agents) else {
             guard event.type == .delete else { return }
             lastEndRevision = max(lastEndRevision, event.kv.modRevision)
-            for (selection, waiting) in dependents where waiting.keys.contains(key) {
-                signals.fire(selection)
-            }
+            for selection in dependents[key] { signals.fire(selection) }
             return
         }
         switch Rollout.Place(key) {
@@ -315,34 +309,36 @@ actor KVQueries {
 
     /// Probes the store, and wakes the queries when it is lost, regained or replaced.
     private func keepContact() async {
-        var clusterID: UInt64?
+        var last: Etcd.ResponseHeader?
         var nextLoss: NIODeadline = .now()
         var pause: Duration = .zero
         while (try? await Task.sleep(for: pause)) != nil {
             let sent: NIODeadline = .now()
-            if probeError != nil, sent >= max(contact.deadline(), nextLoss) {
+            if probeError != nil, sent >= max(contact.deadline, nextLoss) {
                 // Queries with `?stale` go on, and find out whether a member is left.
                 nextLoss = sent + .seconds(StoreContact.limitSeconds)
                 signals.fireAll()
             }
             // Probes and pauses end with the deadline, so that queries fail on time.
-            let loss: NIODeadline = max(contact.deadline(), nextLoss)
+            let loss: NIODeadline = max(contact.deadline, nextLoss)
             let left: TimeAmount = loss - sent
             do throws(KVClientError) {
                 let header: Etcd.ResponseHeader? = try await store.client.confirmLeader(
                     reading: probedKey,
                     timeout: Duration(
                         left > .zero ? min(left, Self.probeTimeout) : Self.probeTimeout))
-                let isReplaced: Bool =
-                    header.map { $0.clusterID != clusterID ?? $0.clusterID } ?? false
-                if isReplaced { await forgetCluster() }
-                if isReplaced || probeError != nil { signals.fireAll() }
-                (clusterID, probeError) = (header?.clusterID ?? clusterID, nil)
-                contact.confirm(sent: sent, revision: header?.revision ?? .max)
-                for (selection, waiting) in dependents where waiting.isPolled {
-                    signals.fire(selection)
+                if let header, let last,
+                    (header.clusterID, header.memberID) != (last.clusterID, last.memberID)
+                {
+                    if header.clusterID != last.clusterID { forgetCluster() }
+                    // A probe vouches only for the watches on its own member.
+                    await watches.cancelAll()
+                    signals.fireAll()
                 }
-                pause = Self.probeInterval
+                if hasServedStale { signals.fireAll() }
+                (last, probeError, hasServedStale) = (header ?? last, nil, false)
+                contact.confirm(sent: sent, revision: header?.revision ?? .max)
+                pause = max(Self.probeInterval - Duration(NIODeadline.now() - sent), .zero)
             } catch {
                 probeError = error
                 pause = min(Self.failedProbeInterval, Duration(max(loss - .now(), .zero)))
@@ -352,10 +348,9 @@ actor KVQueries {
     }
 
     /// After a restore, the revisions of the previous cluster mean nothing.
-    private func forgetCluster() async {
+    private func forgetCluster() {
         index.reset()
         (contact, lastEndRevision) = (StoreContact(), 0)
-        await watches.cancelAll()
     }
 }
 

@@ -25,7 +25,10 @@ struct KVRoutes: Sendable {
         guard isRead else { return try await write(request, selection) }
         let reading = try await queries.query(
             selection, BlockingOptions(request), allowsStale: request.has("stale"))
-        return Self.response(reading.snapshot, selection, request).indexed(reading)
+        var snapshot: KVSnapshot = reading.snapshot
+        try snapshot.revealEnds(
+            on: sessions.node, kind: kind, isConsistent: request.has("consistent"))
+        return Self.response(snapshot, selection, request).indexed(reading)
     }
 
     private func checkExposed(_ selection: KVSelection) throws(ConsulError) {

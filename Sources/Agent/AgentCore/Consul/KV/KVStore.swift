@@ -35,6 +35,27 @@ struct KVSnapshot: Sendable {
         livenessKeys = Set(entries.flatMap { $0.lock.holder?.livenessKeys ?? [] })
     }
 
+    /// Tells the clients on a node that their sessions have ended with its agent. They would
+    /// otherwise see themselves as holders until the moment at which their successors start.
+    ///
+    /// A single key can lose its holder, because its delay protects it. In a tree, that would free
+    /// a semaphore's slot, so the holders' queries fail instead. Contenders omit `?consistent`.
+    mutating func revealEnds(on node: String, kind: KVSelection.Kind, isConsistent: Bool)
+        throws(ConsulError)
+    {
+        for position in entries.indices {
+            guard let holder = entries[position].lock.holder, holder.grace != nil,
+                holder.node?.lowercased() == node.lowercased()
+            else { continue }
+            if kind == .key { entries[position].lock.holder = nil }
+            guard kind == .tree, isConsistent else { continue }
+            throw ConsulError(
+                .internalServerError,
+                "the session \(holder.session) has ended with this agent's lease; stop using its "
+                    + "locks, and retry in \(KVCommit.graceSeconds) s")
+        }
+    }
+
     /// Replaces stable values with staged ones. These have no flags, as after their promotion.
     mutating func overlay(_ values: StagedValues) {
         guard !values.pairs.isEmpty else { return }
@@ -69,7 +90,6 @@ struct KVStore: Sendable {
 
     let client: KVClient
     let exposed: ExposedKeys
-    let recent: RecentKeys = RecentKeys()
 
     /// The exposed keys of a selection.
     func intervals(of selection: KVSelection) -> [ExposedKeys.Interval] {
@@ -260,15 +280,13 @@ struct KVStore: Sendable {
         -> ConsulTransaction.Outcome
     {
         var transaction: ConsulTransaction = initial
-        var step: ConsulTransaction.Step = transaction.start { recent.recall($0) }
+        var step: ConsulTransaction.Step = transaction.start()
         while true {
             switch step {
             case .send(let request): step = transaction.received(try await client.txn(request))
             case .grant(let seconds):
                 step = transaction.granted(try await client.leaseGrant(ttlSeconds: seconds).id)
-            case .finish(let outcome):
-                recent.remember(transaction.knownKeys)
-                return outcome
+            case .finish(let outcome): return outcome
             }
         }
     }

@@ -13,8 +13,11 @@ struct StoreContact {
     private static let historyInterval: TimeAmount = .seconds(1)
     private static let maxHistoryCount: Int = 64
 
+    private let start: NIODeadline
     private var latest: Confirmation?
     private var history: [Confirmation] = []
+
+    init(start: NIODeadline = .now()) { self.start = start }
 
     mutating func confirm(sent: NIODeadline, revision: Int64) {
         guard sent > latest?.sent ?? .distantPast else { return }
@@ -23,16 +26,8 @@ struct StoreContact {
         history = history.suffix(Self.maxHistoryCount - 1) + [(sent, revision)]
     }
 
-    /// When a query that began at `start` fails, unless there is more contact.
-    func deadline(since start: NIODeadline = .distantPast) -> NIODeadline {
-        max(latest?.sent ?? start, start) + .seconds(Self.limitSeconds)
-    }
-
-    /// When a query fails whose result has a lock's holder, unless it has been read again. Other
-    /// contact does not show that the lock is still held.
-    static func deadline(forLockReadAt sent: NIODeadline) -> NIODeadline {
-        sent + .seconds(limitSeconds)
-    }
+    /// From then on all queries fail, waiting or new, unless there is more contact.
+    var deadline: NIODeadline { (latest?.sent ?? start) + .seconds(Self.limitSeconds) }
 
     /// How old a member's state at this revision can be; nil if the agent cannot tell.
     func staleness(of revision: Int64, at now: NIODeadline) -> TimeAmount? {

@@ -61,6 +61,11 @@ struct RegistrationBody {
                 if normalized(member.name) == "meta", case .object = member.node.value {
                     return member
                 }
+                // An empty object asks for a sidecar with default settings.
+                if normalized(member.name) == "sidecarservice", case .object = member.node.value {
+                    return FileNode.Member(
+                        name: member.name, node: FileNode(line: node.line, value: .text("true")))
+                }
                 return pruned(member.node).map { FileNode.Member(name: member.name, node: $0) }
             }
             return kept.isEmpty ? nil : FileNode(line: node.line, value: .object(kept))

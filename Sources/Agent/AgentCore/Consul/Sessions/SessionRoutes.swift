@@ -44,10 +44,10 @@ struct SessionRoutes: Sendable {
 
     private static func id(_ text: String) throws(ConsulError) -> String {
         guard !text.isEmpty else { throw ConsulError(.badRequest, "Missing session") }
-        guard let id = SessionID.canonical(text) else {
-            throw ConsulError(.internalServerError, SessionID.problem)
+        if let problem = SessionID.problem(text) {
+            throw ConsulError(.internalServerError, problem)
         }
-        return id
+        return text.lowercased()
     }
 
     private func read(

@@ -54,6 +54,7 @@ final class SessionStore: Sendable {
     func create(_ body: SessionBody) async throws(ConsulError) {
         try await checkCount()
         var record: SessionRecord = body.record
+        record.prefixes = keys.exposed.allowed.map { String(decoding: $0, as: UTF8.self) }
         var nodeLease: Int64 = 0
         if body.endsWithAgent || !isOwn(node: record.node) {
             nodeLease = try await agentLease(of: record.node)
@@ -144,10 +145,25 @@ final class SessionStore: Sendable {
     func destroy(_ id: String) async throws(ConsulError) {
         let held: [[UInt8]] = try await ConsulError.onStore {
             guard let pair = try await client.get(ConsulKeys.session(id)) else { return [] }
+            try checkScope(of: SessionRecord(pair))
             try await remove(pair)
             return try await locks(of: id, since: pair.createRevision)
         }
         try await keys.settle(held)
+    }
+
+    /// The end of another node's session must not release or delete keys that this agent cannot
+    /// reach. Its user may be unable to read their locks, so the prefixes decide.
+    private func checkScope(of session: SessionRecord) throws(ConsulError) {
+        let isCovered: Bool = (session.prefixes.isEmpty ? [""] : session.prefixes).allSatisfy {
+            keys.exposed.allowed.contains(where: $0.utf8.starts)
+        }
+        guard isCovered || isOwn(node: session.node) else {
+            throw ConsulError(
+                .forbidden,
+                "Permission denied: the session can hold keys outside of this agent's "
+                    + "--consul-kv-prefix; destroy it through the agent that created it")
+        }
     }
 
     /// Deletes a session's key, and its lease if it has one.

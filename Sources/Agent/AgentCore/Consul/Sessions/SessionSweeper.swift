@@ -8,7 +8,7 @@ import Logging
 struct SessionSweeper: Sendable {
     private static let minInterval: Duration = .seconds(5)
     /// The pause after a sweep, as a multiple of its duration.
-    private static let pauseFactor: Int = 20
+    private static let pauseFactor: Int = 50
     /// For an agent whose user has no permission for sessions.
     private static let deniedInterval: Duration = .seconds(300)
     private static let pageSize: Int64 = 500
