@@ -53,6 +53,7 @@ extension Store {
         }
     }
 
+    /// Returns nil, with nothing changed, if the entry exceeds `keyLimit`.
     private mutating func perform(
         _ envelope: Envelope, term: UInt64, _ bounds: RangeBounds, _ keyLimit: Int
     ) throws(EtcdError) -> ApplyResult.Outcome? {
@@ -62,172 +63,114 @@ extension Store {
         if mayBeRecorded, evictsChangeRecords(moreThan: keyLimit, envelope.entry) { return nil }
         let rights = isAuthEnabled ? try permissions(of: envelope) : nil
         switch kind {
-        case .noop:
-            return .noop
+        case .noop: return .noop
         case .put:
             let request = try decoding { () throws(WireError) in try PutRequest(decoding: body) }
             if extensionState.hasRules { try checkRules(of: envelope.entry, request, rights) }
             return .put(try applyPut(request, rights))
-        case .deleteRange:
-            let request = try decoding { () throws(WireError) in
-                try DeleteRangeRequest(decoding: body)
-            }
-            try RequestValidation.check(request)
-            try rights?.check(request)
-            if let rights, appliesIndirectPermissions { try checkIndirect(request, rights) }
-            guard visits(keyCount(request.key, request.rangeEnd), within: keyLimit) else {
-                return nil
-            }
-            var budget = ResponseBudget(bounds)
-            defer { finishRevision() }
-            return deleteRange(request, &budget).map { .deleteRange($0) }
-                ?? .largeDeletion(LargeRange(request, revision: revision, includedChanges: 0))
-        case .txn:
-            let request = try decoding { () throws(WireError) in try TxnRequest(decoding: body) }
-            guard visits(keyCount(of: request), within: keyLimit) else { return nil }
-            if extensionState.hasRules { try checkRules(of: envelope.entry, request, rights) }
-            return .txn(try applyTxn(request, rights, bounds))
-        case .confirmedCommit:
-            let request = try decoding { () throws(WireError) in
-                try LeaseTransaction(decoding: body)
-            }
-            guard visits(keyCount(ofConfirmedCommit: request), within: keyLimit) else { return nil }
-            let outcome = try applyConfirmedCommit(request, by: envelope.entry, rights, bounds)
-            combine(kind, body)
-            return .txn(outcome)
-        case .will:
-            let request = try decoding { () throws(WireError) in
-                try LeaseTransaction(decoding: body)
-            }
-            try applyWill(request, by: envelope.entry, rights)
-            combine(kind, body)
-            return .will(lease: request.lease)
-        case .historyExpiry:
-            guard supportsChangeHistory, body.count == 8 else { throw .malformedEntry }
-            let through: Int64 = body.withUnsafeBytes { $0.integer(at: 0) }
-            if extensionState.history.records.hasMore(than: keyLimit, through: through) {
-                return nil
-            }
-            extensionState.history.records.expire(through: through)
-            combine(kind, body)
-            return .historyExpired
-        case .purge:
-            let request = try decoding { () throws(WireError) in try PurgeRequest(decoding: body) }
-            let count = try applyPurge(request, rights)
-            combine(kind, body)
-            return .purged(count: count)
-        case .compact:
-            let request = try decoding { () throws(WireError) in
-                try CompactionRequest(decoding: body)
-            }
-            try rights?.checkCompaction()
-            return try applyCompaction(request)
-        case .leaseGrant:
-            let request = try decoding { () throws(WireError) in
-                try LeaseGrantRequest(decoding: body)
-            }
-            return try applyGrant(request)
-        case .leaseRevoke:
-            let request = try decoding { () throws(WireError) in
-                try LeaseRevokeRequest(decoding: body)
-            }
-            try rights?.check(.write, lease: request.id, in: leasedKeys.reader)
-            guard leases[request.id] != nil else { throw .leaseNotFound }
-            try check(rights, will: request.id)
-            if let rights, appliesIndirectPermissions {
-                try checkIndirect(lease: request.id, rights)
-            }
-            guard visits(keyCount(ofLeases: [request.id]), within: keyLimit) else { return nil }
-            revoke(request.id)
-            executeWill(of: request.id, by: envelope.entry)
-            return .leaseRevoke(id: request.id)
-        case .leaseCheckpoint:
-            guard let checkpoint = LeaseCheckpoint.decode(body) else { throw .malformedEntry }
-            return .leaseCheckpoint(apply(checkpoint))
-        case .leaseExpiry:
-            guard let expiry = LeaseExpiry.decode(body) else { throw .malformedEntry }
-            guard expiry.term == term else { return .leaseExpiryVoid }
-            let ids = expiry.ids.filter { leases[$0] != nil }
-            guard visits(keyCount(ofLeases: ids), within: keyLimit) else { return nil }
-            for id in ids where leases[id] != nil {
-                revoke(id)
-                executeWill(of: id, by: envelope.entry)
-                activity.expiredLeases += 1
-            }
-            return .leaseExpiry(ids: ids)
-        case .memberAttributes:
-            guard let attributes = MemberAttributes.decode(body) else { throw .malformedEntry }
-            guard membership.apply(attributes) else { throw .memberNotFound }
-            combine(kind, body)
-            return .memberAttributes(id: attributes.id)
-        case .memberReport:
-            guard let report = MemberReport.decode(body) else { throw .malformedEntry }
-            guard members.contains(where: { $0.id == report.directory.member }) else {
-                throw .memberNotFound
-            }
-            return .memberReport(apply(report, body: body))
-        case .configuration:
-            guard let record = MembershipRecord.decode(body) else { throw .malformedEntry }
-            membership.apply(record)
-            raisedAlarms.removeAll { [members] alarm in
-                alarm.member != 0 && !members.contains { $0.id == alarm.member }
-            }
-            combine(kind, body)
-            return .configuration
-        case .clusterVersion:
-            // A member that does not support this cluster version has stopped before applying it.
-            guard let rules = ClusterVersionRecord.decode(body),
-                rules.clusterVersion <= ClusterVersionRecord.newestVersion
-            else { throw .malformedEntry }
-            // Reset the size of the last rejected write, because a member that loaded a snapshot of
-            // cluster version 1 does not have it.
-            if rules.clusterVersion > self.versionRecord.clusterVersion { rejectedBytes = 0 }
-            if !supportsChangeHistory, revision > 1 {
-                extensionState.history.deletions = PrefixDeletions(since: revision)
-            }
-            self.versionRecord = ClusterVersionRecord(
-                clusterVersion: max(self.versionRecord.clusterVersion, rules.clusterVersion),
-                quotaBytes: rules.quotaBytes)
-            readReservedKeys()
-            combine(kind, body)
-            return .clusterVersion
-        case .alarm:
-            guard let request = try? AlarmRequest(decoding: body) else { throw .malformedEntry }
-            try rights?.checkRoot()
-            guard request.member == 0 || members.contains(where: { $0.id == request.member }) else {
-                throw .memberNotFound
-            }
-            if request.action == .resync {
-                guard hasCorruptionAlarm(request.member) else { throw .noCorruptionAlarm }
-                combine(kind, body)
-                return .resync(member: request.member)
-            }
-            let changed = apply(request)
-            combine(kind, body)
-            return .alarms(changed)
-        case .auth:
-            guard let entry = AuthEntry.decode(body) else { throw .malformedEntry }
-            guard versionRecord.clusterVersion >= ClusterVersionRecord.versionWithUsers else {
-                throw .notCapable
-            }
-            try rights?.checkRoot()
-            try applyAuth(entry)
-            combine(kind, body)
-            return .auth
+        case .deleteRange: return try performDelete(body, rights, bounds, keyLimit)
+        case .txn: return try performTxn(envelope, rights, bounds, keyLimit)
+        case .confirmedCommit: return try performConfirmedCommit(envelope, rights, bounds, keyLimit)
+        case .will: return try performWill(envelope, rights)
+        case .historyExpiry: return try performHistoryExpiry(body, keyLimit)
+        case .purge: return try performPurge(body, rights)
+        case .compact: return try performCompaction(body, rights)
+        case .leaseGrant: return try performGrant(body)
+        case .leaseRevoke: return try performRevoke(envelope, rights, keyLimit)
+        case .leaseCheckpoint: return try performCheckpoint(body)
+        case .leaseExpiry: return try performExpiry(envelope, term: term, keyLimit)
+        case .memberAttributes: return try performMemberAttributes(body)
+        case .memberReport: return try performMemberReport(body)
+        case .configuration: return try performConfiguration(body)
+        case .clusterVersion: return try performClusterVersion(body)
+        case .alarm: return try performAlarm(body, rights)
+        case .auth: return try performAuth(body, rights)
         }
     }
 
-    /// Changes users and roles in place, unless a view shares them.
-    private mutating func applyAuth(_ entry: AuthEntry) throws(EtcdError) {
-        var auth: AuthState = auth
-        permissionCache.removeAll()
-        authBox = Boxed(AuthState())
-        defer { authBox = Boxed(auth) }
-        if try auth.apply(entry), entry.change == .disable,
-            versionRecord.clusterVersion >= ClusterVersionRecord.versionWithTokenRevocation
-        {
-            auth.revokeTokens()
+    @inline(__always)
+    private mutating func performDelete(
+        _ body: ArraySlice<UInt8>, _ rights: EffectivePermissions?, _ bounds: RangeBounds,
+        _ keyLimit: Int
+    ) throws(EtcdError) -> ApplyResult.Outcome? {
+        let request = try decoding { () throws(WireError) in
+            try DeleteRangeRequest(decoding: body)
         }
+        try RequestValidation.check(request)
+        try rights?.check(request)
+        if let rights, appliesIndirectPermissions { try checkIndirect(request, rights) }
+        guard visits(keyCount(request.key, request.rangeEnd), within: keyLimit) else {
+            return nil
+        }
+        var budget = ResponseBudget(bounds)
+        defer { finishRevision() }
+        return deleteRange(request, &budget).map { .deleteRange($0) }
+            ?? .largeDeletion(LargeRange(request, revision: revision, includedChanges: 0))
+    }
+
+    @inline(__always)
+    private mutating func performTxn(
+        _ envelope: Envelope, _ rights: EffectivePermissions?, _ bounds: RangeBounds,
+        _ keyLimit: Int
+    ) throws(EtcdError) -> ApplyResult.Outcome? {
+        let request = try decoding { () throws(WireError) in try TxnRequest(decoding: envelope.body)
+        }
+        guard visits(keyCount(of: request), within: keyLimit) else { return nil }
+        if extensionState.hasRules { try checkRules(of: envelope.entry, request, rights) }
+        return .txn(try applyTxn(request, rights, bounds))
+    }
+
+    private mutating func performConfirmedCommit(
+        _ envelope: Envelope, _ rights: EffectivePermissions?, _ bounds: RangeBounds,
+        _ keyLimit: Int
+    ) throws(EtcdError) -> ApplyResult.Outcome? {
+        let request = try decoding { () throws(WireError) in
+            try LeaseTransaction(decoding: envelope.body)
+        }
+        guard visits(keyCount(ofConfirmedCommit: request), within: keyLimit) else { return nil }
+        let outcome = try applyConfirmedCommit(request, by: envelope.entry, rights, bounds)
+        combine(.confirmedCommit, envelope.body)
+        return .txn(outcome)
+    }
+
+    private mutating func performCompaction(
+        _ body: ArraySlice<UInt8>, _ rights: EffectivePermissions?
+    ) throws(EtcdError) -> ApplyResult.Outcome {
+        let request = try decoding { () throws(WireError) in
+            try CompactionRequest(decoding: body)
+        }
+        try rights?.checkCompaction()
+        guard request.revision > compactedRevision else { throw .compacted }
+        guard request.revision <= revision else { throw .futureRevision }
+        compactedRevision = request.revision
+        let reclaimed = history.reclaimed(through: compactedRevision)
+        versionBytes -= reclaimed - reclaimedBytes
+        reclaimedBytes = reclaimed
+        hasher.combine(UInt64(EntryKind.compact.rawValue))
+        hasher.combine(compactedRevision)
+        return .compact(compactedRevision: compactedRevision)
+    }
+
+    private mutating func performHistoryExpiry(
+        _ body: ArraySlice<UInt8>, _ keyLimit: Int
+    ) throws(EtcdError) -> ApplyResult.Outcome? {
+        guard supportsChangeHistory, body.count == 8 else { throw .malformedEntry }
+        let through: Int64 = body.withUnsafeBytes { $0.integer(at: 0) }
+        if extensionState.history.records.hasMore(than: keyLimit, through: through) {
+            return nil
+        }
+        extensionState.history.records.expire(through: through)
+        combine(.historyExpiry, body)
+        return .historyExpired
+    }
+
+    private mutating func performPurge(
+        _ body: ArraySlice<UInt8>, _ rights: EffectivePermissions?
+    ) throws(EtcdError) -> ApplyResult.Outcome {
+        let request = try decoding { () throws(WireError) in try PurgeRequest(decoding: body) }
+        let count = try applyPurge(request, rights)
+        combine(.purge, body)
+        return .purged(count: count)
     }
 
     /// Returns the permissions of the entry's user, or nil for an internal entry.
@@ -246,7 +189,7 @@ extension Store {
 
     /// Decodes a committed request. A malformed one fails identically on every member. Proposers
     /// decode requests completely, so only a different implementation can cause this.
-    private func decoding<Request>(
+    func decoding<Request>(
         _ read: () throws(WireError) -> Request
     ) throws(EtcdError) -> Request {
         do throws(WireError) { return try read() } catch { throw .malformedEntry }
@@ -412,73 +355,7 @@ extension Store {
         history.append(consume version, reclaiming: reclaimable)
     }
 
-    // MARK: Compaction
-
-    private mutating func applyCompaction(
-        _ request: CompactionRequest
-    ) throws(EtcdError) -> ApplyResult.Outcome {
-        guard request.revision > compactedRevision else { throw .compacted }
-        guard request.revision <= revision else { throw .futureRevision }
-        compactedRevision = request.revision
-        let reclaimed = history.reclaimed(through: compactedRevision)
-        versionBytes -= reclaimed - reclaimedBytes
-        reclaimedBytes = reclaimed
-        hasher.combine(UInt64(EntryKind.compact.rawValue))
-        hasher.combine(compactedRevision)
-        return .compact(compactedRevision: compactedRevision)
-    }
-
-    // MARK: Leases
-
-    private mutating func applyGrant(
-        _ request: LeaseGrantRequest
-    ) throws(EtcdError) -> ApplyResult.Outcome {
-        try RequestValidation.check(request)
-        // The proposer has already chosen an ID and raised the TTL to the minimum.
-        guard request.id != 0, request.ttl > 0 else { throw .malformedEntry }
-        guard leases[request.id] == nil else { throw .leaseExists }
-        try checkQuota(adding: StoreLimits.leaseBytes)
-        let lease = LeaseInfo(id: request.id, grantedSeconds: request.ttl)
-        leases[request.id] = lease
-        combine(lease, as: .leaseGrant)
-        activity.grantedLeases += 1
-        return .leaseGrant(lease)
-    }
-
-    /// Removes a lease and deletes its keys, in key order and in one revision.
-    private mutating func revoke(_ id: Int64) {
-        var victims: [VersionStorage] = []
-        visitKeys(ofLease: id) { version in
-            victims.append(version)
-            return true
-        }
-        for victim in victims { delete(victim) }
-        finishRevision()
-        if let lease = leases[id] { combine(lease, as: .leaseRevoke) }
-        leases[id] = nil
-        activity.revokedLeases += 1
-    }
-
-    private mutating func apply(_ checkpoint: LeaseCheckpoint) -> [LeaseInfo] {
-        var updated: [LeaseInfo] = []
-        for item in checkpoint.items {
-            guard var lease = leases[item.id] else { continue }
-            lease.remainingSeconds = min(max(0, item.remainingSeconds), lease.grantedSeconds)
-            leases[item.id] = lease
-            combine(lease, as: .leaseCheckpoint)
-            updated.append(lease)
-        }
-        return updated
-    }
-
     // MARK: State hash
-
-    private mutating func combine(_ lease: LeaseInfo, as kind: EntryKind) {
-        hasher.combine(UInt64(kind.rawValue))
-        hasher.combine(lease.id)
-        hasher.combine(lease.grantedSeconds)
-        hasher.combine(lease.remainingSeconds)
-    }
 
     mutating func combine(_ kind: EntryKind, _ body: ArraySlice<UInt8>) {
         hasher.combine(UInt64(kind.rawValue))
