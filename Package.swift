@@ -249,7 +249,8 @@ let package = Package(
         tests(
             "Tests/Agent/AgentCoreTests",
             [
-                "AgentCore", "ConsulRecords", "KVClient", "KVDiscovery", "LineDiff", "Logging",
+                "AgentCore", "ConfigDocuments", "ConsulRecords", "KVClient", "KVDiscovery",
+                "LineDiff", "Logging",
                 "NIOCore", "NIOHTTP1", "NIOPosix", "TestSupport",
             ]),
         tests(
@@ -301,7 +302,8 @@ let package = Package(
         tests(
             "Tests/Proof/FuzzingTests",
             [
-                "AgentCore", "ByteCoding", "Certificates", "ClientCommand", "DurableLog",
+                "AgentCore", "ByteCoding", "Certificates", "ClientCommand", "ConfigDocuments",
+                "DurableLog",
                 "EtcdBackup", "EtcdMessages", "EtcdWire", "Fuzzing", "GoTemplate", "HTTP2",
                 "KVClient", "KVCore", "KVDiscovery", "KVServer", "NIOCore", "NIOHPACK", "RaftCore",
                 "Replica", "TestSupport", "Validation", "kvctl",

@@ -2,24 +2,31 @@ import YAMLParsing
 
 /// A value in a configuration file of any format. Scalars are kept as the strings that were
 /// written.
-package struct DocumentNode: Equatable, Sendable {
-    package enum Content: Equatable, Sendable {
+package struct DocumentNode: Hashable, Sendable {
+    package enum Content: Hashable, Sendable {
         case null
         case text(String)
         case list([DocumentNode])
-        /// A map, whose names are unique.
         case map([Member])
     }
 
     /// One pair of a map.
-    package struct Member: Equatable, Sendable {
+    package struct Member: Hashable, Sendable {
         package let name: String
         package let value: DocumentNode
+
+        package init(name: String, value: DocumentNode) {
+            (self.name, self.value) = (name, value)
+        }
     }
 
     package let content: Content
     /// The 1-based line.
     package let line: Int
+
+    package init(content: Content, line: Int) {
+        (self.content, self.line) = (content, line)
+    }
 }
 
 extension DocumentNode.Member {

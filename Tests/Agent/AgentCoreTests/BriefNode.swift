@@ -1,14 +1,16 @@
+import ConfigDocuments
+
 @testable import AgentCore
 
-extension FileNode {
+extension DocumentNode {
     /// A compact JSON-like form, without line numbers or quotes around names.
     var brief: String {
-        switch value {
-        case .empty: "null"
+        switch content {
+        case .null: "null"
         case .text(let text): "\"\(text)\""
         case .list(let elements): "[\(elements.map(\.brief).joined(separator: ","))]"
-        case .object(let members):
-            "{\(members.map { "\($0.name):\($0.node.brief)" }.joined(separator: ","))}"
+        case .map(let members):
+            "{\(members.map { "\($0.name):\($0.value.brief)" }.joined(separator: ","))}"
         }
     }
 }

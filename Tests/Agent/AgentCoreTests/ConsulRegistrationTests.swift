@@ -1,3 +1,4 @@
+import ConfigDocuments
 import Foundation
 import Logging
 import NIOCore
@@ -22,7 +23,7 @@ struct ConsulRegistrationTests {
         let services = LocalServices(monitor, settings, log: log)
         let check = #""Check":{"TTL":"1h","DeregisterCriticalServiceAfter":"10m"}"#
         var file = try FileObject(
-            FileNode.read(Array(#"{"Name":"db",\#(check)}"#.utf8)), "a service")
+            DocumentNode.definitions(Array(#"{"Name":"db",\#(check)}"#.utf8)), "a service")
         await services.define([try ServiceDefinition(&file, defaultID: "n1")], .complete)
         let (web, checks) = try RegistrationBody.service(
             Array(#"{"Name":"web",\#(check)}"#.utf8), node: "n1")
@@ -62,7 +63,8 @@ struct ConsulRegistrationTests {
 
     @Test("registering over a file's service keeps the file's checks")
     func overFile() throws {
-        var file = try FileObject(FileNode.read(Array("{name: db, check: {ttl: 1h}}".utf8)), "")
+        var file = try FileObject(
+            DocumentNode.definitions(Array("{name: db, check: {ttl: 1h}}".utf8)), "")
         let defined = try ServiceDefinition(&file, defaultID: "n1")
         let (db, _) = try RegistrationBody.service(
             Array(#"{"Name":"db","Port":1}"#.utf8), node: "n1")

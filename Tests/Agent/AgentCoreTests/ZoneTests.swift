@@ -1,3 +1,4 @@
+import ConfigDocuments
 import KVDiscovery
 import Testing
 
@@ -53,7 +54,7 @@ import Testing
     @Test("a service has the node's zone unless it states a valid one")
     func service() throws {
         func read(_ text: String) throws -> ServiceDefinition {
-            var object = try FileObject(FileNode.read(Array(text.utf8)), "a service")
+            var object = try FileObject(DocumentNode.definitions(Array(text.utf8)), "a service")
             return try ServiceDefinition(&object, defaultID: "n1")
         }
         let plain: ServiceDefinition = try read("{name: web, port: 80}")

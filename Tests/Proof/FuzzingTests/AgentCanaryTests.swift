@@ -1,3 +1,4 @@
+import ConfigDocuments
 import Fuzzing
 import Testing
 
@@ -8,8 +9,8 @@ struct AgentCanaryTests {
     @Test func definitions() {
         #expect(breaks("an error names a line of the input") { try checkLine(3, in: [0x0a]) })
         #expect(breaks("a comment changes nothing") { try DefinitionTarget.compare(["a"], nil) })
-        let deep = (0...300).reduce(FileNode(line: 1, value: .empty)) { node, _ in
-            FileNode(line: 1, value: .list([node]))
+        let deep = (0...300).reduce(DocumentNode(content: .null, line: 1)) { node, _ in
+            DocumentNode(content: .list([node]), line: 1)
         }
         #expect(breaks("nesting is bounded") { _ = try DefinitionTarget.outline(deep) })
     }

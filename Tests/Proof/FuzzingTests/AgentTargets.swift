@@ -1,3 +1,4 @@
+import ConfigDocuments
 import AgentCore
 import Fuzzing
 import GoTemplate
@@ -70,13 +71,14 @@ struct DefinitionTarget: FuzzTarget {
             try checkLine(fault.line, in: input)
             trace.note(String(fault.cause.filter(\.isLetter).suffix(8)))
         }
-        guard let root = try? FileNode.read(input, name: path) else {
+        guard let root = try? DocumentNode.definitions(input, name: path) else {
             return Behaviour(isAccepted: false, trace)
         }
         let outline = try Self.outline(root)
         // A byte order mark and JSON are recognized only at the start.
         if input.first != 0xef, input.first(where: { $0 > 0x20 }) != UInt8(ascii: "{") {
-            let commented = try? FileNode.read(Array("# note\n".utf8) + input, name: path)
+            let commented = try? DocumentNode.definitions(
+                Array("# note\n".utf8) + input, name: path)
             try Self.compare(
                 outline, commented.map { node throws(PropertyViolation) in try Self.outline(node) })
         }
@@ -84,17 +86,18 @@ struct DefinitionTarget: FuzzTarget {
     }
 
     /// The names and values of a tree, without line numbers.
-    static func outline(_ node: FileNode, depth: Int = 0) throws(PropertyViolation) -> [String] {
+    static func outline(_ node: DocumentNode, depth: Int = 0) throws(PropertyViolation) -> [String]
+    {
         try require(depth <= maxDepth, "nesting is bounded")
         var parts: [String] = []
-        switch node.value {
-        case .empty: break
+        switch node.content {
+        case .null: break
         case .text(let text): parts = [text]
         case .list(let elements):
             for element in elements { parts += try outline(element, depth: depth + 1) }
-        case .object(let members):
+        case .map(let members):
             for member in members {
-                parts += try [member.name] + outline(member.node, depth: depth + 1)
+                parts += try [member.name] + outline(member.value, depth: depth + 1)
             }
         }
         return ["("] + parts + [")"]

@@ -1,3 +1,4 @@
+import ConfigDocuments
 import FoundationEssentials
 import Glibc
 
@@ -16,7 +17,7 @@ package struct CommandEnvironment: Hashable, Sendable {
     package init() {}
 
     /// Reads an `env` block.
-    init(_ node: FileNode) throws(DefinitionError) {
+    init(_ node: DocumentNode) throws(DefinitionError) {
         var object = try FileObject(node, "env")
         isPristine = try object.bool("pristine") ?? false
         allowlist = try (object.strings("allowlist") ?? []) + (object.strings("whitelist") ?? [])

@@ -1,3 +1,4 @@
+import ConfigDocuments
 import JSONCoding
 import KVDiscovery
 
@@ -64,7 +65,7 @@ struct NodeRecord: Hashable, Sendable {
 
 extension NodeRecord {
     init?(_ bytes: [UInt8]) {
-        guard var object = try? FileObject(FileNode.read(bytes), "a node"),
+        guard var object = try? FileObject(DocumentNode.definitions(bytes), "a node"),
             let address = try? object.string("nodeAddress")
         else { return nil }
         self.init(address: address, metadata: (try? object.stringMap("meta")) ?? [:])
@@ -72,21 +73,21 @@ extension NodeRecord {
         external = object.take("external").flatMap { try? Self.external($0) }
     }
 
-    private static func external(_ node: FileNode) throws(DefinitionError) -> External {
+    private static func external(_ node: DocumentNode) throws(DefinitionError) -> External {
         var object = try FileObject(node, "external")
         var external = External(
             id: try object.string("id") ?? "",
             taggedAddresses: try object.stringMap("taggedAddresses") ?? [:])
         for check in object.take("definitions")?.mergedMembers ?? [] {
-            for field in check.node.mergedMembers ?? [] {
-                guard case .text(let text) = field.node.value else { continue }
+            for field in check.value.mergedMembers ?? [] {
+                guard case .text(let text) = field.value.content else { continue }
                 external.definitions[check.name, default: [:]][field.name] = text
             }
         }
         return external
     }
 
-    private static func check(_ node: FileNode) -> ServiceInstance.Check? {
+    private static func check(_ node: DocumentNode) -> ServiceInstance.Check? {
         guard var object = try? FileObject(node, "a check") else { return nil }
         func text(_ name: String) -> String { (try? object.string(name)) ?? "" }
         var check = ServiceInstance.Check(

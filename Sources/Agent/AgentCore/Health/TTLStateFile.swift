@@ -1,3 +1,4 @@
+import ConfigDocuments
 import FileAccess
 import FoundationEssentials
 import JSONCoding
@@ -36,7 +37,7 @@ package struct TTLStateFile: Sendable {
     func read() -> [String: State] {
         var states: [String: State] = [:]
         for (key, payload) in file.read() ?? [] {
-            guard var object = try? FileObject(FileNode.read(payload), "a state"),
+            guard var object = try? FileObject(DocumentNode.definitions(payload), "a state"),
                 let status = (try? object.string("status")).flatMap(ServiceInstance.Status.init),
                 let output = try? object.string("output"),
                 let milliseconds = try? object.integer("updatedMilliseconds", 0...Int.max)

@@ -1,3 +1,4 @@
+import ConfigDocuments
 import Settings
 
 /// Decodes the properties of an object one by one. Names match regardless of case and separators:
@@ -6,7 +7,7 @@ import Settings
 package struct FileObject {
     /// The line on which the object begins.
     package let line: Int
-    private var members: [FileNode.Member]
+    private var members: [DocumentNode.Member]
     /// The names that have been requested, for suggestions.
     private var known: [String] = []
 
@@ -16,7 +17,7 @@ package struct FileObject {
     ]
 
     /// Creates a decoder for a node, which must be an object.
-    package init(_ node: FileNode, _ what: String) throws(DefinitionError) {
+    package init(_ node: DocumentNode, _ what: String) throws(DefinitionError) {
         guard let written = node.mergedMembers else {
             throw DefinitionError(
                 line: node.line, cause: "\(what) must be an object",
@@ -25,7 +26,7 @@ package struct FileObject {
         line = node.line
         members = []
         var indices: [String: Int] = [:]
-        var repeated: [Int: [FileNode]] = [:]
+        var repeated: [Int: [DocumentNode]] = [:]
         for member in written {
             let name = Self.normalized(member.name)
             guard let index = indices[name] else {
@@ -33,20 +34,20 @@ package struct FileObject {
                 members.append(member)
                 continue
             }
-            let first = members[index].node
-            guard Self.repeatable.contains(name), first.holdsObjects, member.node.holdsObjects
+            let first = members[index].value
+            guard Self.repeatable.contains(name), first.holdsObjects, member.value.holdsObjects
             else {
                 throw DefinitionError(
-                    line: member.node.line,
+                    line: member.value.line,
                     cause: "\(member.name) is already set on line \(first.line)",
                     remedy: "remove one of them")
             }
-            repeated[index, default: first.elements] += member.node.elements
+            repeated[index, default: first.elements] += member.value.elements
         }
         for (index, elements) in repeated {
-            members[index] = FileNode.Member(
+            members[index] = DocumentNode.Member(
                 name: members[index].name,
-                node: FileNode(line: members[index].node.line, value: .list(elements)))
+                value: DocumentNode(content: .list(elements), line: members[index].value.line))
         }
     }
 
@@ -59,21 +60,21 @@ package struct FileObject {
     var remainingNames: Set<String> { Set(members.map { Self.normalized($0.name) }) }
 
     /// Takes the members that have one of these names, and returns them as written.
-    mutating func discard(_ names: [String]) -> [FileNode.Member] {
+    mutating func discard(_ names: [String]) -> [DocumentNode.Member] {
         let plainNames = Set(names.map(Self.normalized))
         defer { members.removeAll { plainNames.contains(Self.normalized($0.name)) } }
         return members.filter { plainNames.contains(Self.normalized($0.name)) }
     }
 
     /// Removes a property and returns its value; nil if it is absent or null.
-    package mutating func take(_ name: String) -> FileNode? {
+    package mutating func take(_ name: String) -> DocumentNode? {
         known.append(name)
         let plain = Self.normalized(name)
         guard let index = members.firstIndex(where: { Self.normalized($0.name) == plain }) else {
             return nil
         }
-        let node = members.remove(at: index).node
-        return node.value == .empty ? nil : node
+        let node = members.remove(at: index).value
+        return node.content == .null ? nil : node
     }
 
     /// Rejects any property that has not been taken.
@@ -81,7 +82,7 @@ package struct FileObject {
         guard let member = members.first else { return }
         let nearest = NearestName.find(member.name, among: known)
         throw DefinitionError(
-            line: member.node.line, cause: "unknown setting \(member.name)",
+            line: member.value.line, cause: "unknown setting \(member.name)",
             remedy: nearest.map { "the closest match is \($0)" }
                 ?? "use one of \(known.joined(separator: ", "))")
     }
@@ -99,7 +100,7 @@ package struct FileObject {
     /// Takes a string.
     package mutating func string(_ name: String) throws(DefinitionError) -> String? {
         guard let node = take(name) else { return nil }
-        guard case .text(let text) = node.value else {
+        guard case .text(let text) = node.content else {
             throw DefinitionError(line: node.line, cause: "\(name) must be a string")
         }
         return text
@@ -119,7 +120,7 @@ package struct FileObject {
     ) throws(DefinitionError) -> Int? {
         guard let node = take(name) else { return nil }
         // Some generators write integers as 80.0.
-        guard case .text(let text) = node.value,
+        guard case .text(let text) = node.content,
             let number = Int(text.hasSuffix(".0") ? text.dropLast(2) : text[...]),
             range.contains(number)
         else {
@@ -133,7 +134,7 @@ package struct FileObject {
     /// Takes a boolean.
     package mutating func bool(_ name: String) throws(DefinitionError) -> Bool? {
         guard let node = take(name) else { return nil }
-        guard case .text(let text) = node.value, let truth = GoNumber.truth(text) else {
+        guard case .text(let text) = node.content, let truth = GoNumber.truth(text) else {
             throw DefinitionError(line: node.line, cause: "\(name) must be true or false")
         }
         return truth
@@ -143,8 +144,8 @@ package struct FileObject {
     package mutating func duration(
         _ name: String, atLeast least: Duration = .zero
     ) throws(DefinitionError) -> Duration? {
-        guard let node = take(name), node.value != .text("") else { return nil }
-        guard case .text(let text) = node.value, let duration = GoDuration.parse(text) else {
+        guard let node = take(name), node.content != .text("") else { return nil }
+        guard case .text(let text) = node.content, let duration = GoDuration.parse(text) else {
             throw DefinitionError(
                 line: node.line, cause: "\(name) must be a duration",
                 remedy: "write it as 10s or 1m30s")
@@ -168,7 +169,7 @@ package struct FileObject {
         guard let node = take(name) else { return nil }
         var texts: [String: String] = [:]
         for member in try Self.members(node, name) {
-            guard let text = try Self.strings(member.node, member.name).first else { continue }
+            guard let text = try Self.strings(member.value, member.name).first else { continue }
             texts[member.name] = text
         }
         return texts
@@ -181,20 +182,20 @@ package struct FileObject {
         guard let node = take(name) else { return nil }
         var lists: [(String, [String])] = []
         for member in try Self.members(node, name) {
-            lists.append((member.name, try Self.strings(member.node, member.name)))
+            lists.append((member.name, try Self.strings(member.value, member.name)))
         }
         return lists
     }
 
     /// Takes the elements of a list; a single value is a list of one.
-    package mutating func elements(_ name: String) -> [FileNode] {
+    package mutating func elements(_ name: String) -> [DocumentNode] {
         take(name)?.elements ?? []
     }
 
     private static func members(
-        _ node: FileNode, _ name: String
-    ) throws(DefinitionError) -> [FileNode.Member] {
-        if node.value == .list([]) { return [] }
+        _ node: DocumentNode, _ name: String
+    ) throws(DefinitionError) -> [DocumentNode.Member] {
+        if node.content == .list([]) { return [] }
         guard let members = node.mergedMembers else {
             throw DefinitionError(
                 line: node.line, cause: "\(name) must be a map of names to values")
@@ -202,23 +203,23 @@ package struct FileObject {
         return members
     }
 
-    private static func strings(_ node: FileNode, _ name: String) throws(DefinitionError)
+    private static func strings(_ node: DocumentNode, _ name: String) throws(DefinitionError)
         -> [String]
     {
-        switch node.value {
-        case .empty: return []
+        switch node.content {
+        case .null: return []
         case .text(let text): return [text]
         case .list(let elements):
             var texts: [String] = []
             for element in elements {
-                guard case .text(let text) = element.value else {
+                guard case .text(let text) = element.content else {
                     throw DefinitionError(
                         line: element.line, cause: "\(name) must contain only strings")
                 }
                 texts.append(text)
             }
             return texts
-        case .object:
+        case .map:
             throw DefinitionError(line: node.line, cause: "\(name) must be a string or a list")
         }
     }

@@ -12,7 +12,7 @@ struct HCLReader: TextScanner {
     private init(_ text: [Character]) { self.text = text }
 
     /// Parses a whole file.
-    static func read(_ bytes: [UInt8]) throws(DefinitionError) -> FileNode {
+    static func read(_ bytes: [UInt8]) throws(DefinitionError) -> DocumentNode {
         guard let text = String(validating: bytes, as: UTF8.self) else {
             throw DefinitionError(
                 cause: "the file is not valid UTF-8", remedy: "save the file as UTF-8")
@@ -22,7 +22,7 @@ struct HCLReader: TextScanner {
         do throws(DocumentError) {
             let members = try reader.readMembers(depth: 0)
             guard reader.next == nil else { throw reader.fault("unmatched }") }
-            return FileNode(line: 1, value: .object(members))
+            return DocumentNode(content: .map(members), line: 1)
         } catch {
             throw DefinitionError(line: error.line, cause: error.reason)
         }
@@ -31,49 +31,54 @@ struct HCLReader: TextScanner {
     // MARK: - Blocks
 
     /// Reads attributes and blocks up to a closing brace or the end of the file.
-    private mutating func readMembers(depth: Int) throws(DocumentError) -> [FileNode.Member] {
-        var members: [FileNode.Member] = []
-        var blocks: [String: [FileNode]] = [:]
+    private mutating func readMembers(depth: Int) throws(DocumentError) -> [DocumentNode.Member] {
+        var members: [DocumentNode.Member] = []
+        var blocks: [String: [DocumentNode]] = [:]
         while try skipSpace(), next != "}" {
             let name = try readName()
             _ = try skipSpace()
             if take("=") {
-                members.append(FileNode.Member(name: name, node: try readValue(depth: depth)))
+                members.append(DocumentNode.Member(name: name, value: try readValue(depth: depth)))
             } else {
                 let block = try readBlock(of: name, depth: depth)
                 // The first block is a placeholder until all blocks with its name are read.
-                if blocks[name] == nil { members.append(FileNode.Member(name: name, node: block)) }
+                if blocks[name] == nil {
+                    members.append(DocumentNode.Member(name: name, value: block))
+                }
                 blocks[name, default: []].append(block)
             }
             _ = try skipSpace()
             _ = take(",")
         }
         return members.map { member in
-            guard let all = blocks[member.name], all.count > 1, member.node == all[0] else {
+            guard let all = blocks[member.name], all.count > 1, member.value == all[0] else {
                 return member
             }
-            return FileNode.Member(
-                name: member.name, node: FileNode(line: member.node.line, value: .list(all)))
+            return DocumentNode.Member(
+                name: member.name, value: DocumentNode(content: .list(all), line: member.value.line)
+            )
         }
     }
 
     /// Reads `{ ... }`, or `"label" { ... }`, which is a nested block.
-    private mutating func readBlock(of name: String, depth: Int) throws(DocumentError) -> FileNode {
-        guard depth < FileNode.maxDepth else { throw fault("blocks are nested too deeply") }
+    private mutating func readBlock(of name: String, depth: Int) throws(DocumentError)
+        -> DocumentNode
+    {
+        guard depth < DocumentNode.maxDepth else { throw fault("blocks are nested too deeply") }
         let start = line
         if next == "\"" {
             let label = try readString()
             _ = try skipSpace()
             let block = try readBlock(of: label, depth: depth + 1)
-            return FileNode(
-                line: start, value: .object([FileNode.Member(name: label, node: block)]))
+            return DocumentNode(
+                content: .map([DocumentNode.Member(name: label, value: block)]), line: start)
         }
         guard take("{") else { throw fault("expected = or { after \(name)") }
         let members = try readMembers(depth: depth + 1)
         guard take("}") else {
             throw DocumentError(line: start, "the block that begins here is not closed")
         }
-        return FileNode(line: start, value: .object(members))
+        return DocumentNode(content: .map(members), line: start)
     }
 
     private mutating func readName() throws(DocumentError) -> String {
@@ -85,22 +90,22 @@ struct HCLReader: TextScanner {
 
     // MARK: - Values
 
-    private mutating func readValue(depth: Int) throws(DocumentError) -> FileNode {
+    private mutating func readValue(depth: Int) throws(DocumentError) -> DocumentNode {
         guard try skipSpace() else { throw fault("expected a value at the end of the file") }
         let start = line
         switch next {
-        case "\"": return FileNode(line: start, value: .text(try readString()))
-        case "<": return FileNode(line: start, value: .text(try readHeredoc()))
+        case "\"": return DocumentNode(content: .text(try readString()), line: start)
+        case "<": return DocumentNode(content: .text(try readHeredoc()), line: start)
         case "{": return try readBlock(of: "", depth: depth)
-        case "[": return FileNode(line: start, value: .list(try readList(depth: depth + 1)))
-        default: return FileNode(line: start, value: .text(try readWord()))
+        case "[": return DocumentNode(content: .list(try readList(depth: depth + 1)), line: start)
+        default: return DocumentNode(content: .text(try readWord()), line: start)
         }
     }
 
-    private mutating func readList(depth: Int) throws(DocumentError) -> [FileNode] {
-        guard depth < FileNode.maxDepth else { throw fault("lists are nested too deeply") }
+    private mutating func readList(depth: Int) throws(DocumentError) -> [DocumentNode] {
+        guard depth < DocumentNode.maxDepth else { throw fault("lists are nested too deeply") }
         position += 1
-        var elements: [FileNode] = []
+        var elements: [DocumentNode] = []
         while true {
             guard try skipSpace() else { throw fault("the list is not closed") }
             if take("]") { return elements }

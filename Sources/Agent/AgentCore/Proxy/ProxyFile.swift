@@ -1,3 +1,5 @@
+import ConfigDocuments
+
 /// A file of TCP proxy definitions: a `ports` list, or a single definition at the top level.
 package enum ProxyFile {
     /// The supported file extensions.
@@ -7,7 +9,7 @@ package enum ProxyFile {
     package static func read(_ bytes: [UInt8]) -> ParsedFile<ProxyDefinition> {
         var content = ParsedFile<ProxyDefinition>()
         do throws(DefinitionError) {
-            for node in try ports(in: FileNode.read(bytes)) {
+            for node in try ports(in: DocumentNode.definitions(bytes)) {
                 do throws(DefinitionError) {
                     var port = try FileObject(node, "a proxy")
                     content.items.append(try ProxyDefinition(&port))
@@ -21,8 +23,8 @@ package enum ProxyFile {
         return content
     }
 
-    private static func ports(in root: FileNode) throws(DefinitionError) -> [FileNode] {
-        guard case .object(let members) = root.value,
+    private static func ports(in root: DocumentNode) throws(DefinitionError) -> [DocumentNode] {
+        guard case .map(let members) = root.content,
             members.contains(where: { $0.name == "ports" })
         else { return [root] }
         var file = try FileObject(root, "the file")

@@ -1,3 +1,4 @@
+import ConfigDocuments
 import JSONCoding
 import KVDiscovery
 import NIOCore
@@ -218,7 +219,7 @@ struct AgentRouter: Sendable {
     }
 
     private static func update(_ body: [UInt8]) throws(DefinitionError) -> CheckResult {
-        var report = try FileObject(try FileNode.read(body), "a check update")
+        var report = try FileObject(try DocumentNode.definitions(body), "a check update")
         let text = try report.string("Status")
         guard let status = text.flatMap(ServiceInstance.Status.init), status != .maintenance else {
             throw DefinitionError(

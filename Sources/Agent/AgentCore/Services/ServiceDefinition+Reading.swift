@@ -1,3 +1,4 @@
+import ConfigDocuments
 import KVDiscovery
 import Settings
 
@@ -51,7 +52,7 @@ extension ServiceDefinition {
         try readChecks(&object)
         for name in Self.ignored { _ = object.take(name) }
         for name in Self.meshSettings {
-            guard let node = object.take(name), !node.isZero, node.value != .text("typical")
+            guard let node = object.take(name), !node.isZero, node.content != .text("typical")
             else { continue }
             throw DefinitionError(
                 line: node.line, cause: "\(name) is a service mesh setting, which is not supported",
@@ -89,12 +90,12 @@ extension ServiceDefinition {
 
     /// Released versions ignored this setting, so entries in another form are still accepted.
     private static func taggedAddresses(
-        _ node: FileNode?
+        _ node: DocumentNode?
     ) -> [String: ServiceInstance.TaggedAddress] {
         guard let members = node?.mergedMembers else { return [:] }
         var addresses: [String: ServiceInstance.TaggedAddress] = [:]
         for member in members {
-            guard var endpoint = try? FileObject(member.node, member.name),
+            guard var endpoint = try? FileObject(member.value, member.name),
                 let host = try? endpoint.string("address")
             else { continue }
             addresses[member.name] = ServiceInstance.TaggedAddress(

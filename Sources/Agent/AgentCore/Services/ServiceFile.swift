@@ -1,3 +1,5 @@
+import ConfigDocuments
+
 /// A file of service definitions in Consul's format, with `service`, `services`, `check` and
 /// `checks`. It can also hold a single service at the top level.
 package struct ServiceFile {
@@ -27,7 +29,7 @@ package struct ServiceFile {
         self.name = name
         defaultID = node
         do throws(DefinitionError) {
-            try read(FileNode.read(bytes, name: name))
+            try read(DocumentNode.definitions(bytes, name: name))
         } catch {
             unresolvedContent.errors.append(error)
             if unresolvedContent.fragments.isEmpty { rejectChecks(mentionedIn: bytes) }
@@ -39,17 +41,17 @@ package struct ServiceFile {
         }
     }
 
-    private mutating func read(_ root: FileNode) throws(DefinitionError) {
-        guard case .object(let members) = root.value else {
+    private mutating func read(_ root: DocumentNode) throws(DefinitionError) {
+        guard case .map(let members) = root.content else {
             throw DefinitionError(
                 line: root.line, cause: "the file defines no service",
                 remedy: "write `service:` and below it `name: NAME`")
         }
         for member in members where Self.sections.contains(member.name.lowercased()) {
-            guard member.node.value == .empty else { continue }
+            guard member.value.content == .null else { continue }
             unresolvedContent.errors.append(
                 DefinitionError(
-                    line: member.node.line, cause: "\(member.name) is empty",
+                    line: member.value.line, cause: "\(member.name) is empty",
                     remedy: "indent the lines that belong to it"))
         }
         // Consul's package installs a consul.hcl that holds only comments.
@@ -81,7 +83,7 @@ package struct ServiceFile {
         try file.finish()
     }
 
-    private mutating func addService(_ node: FileNode) {
+    private mutating func addService(_ node: DocumentNode) {
         do throws(DefinitionError) {
             var object = try FileObject(node, "a service")
             let settings = object.remainingNames
@@ -89,20 +91,20 @@ package struct ServiceFile {
             if let path = node.mergedMembers?.first(where: {
                 FileObject.normalized($0.name) == "socketpath"
             }),
-                !path.node.isBlank
+                !path.value.isBlank
             {
                 unresolvedContent.warnings.append(
                     .warning(
-                        line: path.node.line, cause: "socket_path is ignored",
+                        line: path.value.line, cause: "socket_path is ignored",
                         remedy: "clients find the service by address and port"))
             }
             for member in node.mergedMembers ?? []
             where ["namespace", "partition"].contains(FileObject.normalized(member.name))
-                && !member.node.isBlank && member.node.value != .text("default")
+                && !member.value.isBlank && member.value.content != .text("default")
             {
                 unresolvedContent.warnings.append(
                     .warning(
-                        line: member.node.line, cause: "\(member.name) is ignored",
+                        line: member.value.line, cause: "\(member.name) is ignored",
                         remedy: "give services that must stay apart different names"))
             }
             unresolvedContent.items.append(service)
@@ -112,11 +114,11 @@ package struct ServiceFile {
         }
     }
 
-    private mutating func addCheck(_ node: FileNode) {
+    private mutating func addCheck(_ node: DocumentNode) {
         // The ID is read first, so that an error in the check affects only its own service.
         let serviceID = node.mergedMembers?.lazy.compactMap { member -> String? in
             guard FileObject.normalized(member.name) == "serviceid",
-                case .text(let id) = member.node.value, !id.isEmpty
+                case .text(let id) = member.value.content, !id.isEmpty
             else { return nil }
             return id
         }.first

@@ -1,3 +1,4 @@
+import ConfigDocuments
 import Settings
 import TemplateFunctions
 
@@ -36,7 +37,7 @@ extension TemplateDefaults.Wait {
     init?(_ object: inout FileObject) throws(DefinitionError) {
         guard let node = object.take("wait"), !node.isBlank else { return nil }
         let times: [Duration?]
-        if case .text(let text) = node.value {
+        if case .text(let text) = node.content {
             times = text.split(separator: ":").map { GoDuration.parse($0.filter { $0 != " " }) }
         } else {
             var wait = try FileObject(node, "wait")

@@ -1,3 +1,4 @@
+import ConfigDocuments
 import TemplateFunctions
 
 /// A file of template definitions, with the setting names of consul-template or confd.
@@ -28,7 +29,7 @@ package struct TemplateFile {
     package init(_ bytes: [UInt8], path: String) {
         self.path = path
         do throws(DefinitionError) {
-            var file = try FileObject(FileNode.read(bytes, name: path), "the file")
+            var file = try FileObject(DocumentNode.definitions(bytes, name: path), "the file")
             let templates = ["template", "templates"].flatMap { file.elements($0) }
             let hasGlobalSettings = !file.remainingNames.isEmpty
             try readGlobalSettings(&file)
@@ -66,7 +67,7 @@ package struct TemplateFile {
         for member in file.discard(["vault", "nomad"]) {
             unresolvedContent.warnings.append(
                 .warning(
-                    line: member.node.line,
+                    line: member.value.line,
                     cause: "\(member.name) is not supported, so this block is ignored",
                     remedy: "templates can use key or file instead"))
         }

@@ -1,3 +1,4 @@
+import ConfigDocuments
 import FoundationEssentials
 import KVDiscovery
 import Settings
@@ -88,14 +89,14 @@ struct CatalogChange: Sendable {
             address: address ?? "", metadata: try object.stringMap("node_meta") ?? [:],
             external: .init(
                 id: id ?? "", taggedAddresses: try object.stringMap("tagged_addresses") ?? [:]))
-        let checks: [FileNode] = object.elements("check") + object.elements("checks")
+        let checks: [DocumentNode] = object.elements("check") + object.elements("checks")
         return Registration(
             record: record, skipsNodeUpdate: skipsNodeUpdate,
             service: try object.take("service").map(RegistrationBody.catalogService),
             checks: try checks.map { try check($0, on: node) })
     }
 
-    private static func check(_ source: FileNode, on node: String) throws -> Check {
+    private static func check(_ source: DocumentNode, on node: String) throws -> Check {
         var object = try FileObject(source, "a check")
         if let other = try object.string("node"), other != node {
             throw ConsulError(
@@ -126,10 +127,10 @@ struct CatalogChange: Sendable {
         return Check(service: service, result: result, definition: definition)
     }
 
-    private static func definition(_ node: FileNode?) throws(ConsulError) -> [String: String] {
+    private static func definition(_ node: DocumentNode?) throws(ConsulError) -> [String: String] {
         var fields: [String: String] = [:]
-        for member in node?.mergedMembers ?? [] where !member.node.isZero {
-            guard case .text(let text) = member.node.value else {
+        for member in node?.mergedMembers ?? [] where !member.value.isZero {
+            guard case .text(let text) = member.value.content else {
                 throw .unsupported("\(member.name) in the Definition of an external check")
             }
             let name: String = FileObject.normalized(member.name)

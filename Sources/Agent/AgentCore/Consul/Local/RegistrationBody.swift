@@ -1,3 +1,4 @@
+import ConfigDocuments
 import IPAddresses
 import JSONCoding
 import KVDiscovery
@@ -11,7 +12,7 @@ struct RegistrationBody {
         "ttl", "interval", "timeout", "deregistercriticalserviceafter",
     ]
 
-    private var members: [FileNode.Member]
+    private var members: [DocumentNode.Member]
 
     /// Parses a body, and drops null, "" and {}, which Go clients send for absent values.
     init(_ bytes: [UInt8]) throws(ConsulError) {
@@ -19,14 +20,14 @@ struct RegistrationBody {
             throw ConsulError(
                 .payloadTooLarge, "the registration exceeds the limit of \(Self.maxBytes) bytes")
         }
-        let root: FileNode
+        let root: DocumentNode
         do {
             _ = try JSONNode.parse(bytes, maxDepth: Self.maxDepth)
-            root = try FileNode.read(bytes)
+            root = try DocumentNode.definitions(bytes)
         } catch {
             throw ConsulError(.badRequest, "Request decode failed: \(error)")
         }
-        guard case .object = root.value else {
+        guard case .map = root.content else {
             throw ConsulError(.badRequest, "Request decode failed: the body must be a JSON object")
         }
         members = Self.members(of: Self.pruned(root))
@@ -42,33 +43,36 @@ struct RegistrationBody {
         }
     }
 
-    private init(members: [FileNode.Member]) { self.members = members }
+    private init(members: [DocumentNode.Member]) { self.members = members }
 
-    private static func members(of node: FileNode?) -> [FileNode.Member] {
-        if case .object(let members) = node?.value { members } else { [] }
+    private static func members(of node: DocumentNode?) -> [DocumentNode.Member] {
+        if case .map(let members) = node?.content { members } else { [] }
     }
 
-    private static func pruned(_ node: FileNode) -> FileNode? {
-        switch node.value {
-        case .empty, .text(""): return nil
+    private static func pruned(_ node: DocumentNode) -> DocumentNode? {
+        switch node.content {
+        case .null, .text(""): return nil
         case .text: return node
         case .list(let elements):
             let kept = elements.compactMap(pruned)
-            return kept.isEmpty ? nil : FileNode(line: node.line, value: .list(kept))
-        case .object(let members):
+            return kept.isEmpty ? nil : DocumentNode(content: .list(kept), line: node.line)
+        case .map(let members):
             let kept = members.compactMap { member in
                 // Empty values in `Meta` are significant.
-                if normalized(member.name) == "meta", case .object = member.node.value {
+                if normalized(member.name) == "meta", case .map = member.value.content {
                     return member
                 }
                 // An empty object asks for a sidecar with default settings.
-                if normalized(member.name) == "sidecarservice", case .object = member.node.value {
-                    return FileNode.Member(
-                        name: member.name, node: FileNode(line: node.line, value: .text("true")))
+                if normalized(member.name) == "sidecarservice", case .map = member.value.content {
+                    return DocumentNode.Member(
+                        name: member.name,
+                        value: DocumentNode(content: .text("true"), line: node.line))
                 }
-                return pruned(member.node).map { FileNode.Member(name: member.name, node: $0) }
+                return pruned(member.value).map {
+                    DocumentNode.Member(name: member.name, value: $0)
+                }
             }
-            return kept.isEmpty ? nil : FileNode(line: node.line, value: .object(kept))
+            return kept.isEmpty ? nil : DocumentNode(content: .map(kept), line: node.line)
         }
     }
 
@@ -76,9 +80,9 @@ struct RegistrationBody {
     /// bypass the validation here.
     private static func normalized(_ name: String) -> String { FileObject.normalized(name) }
 
-    private mutating func take(_ name: String) -> FileNode? {
+    private mutating func take(_ name: String) -> DocumentNode? {
         defer { members.removeAll { Self.normalized($0.name) == name } }
-        return members.last { Self.normalized($0.name) == name }?.node
+        return members.last { Self.normalized($0.name) == name }?.value
     }
 
     private func has(_ name: String) -> Bool {
@@ -87,26 +91,27 @@ struct RegistrationBody {
 
     private mutating func takeText(_ name: String) throws(ConsulError) -> String? {
         guard let node = take(name) else { return nil }
-        guard case .text(let text) = node.value else {
+        guard case .text(let text) = node.content else {
             throw ConsulError(.badRequest, "Request decode failed: \(name) must be a string")
         }
         return text
     }
 
     private mutating func set(_ name: String, _ text: String) {
-        members.append(FileNode.Member(name: name, node: FileNode(line: 1, value: .text(text))))
+        members.append(
+            DocumentNode.Member(name: name, value: DocumentNode(content: .text(text), line: 1)))
     }
 
-    private static func json(_ node: FileNode) -> JSON {
-        switch node.value {
-        case .empty: .null
+    private static func json(_ node: DocumentNode) -> JSON {
+        switch node.content {
+        case .null: .null
         case .text(let text): .string(text)
         case .list(let elements): .array(elements.map(json))
-        case .object(let members): .object(members.map { ($0.name, json($0.node)) })
+        case .map(let members): .object(members.map { ($0.name, json($0.value)) })
         }
     }
 
-    private var node: FileNode { FileNode(line: 1, value: .object(members)) }
+    private var node: DocumentNode { DocumentNode(content: .map(members), line: 1) }
 
     /// One line of JSON that reads back as the same definition.
     private var source: [UInt8] { Array(Self.json(node).text.utf8) }
@@ -132,7 +137,7 @@ struct RegistrationBody {
     ) throws(ConsulError) -> (Registrations.Service, [Registrations.Check]) {
         var body = try RegistrationBody(bytes)
         let mesh = ["kind", "proxy", "connect"].compactMap { body.take($0) }
-        guard mesh.allSatisfy({ $0.isZero || $0.value == .text("typical") }) else {
+        guard mesh.allSatisfy({ $0.isZero || $0.content == .text("typical") }) else {
             throw .unsupported("Connect, the service mesh; remove Kind, Proxy and Connect")
         }
         guard body.has("name") else { throw ConsulError(.badRequest, "Missing service name") }
@@ -153,10 +158,10 @@ struct RegistrationBody {
     }
 
     /// The `Service` of a catalog registration, which names it differently and has no checks.
-    static func catalogService(_ node: FileNode) throws(ConsulError) -> ServiceDefinition {
+    static func catalogService(_ node: DocumentNode) throws(ConsulError) -> ServiceDefinition {
         var body = RegistrationBody(
             members: members(of: node).filter {
-                normalized($0.name) != "weights" || !$0.node.isZero
+                normalized($0.name) != "weights" || !$0.value.isZero
             })
         guard let name = try body.takeText("service") else {
             throw ConsulError(.internalServerError, "Must provide service name with ID")

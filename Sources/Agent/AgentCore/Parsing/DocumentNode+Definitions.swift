@@ -2,74 +2,54 @@ import ConfigDocuments
 import JSONCoding
 import YAMLParsing
 
-/// A value in a definition file, with its line. Numbers and booleans are kept as strings, because
-/// only the consumer has the expected type.
-package struct FileNode: Hashable, Sendable {
-    package indirect enum Value: Hashable, Sendable {
-        case empty
-        case text(String)
-        case list([FileNode])
-        case object([Member])
-    }
-
-    /// A property of an object.
-    package struct Member: Hashable, Sendable {
-        /// The name as written in the file.
-        package let name: String
-        /// The property's value.
-        package let node: FileNode
-    }
-
-    /// The 1-based line.
-    package let line: Int
-    package let value: Value
-
+// Definition files. Their maps can repeat a name, which `FileObject` merges or reports.
+extension DocumentNode {
     /// The maximum nesting depth of lists and objects.
     static let maxDepth: Int = YAMLFile.maxDepth
 
     /// The elements of a list; any other value is a list of one.
-    var elements: [FileNode] {
-        if case .list(let elements) = value { elements } else { [self] }
+    var elements: [DocumentNode] {
+        if case .list(let elements) = content { elements } else { [self] }
     }
 
     /// Whether it is an object or a list of objects.
     var holdsObjects: Bool {
-        elements.allSatisfy { if case .object = $0.value { true } else { false } }
+        elements.allSatisfy { if case .map = $0.content { true } else { false } }
     }
 
     /// The members of an object, or of a list of objects, which is how JSON represents HCL blocks.
     var mergedMembers: [Member]? {
         guard holdsObjects, !elements.isEmpty else { return nil }
         return elements.flatMap { element -> [Member] in
-            if case .object(let members) = element.value { members } else { [] }
+            if case .map(let members) = element.content { members } else { [] }
         }
     }
 
     /// Whether it holds nothing but empty strings, lists and objects, which Go treats as unset.
     var isBlank: Bool {
-        switch value {
-        case .empty: true
+        switch content {
+        case .null: true
         case .text(let text): text.isEmpty
         case .list(let elements): elements.allSatisfy(\.isBlank)
-        case .object(let members): members.isEmpty
+        case .map(let members): members.isEmpty
         }
     }
 
     /// Whether it holds nothing but Go's zero values, which clients send for unset fields.
     var isZero: Bool {
-        switch value {
-        case .empty: true
+        switch content {
+        case .null: true
         case .text(let text): ["", "0", "0s", "false"].contains(text)
         case .list(let elements): elements.allSatisfy(\.isZero)
-        case .object(let members): members.allSatisfy(\.node.isZero)
+        case .map(let members): members.allSatisfy(\.value.isZero)
         }
     }
 
     /// Parses a file: as TOML or HCL if it has that extension, otherwise as JSON or else YAML. As
     /// in HashiCorp's tools, an HCL file can hold JSON, and a file with an unknown extension can
     /// hold HCL.
-    package static func read(_ bytes: [UInt8], name: String = "") throws(DefinitionError)
-        -> FileNode
+    package static func definitions(_ bytes: [UInt8], name: String = "") throws(DefinitionError)
+        -> DocumentNode
     {
         if name.hasSuffix(".toml") { return try readTOML(bytes) }
         // Editors on Windows add a byte order mark.
@@ -98,26 +78,15 @@ package struct FileNode: Hashable, Sendable {
         }
     }
 
-    private static func readTOML(_ bytes: [UInt8]) throws(DefinitionError) -> FileNode {
-        func convert(_ node: DocumentNode) -> FileNode {
-            let value: Value =
-                switch node.content {
-                case .null: .empty
-                case .text(let text): .text(text)
-                case .list(let elements): .list(elements.map(convert))
-                case .map(let members):
-                    .object(members.map { Member(name: $0.name, node: convert($0.value)) })
-                }
-            return FileNode(line: node.line, value: value)
-        }
+    private static func readTOML(_ bytes: [UInt8]) throws(DefinitionError) -> DocumentNode {
         do throws(DocumentError) {
-            return convert(try DocumentReader.toml(bytes))
+            return try DocumentReader.toml(bytes)
         } catch {
             throw DefinitionError(line: error.line, cause: error.reason)
         }
     }
 
-    private static func readJSON(_ bytes: [UInt8]) throws(DefinitionError) -> FileNode {
+    private static func readJSON(_ bytes: [UInt8]) throws(DefinitionError) -> DocumentNode {
         let root: YAMLNode
         do throws(JSONReader.ParseError) {
             root = try YAMLNode.parseJSON(bytes, maxDepth: maxDepth)
@@ -129,12 +98,12 @@ package struct FileNode: Hashable, Sendable {
         do { return try convert(root) } catch { throw fault(error) }
     }
 
-    private static func readYAML(_ bytes: [UInt8]) throws(DefinitionError) -> FileNode {
+    private static func readYAML(_ bytes: [UInt8]) throws(DefinitionError) -> DocumentNode {
         do throws(YAMLFileError) {
             let root = try YAMLFile.read(
                 bytes, secondDocumentRemedy: "move it to a separate file, or remove the ---",
                 convert: convert)
-            return root ?? FileNode(line: 1, value: .empty)
+            return root ?? DocumentNode(content: .null, line: 1)
         } catch {
             throw fault(error)
         }
@@ -144,14 +113,14 @@ package struct FileNode: Hashable, Sendable {
         DefinitionError(line: error.line, cause: error.cause, remedy: error.remedy)
     }
 
-    private static func convert(_ node: YAMLNode) throws(YAMLFileError) -> FileNode {
-        let value: Value =
+    private static func convert(_ node: YAMLNode) throws(YAMLFileError) -> DocumentNode {
+        let content: Content =
             switch node.content {
-            case .scalar(let text, _, _): node.isNull ? .empty : .text(text)
+            case .scalar(let text, _, _): node.isNull ? .null : .text(text)
             case .sequence(let elements): .list(try elements.map(convert))
-            case .mapping(let entries): .object(try members(entries))
+            case .mapping(let entries): .map(try members(entries))
             }
-        return FileNode(line: node.line, value: value)
+        return DocumentNode(content: content, line: node.line)
     }
 
     /// Drops merged entries that are overridden. Other duplicates stay for `FileObject` to report.
@@ -165,7 +134,7 @@ package struct FileNode: Hashable, Sendable {
                     remedy: "write `name: value`")
             }
             if entry.isMerged, lastIndex[name] != index { continue }
-            members.append(Member(name: name, node: try convert(entry.value)))
+            members.append(Member(name: name, value: try convert(entry.value)))
         }
         return members
     }
