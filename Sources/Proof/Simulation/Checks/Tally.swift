@@ -38,7 +38,7 @@ public enum Exemption: Int, CaseIterable, Sendable {
     case failoverWithClockJumps, failoverWithCorruption, failoverAfterSnapshot
     case progressOfShortTimeout, progressOfNewMember, progressUnderNewLeader
     case rejectedProbe, timeForDiskSpace, timeForFirstWrite, timeForLostForward, timeForVerdict
-    case timeForCatchUp, lagWithOlderRelease, backupWithoutQuorum, backupDuringAlarm
+    case saturatedLink, timeForCatchUp, lagWithOlderRelease, backupWithoutQuorum, backupDuringAlarm
     case restorationWithCorruption, splitOfDifferentSources, splitWithoutWaiting
     case splitWithJoiners, splitWithAssumedWrites
 

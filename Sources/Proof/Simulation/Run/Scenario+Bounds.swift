@@ -77,6 +77,11 @@ extension Scenario {
             network.endsWithBrokenForwards = true
             settings.scheduling.writeWindowWork = 1
             settings.requestTimeoutMicroseconds = 15_000_000
+            // Other faults usually end in a new term, which frees the windows anyway.
+            let others: [Simplification] = [
+                .loss, .cuts, .crashes, .pauses, .transfers, .ambushes, .fickleKinds, .diskFailures,
+            ]
+            if seed.isMultiple(of: 2) { for fault in others { fault.apply(to: &self) } }
         }
         if random.chance(500) {
             settings.scheduling.keptMemoryBytes = random.draw(1...20_000)

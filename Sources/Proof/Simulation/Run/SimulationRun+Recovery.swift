@@ -17,6 +17,8 @@ struct RecoveryMonitor {
     private(set) var servedAt: Microseconds = 0
     /// The extra time for each cause that delays a correct cluster.
     private let allowances: [(Exemption, Microseconds)]
+    /// Each member's last index when the faults ended.
+    var firstIndexes: [LogIndex] = []
     private var probes: [RequestID: (member: Int, kind: Probe)] = [:]
     private var served: [Int: Set<Probe>] = [:]
     /// The send time of each member's latest pending probe.
@@ -113,6 +115,8 @@ extension SimulationRun {
         for (place, a) in reachable.enumerated() {
             for b in reachable[(place + 1)...] { connect(a, b) }
         }
+        let indexes: [LogIndex] = members.map { $0.process?.replica.lastIndex ?? 0 }
+        recovery?.firstIndexes = indexes
         for position in healed { probe(members[position]) }
     }
 
@@ -159,10 +163,24 @@ extension SimulationRun {
         let ends = healed.compactMap { members[$0].process?.replica.lastIndex }
         let lag = max(ends.max() ?? 0, start) - max(ends.min() ?? 0, start)
         let beginning = ends.contains(0) ? 2 * scenario.disk.snapshotMicroseconds.upperBound : 0
-        let roundTrip =
-            2 * scenario.network.maxDelayMicroseconds + 2
-            * scenario.disk.delayMicroseconds.upperBound
-        return lag * roundTrip + beginning
+        return lag * roundTripMicroseconds + beginning
+    }
+
+    private var roundTripMicroseconds: Microseconds {
+        2 * (scenario.network.maxDelayMicroseconds + scenario.disk.delayMicroseconds.upperBound)
+    }
+
+    /// Whether a learner is behind although entries have kept arriving. Nothing waits for a
+    /// learner, so writes can outrun a link that carries one entry at a time. It must still
+    /// converge once they stop.
+    private func isOutrun(_ member: Member, _ recovery: RecoveryMonitor) -> Bool {
+        guard let process = member.process, process.replica.isBehind,
+            !process.replica.configuration.voters.contains(member.id)
+        else { return false }
+        let first: LogIndex = max(
+            recovery.firstIndexes[member.position], scenario.genesis.position.index)
+        let steps: UInt64 = (recovery.deadline - recovery.start) / (4 * roundTripMicroseconds)
+        return process.replica.lastIndex > first + steps
     }
 
     /// Chooses members that form a majority in every configuration that a healthy member might use.
@@ -289,7 +307,11 @@ extension SimulationRun {
             recovery.countAllowances()
             for position in healed where isServing(members[position]) {
                 let owed = recovery.owed(by: position)
-                guard owed.isEmpty else {
+                guard
+                    owed.isEmpty
+                        || Exemption.saturatedLink.applies(
+                            if: isOutrun(members[position], recovery))
+                else {
                     throw Violation(
                         "Liveness", "n\(position + 1) did not serve \(owed): \(summaryOfHealed)")
                 }
