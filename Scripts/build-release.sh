@@ -119,7 +119,7 @@ Benchmarks/build-tools.sh --load-only
 build instrumented "kvserver kvctl" -Xswiftc -Xfrontend -Xswiftc -ir-profile-generate \
     -Xlinker -u__llvm_profile_runtime -Xlinker "$runtime"
 
-say "2 of 3: training on three nodes, half a minute"
+say "2 of 3: training on three members, half a minute"
 train
 "$toolchain/bin/llvm-profdata" merge -o "$work/profile" "$work"/profiles/*.profraw >>"$log" 2>&1
 

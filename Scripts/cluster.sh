@@ -18,33 +18,33 @@ usage() {
     cat <<'TEXT'
 Usage: Scripts/cluster.sh COMMAND [--dir DIR] [--base-port PORT] [--bin DIR]
 
-  up             build if needed, start the stopped nodes, and wait until all serve
-  down           stop the agent and all nodes (SIGTERM), keep the data
-  status         one line per node: pid, role, term, revision, lag, size, URL
-  kill N|leader  SIGKILL one node
-  stop N|leader  SIGTERM one node
-  start N        restart one stopped node
-  add            add a node, up to 9
-  remove N       remove a node and delete its data
-  replace N      simulate a lost disk: kill a node, delete its data, and add a replacement
-  restore FILE   create the cluster from a Martlet or etcd backup, or from a stopped node's
+  up             build if needed, start the stopped members, and wait until all serve
+  down           stop the agent and all members (SIGTERM), keep the data
+  status         one line per member: pid, role, term, revision, lag, size, URL
+  kill N|leader  SIGKILL one member
+  stop N|leader  SIGTERM one member
+  start N        restart one stopped member
+  add            add a member, up to 9
+  remove N       remove a member and delete its data
+  replace N      simulate a lost disk: kill a member, delete its data, and add a replacement
+  restore FILE   create the cluster from a Martlet or etcd backup, or from a stopped member's
                  data directory; fails if the cluster already has data
-  logs N         follow a node's log
+  logs N         follow a member's log
   env            print shell settings: eval "$(Scripts/cluster.sh env)"
                  they put kvctl on PATH, set its endpoints, and enable tab completion
-  clean          delete data and logs; fails while nodes are running
+  clean          delete data and logs; fails while members are running
   drill [NAME]   inject faults into a scratch cluster of its own and check its guarantees;
                  `drill --help` lists the drills and their options
 
   --dir DIR         where data, logs and pid files are kept    (default: .martlet)
   --base-port PORT  clients on PORT, PORT+10, PORT+20 and so on, peers one above each
                     (default: clients 2379 22379 32379 and so on, peers 2380 22380 32380)
-  --tls             with the first `up`, or `restore`: TLS for clients and between nodes, with a
+  --tls             with the first `up`, or `restore`: TLS for clients and between members, with a
                     CA and certificates that openssl creates in DIR/tls
   --agent           with `up` or `restore`: also run a kvagent with the Consul API, until `clean`.
                     HTTP on 8500 and DNS on 8600, or PORT+7 and PORT+8; definitions in
                     DIR/agent/config. kill, stop, start and logs take `agent` for N
-  --size N          the number of nodes that the first `up`, or `restore`, creates    (default: 3)
+  --size N          the number of members that the first `up`, or `restore`, creates    (default: 3)
   --bin DIR         use the prebuilt programs in DIR    (default: build them)
   --without-users, --skip-hash-check    as for `kvctl snapshot restore`
 TEXT
@@ -199,7 +199,7 @@ make_authority() {
     [ ! -e "$dir/tls/ca.pem" ] || return 0
     local n
     for n in $(seq 1 "$max_nodes"); do
-        [ ! -e "$dir/n$n" ] || die "the nodes in $dir were created without TLS; to migrate them, see docs/guides/security.md"
+        [ ! -e "$dir/n$n" ] || die "the members in $dir were created without TLS; to migrate them, see docs/guides/security.md"
     done
     command -v openssl >/dev/null || die "openssl is missing; install it, or omit --tls"
     mkdir -p "$dir/tls"
@@ -273,14 +273,18 @@ launch() {
         found="$found $n"
         return
     fi
-    require_ports "node $n" "$(client_port "$n")" "$(peer_port "$n")"
+    require_ports "member $n" "$(client_port "$n")" "$(peer_port "$n")"
     mkdir -p "$dir"
     local security=()
     if [ "$(scheme)" = https ]; then
         make_certificate "$n"
         mapfile -t security < <(tls_flags "$n")
     fi
-    spawn "$n" "$(bin)/kvserver" --name "n$n" --data-dir "$dir/n$n" \
+    # Each member's web UI may read the others' status.
+    local origins
+    origins=$(endpoints)
+    MARTLET_CORS=${MARTLET_CORS-${ETCD_CORS-$origins,${origins//127.0.0.1/localhost}}} \
+        spawn "$n" "$(bin)/kvserver" --name "n$n" --data-dir "$dir/n$n" \
         --listen-client-urls "$(client_url "$n")" --advertise-client-urls "$(client_url "$n")" \
         --listen-peer-urls "$(peer_url "$n")" --initial-advertise-peer-urls "$(peer_url "$n")" \
         --initial-cluster "$(initial_cluster)" --initial-cluster-state $state \
@@ -301,7 +305,7 @@ wait_ready() {
                 launch "$n"
             fi
             if ! running_pid "$n" >/dev/null || [ $SECONDS -ge $deadline ]; then
-                printf 'cluster.sh: node %s does not serve; its last lines:\n' "$n" >&2
+                printf 'cluster.sh: member %s does not serve; its last lines:\n' "$n" >&2
                 tail -n 20 "$(log_file "$n")" >&2 || true
                 exit 1
             fi
@@ -322,8 +326,8 @@ leader() {
 pick() {
     case ${1:-} in
     leader) leader ;;
-    [1-9]) nodes | grep -qx "$1" || die "there is no node $1; the nodes are $(node_list)"; echo "$1" ;;
-    *) die "name a node: $(node_list), or leader" ;;
+    [1-9]) nodes | grep -qx "$1" || die "there is no member $1; the members are $(node_list)"; echo "$1" ;;
+    *) die "name a member: $(node_list), or leader" ;;
     esac
 }
 
@@ -331,11 +335,11 @@ pick_process() { if [ "${1:-}" = agent ] && has_agent; then echo agent; else pic
 
 signal_node() {
     local n=$1 signal=$2 pid tries=0
-    pid=$(running_pid "$n") || die "node $n is not running"
+    pid=$(running_pid "$n") || die "member $n is not running"
     kill "-$signal" "$pid"
     while running_pid "$n" >/dev/null; do
         tries=$((tries + 1))
-        [ $tries -le 200 ] || die "node $n (pid $pid) ignores SIG$signal"
+        [ $tries -le 200 ] || die "member $n (pid $pid) ignores SIG$signal"
         sleep 0.05
     done
     rm -f "$(pid_file "$n")"
@@ -382,7 +386,7 @@ ctl() { "$(bin)/kvctl" --endpoints "$(endpoints)" --command-timeout 10s "$@"; }
 wait_vote() {
     local deadline=$((SECONDS + wait_seconds))
     until [[ $(node_status "$1") != *'"isLearner":true'* ]]; do
-        [ $SECONDS -lt $deadline ] || die "node $1 is not a voter after $wait_seconds s; see $(log_file "$1")"
+        [ $SECONDS -lt $deadline ] || die "member $1 is not a voter after $wait_seconds s; see $(log_file "$1")"
         sleep 0.1
     done
 }
@@ -395,7 +399,7 @@ add_node() {
     local n=1 present
     present=$(nodes)
     while grep -qx "$n" <<<"$present"; do n=$((n + 1)); done
-    [ "$n" -le "$max_nodes" ] || die "the cluster already has the maximum of $max_nodes nodes"
+    [ "$n" -le "$max_nodes" ] || die "the cluster already has the maximum of $max_nodes members"
     forget_node "$n"
     ctl member add "n$n" --peer-urls="$(peer_url "$n")" >/dev/null
     # shellcheck disable=SC2086
@@ -431,7 +435,7 @@ replace_node() {
         if [ "$other" != "$n" ] && running_pid "$other" >/dev/null; then others=$((others + 1)); fi
     done
     [ $((2 * others)) -gt "$all" ] ||
-        die "without n$n, only $others of $all nodes are running, which is no quorum; start the others before you delete its data"
+        die "without n$n, only $others of $all members are running, which is no quorum; start the others before you delete its data"
     if running_pid "$n" >/dev/null; then signal_node "$n" KILL; fi
     rm -rf "$dir/n$n"
     touch "$(joined_file "$n")"
@@ -451,9 +455,9 @@ replace_node() {
 
 restore_cluster() {
     local source=$1 n
-    [ -n "$source" ] || die "restore needs a snapshot or a stopped node's data directory"
+    [ -n "$source" ] || die "restore needs a snapshot or a stopped member's data directory"
     for n in $(seq 1 "$max_nodes"); do
-        ! running_pid "$n" >/dev/null || die "node $n is running; first run: Scripts/cluster.sh down"
+        ! running_pid "$n" >/dev/null || die "member $n is running; first run: Scripts/cluster.sh down"
         [ ! -e "$dir/n$n" ] ||
             die "$dir/n$n has data; first run: Scripts/cluster.sh clean, or choose another --dir"
     done
@@ -692,7 +696,7 @@ TEXT
     ;;
 clean)
     for n in $(seq 1 "$max_nodes"); do
-        ! running_pid "$n" >/dev/null || die "node $n is running; first run: Scripts/cluster.sh down"
+        ! running_pid "$n" >/dev/null || die "member $n is running; first run: Scripts/cluster.sh down"
     done
     ! running_pid agent >/dev/null || die "the agent is running; first run: Scripts/cluster.sh down"
     # The definitions in agent/config are the user's own files.
@@ -701,7 +705,7 @@ clean)
     for n in $(seq 1 "$max_nodes"); do forget_node "$n"; done
     rm -f "$dir/nodes"
     rm -rf "$dir/tls"
-    say "removed the data of $count nodes in $dir"
+    say "removed the data of $count members in $dir"
     ;;
 *) usage >&2; exit 64 ;;
 esac

@@ -1,9 +1,9 @@
 import Validation
 
 /// A `CheckValues` pair whose key is `martlet/syntax/FORMAT/KEY`. It asks whether a value for `KEY`
-/// is well-formed JSON or YAML, whichever rule applies to `KEY`. Writes are never checked this way.
+/// is well-formed in that format, whichever rule applies to `KEY`. Writes are never checked this way.
 struct SyntaxCheck {
-    private static let formats: [String] = ["json", "yaml"]
+    private static let formats: [String] = ["json", "yaml", "toml"]
 
     private let format: String
     /// The key whose write permission the check needs.
@@ -23,8 +23,9 @@ struct SyntaxCheck {
 
     /// Returns why the value is malformed, or nil if it is well-formed.
     func reason(against value: ArraySlice<UInt8>) -> String? {
+        if format == "toml" { return ValidationRule.checkTOML(Array(value)).map { "\($0)" } }
         guard let rule = try? ValidationRule(Array(format.utf8)) else {
-            preconditionFailure("every format must be a rule type")
+            preconditionFailure("every other format must be a rule type")
         }
         return rule.check(Array(value)).map { "\($0)" }
     }

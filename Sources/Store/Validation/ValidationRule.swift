@@ -91,6 +91,20 @@ public struct ValidationRule: Sendable {
         }
     }
 
+    /// Checks the syntax of TOML, for which there is no rule type.
+    package static func checkTOML(_ value: [UInt8]) -> InvalidValueError? {
+        do throws(ValidationError) {
+            try limit(
+                "=,.[", "of one of the characters = , . [", in: value,
+                to: ValidationLimits.nodes / 10)
+        } catch {
+            return error.located(inValue: value)
+        }
+        return fault(in: value) { bytes throws(DocumentError) in
+            _ = try DocumentReader.toml(bytes)
+        }
+    }
+
     /// Bounds the parts that a parser keeps in memory, by counting each character that marks one.
     private static func limit(
         _ marks: String, _ parts: String, in value: [UInt8],

@@ -3,7 +3,7 @@
 import { keyFrom, keyText } from './bytes.js';
 import { readPage } from './changelog.js';
 import { changeRows, heads } from './changetable.js';
-import { button, el, failure, plural, say, show } from './dom.js';
+import { button, el, emptyHint, failure, plural, say, show } from './dom.js';
 import { call } from './gateway.js';
 import { PendingList } from './pendinglist.js';
 import { confirmAndRevert } from './revert.js';
@@ -102,7 +102,8 @@ class ChangesView {
       show(this.rows, changeRows(changes, { page: this.page, signal, revert: (change) => this.revert(change) }));
       const count = this.#cursors.length;
       show(this.foot, changes.length === 0 && !next && count === 1
-        ? 'The change history has no changes here that you may read. By default, it retains only manual changes.'
+        ? emptyHint('The change history has no changes here that you may read. By default, it retains only manual changes.',
+          'kvctl put KEY VALUE -m REASON')
         : [button('Newer', () => this.turn(this.#cursors.slice(0, -1)), { disabled: count === 1 }),
           `Page ${count}`,
           button('Older', () => this.turn([...this.#cursors, next]), { disabled: !next })]);

@@ -49,6 +49,28 @@ export function size(byteCount) {
   return `${value < 10 ? value.toFixed(1) : Math.round(value)} ${units[unit]}`;
 }
 
+/**
+ * The two largest units, such as `6 d 23 h`.
+ * @param {number | string} seconds
+ * @returns {string}
+ */
+export function duration(seconds) {
+  const total = Math.max(0, Number(seconds));
+  const units = ['d', 'h', 'min', 's'];
+  const counts = [total / 86_400, total / 3600 % 24, total / 60 % 60, total % 60].map(Math.floor);
+  const first = counts.findIndex((count) => count > 0);
+  return [first, first + 1].filter((index) => counts[index] > 0)
+    .map((index) => `${number(counts[index])} ${units[index]}`).join(' ') || '0 s';
+}
+
+/**
+ * For an empty view: what will appear there, and a command that produces it.
+ * @param {string} text
+ * @param {string} command
+ * @returns {HTMLElement}
+ */
+export const emptyHint = (text, command) => el('span', {}, `${text} For example: `, el('code', {}, command));
+
 /** Tells what has happened: at the foot of the page, and to screen readers. */
 export function say(text) {
   const place = document.getElementById('notice');

@@ -9,6 +9,7 @@ import { mayEdit } from './permissions.js';
 import { Saving } from './saving.js';
 import { Validation } from './validation.js';
 import { comparison, indented, jsonFault, typing } from './value.js';
+import { expectedFormat } from './valuecheck.js';
 
 /** What was typed and not saved, by key: going elsewhere and back finds it again. */
 const drafts = new Map();
@@ -54,7 +55,12 @@ export class Editor {
     this.field = new CodeField(this.text);
     this.validation = new Validation(this.field, () => ({
       key: this.target, value: this.typing.bytes(this.text.value), former: this.kv?.value,
-    }), () => this.step === 'write' || this.write(), () => this.labelSave());
+    }), () => this.step === 'write' || this.write(), () => {
+      this.labelSave();
+      this.offerFormat();
+    });
+    this.formatPlace = el('span');
+    this.formatButton = button('Format JSON', () => this.format());
     for (const input of [this.name, this.text]) input?.addEventListener('input', () => this.validation.schedule());
     this.node = el('section', { class: 'editor', 'aria-label': 'Editor' });
     if (bytes) this.keepDraft();
@@ -79,12 +85,19 @@ export class Editor {
       el('div', { class: 'actions' },
         button('Review', () => this.review(), { class: 'main', title: 'Ctrl-S' }),
         button('Cancel', () => this.leave(), { title: 'Esc' }),
-        this.typing.isText && button('Format JSON', () => this.format())));
+        this.formatPlace));
     const place = this.name && !this.name.value.trim().match(/[^/]$/) ? this.name : this.text;
     place.focus();
+    this.offerFormat();
     this.field.refresh();
     this.validation.check();
     if (place === this.name) place.setSelectionRange(place.value.length, place.value.length);
+  }
+
+  offerFormat() {
+    const isJSON = this.typing.isText &&
+      expectedFormat(this.target, this.typing.bytes(this.text.value), this.kv?.value) === 'JSON';
+    if (isJSON !== this.formatPlace.hasChildNodes()) show(this.formatPlace, isJSON && this.formatButton);
   }
 
   format() {

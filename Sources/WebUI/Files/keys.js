@@ -1,7 +1,7 @@
 // The keys: a folder or what a search finds on one side, a key with its value on the other.
 
 import { isEqual, keyText, prefixRange, startsWith, textOf, utf8 } from './bytes.js';
-import { ask, button, el, failure, number, plural, say, show } from './dom.js';
+import { ask, button, el, emptyHint, failure, number, plural, say, show } from './dom.js';
 import { call } from './gateway.js';
 import { KeyPane } from './keypane.js';
 import { firstKeys, foldersOf, listFolder, parentOf } from './listing.js';
@@ -138,7 +138,7 @@ class KeysView {
           this.goesOn = true;
           this.readFolder(next, values, signal);
         })
-        : this.list.childElementCount ? '' : 'There are no keys here.');
+        : this.list.childElementCount ? '' : emptyHint('There are no keys here. Write one to see it.', 'kvctl put KEY VALUE'));
     } catch (error) {
       this.failed(error, () => this.readFolder(from, values, signal));
     }

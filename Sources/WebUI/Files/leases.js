@@ -1,7 +1,7 @@
 // The leases: how long each still has, and which keys go with it.
 
 import { fromBase64, keyText } from './bytes.js';
-import { button, el, failure, number, plural, say, show } from './dom.js';
+import { button, duration, el, emptyHint, failure, number, plural, say, show } from './dom.js';
 import { call, codes } from './gateway.js';
 import { parentOf } from './listing.js';
 import { lockTable, readLocks } from './locks.js';
@@ -72,7 +72,9 @@ class LeasesView {
       // One that ended meanwhile has no time that it was granted.
       this.show(leases.filter((lease) => lease.grantedTTL));
       this.foot.replaceChildren(
-        ids.length === 0 ? 'There are no leases. ' : plural(ids.length, 'lease') + '. ', remark,
+        ids.length === 0
+          ? emptyHint('There are no leases. Expiring keys, locks and registrations have them.', 'kvctl put --ttl 60s KEY VALUE')
+          : plural(ids.length, 'lease') + '.', ' ', remark,
         ids.length > this.#shown ? button('Show more', () => {
           this.#shown += leasesAtOnce;
           this.read();
@@ -105,7 +107,7 @@ class LeasesView {
     left.endsAt = performance.now() + 1000 * Number(TTL ?? 0);
     return el('tr', {},
       el('th', { scope: 'row' }, hexadecimal(ID)), left,
-      el('td', { class: 'figure' }, `${number(grantedTTL)} s`),
+      el('td', { class: 'figure' }, duration(grantedTTL)),
       el('td', {}, names.length === 0 && !will &&
         el('span', { class: 'quiet' }, isHidden ? 'includes keys that you may not read' : 'none'),
         will?.key_count && el('p', {}, `Reverts a pending change of ${plural(will.key_count, 'key')} on expiry`),
@@ -122,7 +124,7 @@ class LeasesView {
   tick() {
     for (const left of this.rows.querySelectorAll('.left')) {
       const seconds = Math.max(0, Math.ceil((left.endsAt - performance.now()) / 1000));
-      left.textContent = `${number(seconds)} s`;
+      left.textContent = duration(seconds);
     }
   }
 

@@ -1,7 +1,7 @@
 // What changes below a prefix, as it happens.
 
 import { fromBase64, keyFrom, keyText } from './bytes.js';
-import { button, el, plural, show } from './dom.js';
+import { button, el, emptyHint, plural, show } from './dom.js';
 import { CallError, codes, converse } from './gateway.js';
 import { parentOf } from './listing.js';
 import { mayRead, notPermitted, readableParts } from './permissions.js';
@@ -34,7 +34,8 @@ class LiveView {
         el('label', { for: 'prefix' }, 'Key prefix'), this.prefix,
         el('button', { class: 'main' }, 'Watch'), this.pause, this.state),
       el('div', { class: 'scroll' }, el('table', { class: 'changes' }, el('thead', {}, el('tr', {},
-        heads.map((head) => el('th', { scope: 'col' }, head)))), this.rows)));
+        heads.map((head) => el('th', { scope: 'col' }, head)))), this.rows)),
+      el('p', { class: 'quiet until-rows' }, emptyHint('Changes appear here as they happen.', 'kvctl put KEY VALUE')));
     this.update(address);
   }
 

@@ -1,7 +1,7 @@
 // Changes that await confirmation, and last wills, with the actions that end them.
 
 import { fromBase64, keyText } from './bytes.js';
-import { button, el, failure, number, say, show } from './dom.js';
+import { button, duration, el, failure, number, say, show } from './dom.js';
 import { call } from './gateway.js';
 import { noteView } from './notes.js';
 import { confirmAndRevoke } from './revoke.js';
@@ -34,7 +34,7 @@ export class PendingList {
     const content = JSON.stringify(entries);
     if (content !== this.drawn) show(this.list, wills.length > 0 && this.title, entries.map((entry) => this.row(entry)));
     this.drawn = content;
-    this.list.querySelectorAll('.left').forEach((place, index) => show(place, number(leases[index].TTL ?? 0)));
+    this.list.querySelectorAll('.left').forEach((place, index) => show(place, duration(leases[index].TTL ?? 0)));
   }
 
   /** @param {{will: import('./wills.js').Will, mayRevoke: boolean, isConfirmable: boolean}} entry */
@@ -44,7 +44,7 @@ export class PendingList {
     return el('div', { class: 'tools' },
       el('p', {}, noteView(note), ' — ', keys.map((key) => keyText(fromBase64(key))).join(', ') || 'a last will',
         rest > 0 && ` and ${number(rest)} more`,
-        `, ${isChange ? 'reverted' : 'runs'} in `, el('span', { class: 'figure left' }), '\u00a0s'),
+        `, ${isChange ? 'reverted' : 'runs'} in `, el('span', { class: 'figure left' })),
       isConfirmable &&
         button(isChange ? 'Confirm' : 'Cancel the last will', () => this.act(() => confirm(lease)), { class: 'main' }),
       mayRevoke && button(isChange ? 'Revert now …' : 'Run it now …', () => this.act(async () => {

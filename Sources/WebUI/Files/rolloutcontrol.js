@@ -4,7 +4,7 @@ import { prose } from './bidi.js';
 import { keyText } from './bytes.js';
 import { ask, button, el, failure, plural, say, show } from './dom.js';
 import { effectsOf, effectsView } from './effects.js';
-import { abort, mayEnd, mayWiden, promote, stepsToAll, widen, withAllValues } from './rollouts.js';
+import { abort, isAppliedAnywhere, mayEnd, mayWiden, promote, stepsToAll, widen, withAllValues } from './rollouts.js';
 
 /** @typedef {{prefix: Uint8Array, record: object, refusals: object[], isStopped: boolean, stagedCount: number}} Rollout */
 
@@ -60,6 +60,8 @@ export class RolloutControl {
       return {
         title: `Promote the rollout of ${rolloutName(rollout)}?`,
         content: [el('p', {}, 'The staged values become the stable values for all clients, and the rollout ends.'),
+          !await isAppliedAnywhere(rollout) && el('p', { class: 'warning' },
+            'No subscriber that you can see has applied the staged values, so they may be untested.'),
           effectsView(effectsOf(steps))],
         act: (reason) => promote(rollout, steps, reason || String(rollout.record.reason ?? '')),
       };

@@ -5,7 +5,7 @@ import {
   concat, fromBase64, isEqual, keyText, prefixRange, startsWith, textOf, toBase64, utf8,
 } from './bytes.js';
 import { call, codes } from './gateway.js';
-import { parentOf, readKey } from './listing.js';
+import { readKey } from './listing.js';
 import { carryOut, pairs, partsOf, stateAt } from './memory.js';
 import { mayEdit, mayRead, mayWrite, mayWriteKey } from './permissions.js';
 import { appsPrefix, instancesPrefix, reserved, rolloutsPrefix } from './reserved.js';
@@ -110,13 +110,21 @@ export const mayEnd = ({ prefix }) => mayWiden({ prefix }) && mayRead(prefixSpan
 
 /** @param {Uint8Array} key */
 export const mayStartRollout = (key) => mayRead(prefixSpan(rolloutsPrefix)) &&
-  mayWiden({ prefix: parentOf(key) }) && mayWriteKey(concat(newValues, key));
+  mayWiden({ prefix: key }) && mayWriteKey(concat(newValues, key));
 
 /** What instances say that they run: `{name, revision, refusal, inRollout}`. */
 export async function readReports(signal = null) {
   return below((await readBelow(instancesPrefix, signal)).found, instancesPrefix)
     .map(({ key, value }) => ({ name: keyText(key), ...readRecord(value) }));
 }
+
+/**
+ * Whether a subscriber reports that it runs the staged values.
+ * @param {{revision: string}} rollout
+ * @returns {Promise<boolean>}
+ */
+export const isAppliedAnywhere = async ({ revision }) => (await readReports()).some(({ refusal, rollouts }) =>
+  !refusal && Array.isArray(rollouts) && rollouts.includes(Number(revision)));
 
 /**
  * The applications of `kvctl run --max-unavailable` that have an instance or a stopped change.
@@ -169,13 +177,12 @@ async function change(txn, reason) {
 }
 
 /**
- * Begins one with a single new value, for the folder of its key: with the one that `txn` would put, if its
+ * Begins one with a single new value, for its key alone: with the one that `txn` would put, if its
  * condition holds that the key is still what the value was compared with.
  */
 export async function startRollout(txn, to, reason) {
   const { key, value } = txn.success[0].request_put;
-  const name = fromBase64(key);
-  const prefix = parentOf(name);
+  const prefix = fromBase64(key);
   const target = targetOf(to);
   const other = (await readRollouts()).find((rollout) =>
     startsWith(rollout.prefix, prefix) || startsWith(prefix, rollout.prefix));
@@ -187,7 +194,7 @@ export async function startRollout(txn, to, reason) {
   const answer = await call('kv/txn', {
     ...txn, compare: [...txn.compare, unchanged({ prefix, revision: '0' })],
     success: [
-      { request_put: { key: toBase64(concat(newValues, name)), value } },
+      { request_put: { key: toBase64(concat(newValues, prefix)), value } },
       putRecord(prefix, { to: target, salt: salt.join(''), ...(reason && { reason }) }),
     ],
   }, null, reason);

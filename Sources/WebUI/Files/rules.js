@@ -2,7 +2,7 @@
 // with its prefix.
 
 import { concat, fromBase64, keyFrom, keyText, startsWith, toBase64, utf8 } from './bytes.js';
-import { ask, button, el, failure, number, plural, say, show } from './dom.js';
+import { ask, button, el, emptyHint, failure, number, plural, say, show } from './dom.js';
 import { call } from './gateway.js';
 import { parentOf, readKey } from './listing.js';
 import { pairOf, pairs } from './memory.js';
@@ -71,7 +71,10 @@ class RulesView {
     try {
       const found = (await readPermitted(prefixSpan(rules), { limit: maxRules }, this.#ending.signal)).kvs.map(pairOf);
       show(this.rows, found.map((pair) => this.#row({ ...pair, ...parseRule(pair) })));
-      if (found.length === 0) show(this.foot, 'There are no validation rules.');
+      if (found.length === 0) {
+        show(this.foot, emptyHint('There are no validation rules. A rule rejects invalid values under a prefix.',
+          'kvctl rules set /app/port integer'));
+      }
     } catch (error) {
       this.#complain(error);
     }

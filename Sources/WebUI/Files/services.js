@@ -3,7 +3,7 @@
 
 import { prose } from './bidi.js';
 import { concat, isEqual, keyFrom, keyText, utf8 } from './bytes.js';
-import { button, el, failure, number, plural, show } from './dom.js';
+import { button, el, emptyHint, failure, number, plural, show } from './dom.js';
 import { follow } from './follow.js';
 import { groupServices, overrideKey, readEntry, states } from './instances.js';
 import { drain, resume, setWeight } from './overrides.js';
@@ -164,7 +164,8 @@ class ServicesView {
         el('td', { class: 'quiet' }, tags.join(', '))));
     show(this.summary, items.length
       ? `${plural(items.length, 'service')}.`
-      : `No service is registered under ${keyText(this.prefix)}.`);
+      : emptyHint(`No service is registered under ${keyText(this.prefix)}. Instances appear here with their health.`,
+        'kvctl lease run --put /services/web/1=127.0.0.1:8000 -- PROGRAM'));
   }
 
   drawInstances() {

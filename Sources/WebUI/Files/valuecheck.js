@@ -1,4 +1,4 @@
-// Has the server check a value: against the key's validation rule, and for JSON or YAML syntax.
+// Has the server check a value: against the key's validation rule, and for its syntax.
 
 import { concat, keyText, startsWith, toBase64, utf8 } from './bytes.js';
 import { call } from './gateway.js';
@@ -7,7 +7,7 @@ import { inspect } from './value.js';
 
 const byteOrderMark = utf8('\ufeff');
 /** Their content may resemble JSON or YAML without being either. */
-const otherFormats = /\.(properties|env|toml|ini|conf|cfg|txt|md|tmpl|tpl|jsonc|json5|jsonl|ndjson)$|(^|\/)\.env\.[^/]*$/i;
+const otherFormats = /\.(properties|env|ini|conf|cfg|txt|md|tmpl|tpl|jsonc|json5|jsonl|ndjson)$|(^|\/)\.env\.[^/]*$/i;
 
 /**
  * The format that a value should have: by the key's name, or else by the value that it replaces, or
@@ -15,13 +15,14 @@ const otherFormats = /\.(properties|env|toml|ini|conf|cfg|txt|md|tmpl|tpl|jsonc|
  * @param {Uint8Array} key
  * @param {Uint8Array} value
  * @param {Uint8Array | undefined} former
- * @returns {'JSON' | 'YAML' | null}
+ * @returns {'JSON' | 'YAML' | 'TOML' | null}
  */
-function expectedFormat(key, value, former) {
+export function expectedFormat(key, value, former) {
   const name = keyText(key);
   if (!['key', 'staged'].includes(classify(key).kind)) return null;
   if (/\.json$/i.test(name)) return 'JSON';
   if (/\.ya?ml$/i.test(name)) return 'YAML';
+  if (/\.toml$/i.test(name)) return 'TOML';
   if (otherFormats.test(name)) return null;
   const { kind, text } = inspect(value);
   const known = [former && inspect(former).kind, kind].find((format) => format === 'JSON' || format === 'YAML');

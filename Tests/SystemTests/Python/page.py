@@ -368,15 +368,15 @@ def gives_new_values_to_some_first(page):
     assert get("/some/limit") == b"100"
     # Another one for the same keys has to wait.
     start("10%")
-    page.shows(".editor", "A rollout of /some/ is already in progress.")
+    page.shows(".editor", "A rollout of /some/limit is already in progress.")
     page.click("Discard")
 
     page.open("#/changes")
     page.shows("#view", "1 staged value for region=eu,tier=canary")
-    record = "martlet/rollouts/to//some/"
+    record = "martlet/rollouts/to//some/limit"
     revision = call("kv/range", {"key": b64(record)})["kvs"][0]["mod_revision"]
     refusal = json.dumps({"rollout": int(revision), "reason": "<b>too small"})
-    put("martlet/rollouts/refusals//some//web-3", refusal)
+    put("martlet/rollouts/refusals//some/limit/web-3", refusal)
     page.shows("#view", "Failed on web-3: <b>too small")
     page.shows("#view", "Stopped after a failure")
     assert not [button for button in page.texts("#view button") if button == "Promote …"]
@@ -407,7 +407,7 @@ def gives_new_values_to_some_first(page):
     decide("Promote …", "Promote")
     page.shows("#notice", "The rollout is promoted.")
     assert get("/some/limit") == b"50" and get("/some/other") == b"x" and get(record) is None
-    page.shows(".change-log", "promoted\tRollout of /some/\tas agreed")
+    page.shows(".change-log", "promoted\tRollout of /some/limit\tas agreed")
     page.open("#/changes?in=/some/")
     page.until("its events are listed", lambda: [row[2] for row in change_rows(page)] == [
         "changed", "promoted", "started for 100%", "ended", "widened to 50%",
@@ -502,10 +502,10 @@ def counts_leases_down(page):
     name = f"{int(lease):x}"
     row = page.until("the lease is there", lambda: next(
         text for text in page.texts(".leases tbody tr") if text.startswith(name)))
-    assert "500 s" in row and "/leased/key" in row, row
-    later = int(row.split()[1]) - 2
+    assert "8 min 20 s" in row and "/leased/key" in row, row
+    later = int(row.split()[3]) - 2
     page.until("it counts down", lambda: any(
-        text.startswith(name) and int(text.split()[1]) <= later for text in page.texts(".leases tbody tr")))
+        text.startswith(name) and int(text.split()[3]) <= later for text in page.texts(".leases tbody tr")))
     revoke_button(page, lease)
     page.click("Delete 1 key")
     page.until("it has ended", lambda: get("/leased/key") is None)

@@ -176,6 +176,14 @@ def manages_a_rollout(page: Page) -> None:
     # The promotion covers the other keys' staged values too.
     page.click("Promote …")
     page.shows("dialog .effects", "Creates 1 key\n/canary/new\nChanges 1 key\n/canary/limit")
+    page.shows("dialog .warning", "No subscriber that you can see has applied")
+    page.click("Cancel", within="dialog")
+    revision = call("kv/range", {"key": b64("martlet/rollouts/to//canary/")})["kvs"][0]["mod_revision"]
+    put("martlet/instances/web-1//canary/", f'{{"revision": {revision}, "inRollout": true, "rollouts": [{revision}]}}')
+    page.click("Promote …")
+    page.shows("dialog .effects", "Creates 1 key")
+    assert not page.all("dialog .warning")
+    call("kv/deleterange", {"key": b64("martlet/instances/web-1//canary/")})
     page.click("Promote", within="dialog")
     page.shows(".current > .value", "50")
     page.shows(".last-change", "try it out")
@@ -280,6 +288,14 @@ def warns_of_broken_documents(page: Page) -> None:
     page.until("the editor takes input again", lambda: not page.all(".editor[inert]"))
     assert get("/syntax/settings") == b'{"a": 1}'
     page.click("Discard")
+
+    for name, format_name in ("broken.toml", "TOML"), ("broken.yaml", "YAML"), ("broken.json", "JSON"):
+        put(f"/syntax/{name}", "")
+        edit(page, f"/syntax/{name}", "[a\n")
+        page.shows(".editor .warning", f"This is not valid {format_name}")
+        assert ("Format JSON" in page.texts(".editor button")) == (format_name == "JSON")
+        page.click("Review")
+        page.click("Discard")
 
     for key, value in [("/syntax/bom.json", "\ufeff{}"), ("/syntax/app.toml", '["a"]\nb = 1\n')]:
         put(key, "")
