@@ -27,11 +27,13 @@ struct LocksCommand: AsyncParsableCommand {
         let locks: [ConsulLock] = try await ConsulLock.read(
             under: prefix.rawBytes, globals.makeClient())
         Output.write(globals.printer.locks(locks))
-        if locks.isEmpty, globals.writeOut != .json {
+        guard globals.writeOut != .json else { return }
+        if locks.isEmpty {
             Output.note(
                 "kvctl: no Consul client holds a lock"
                     + (prefix.isEmpty ? "" : " under \(prefix.shellQuoted)"))
         }
+        Output.note("kvctl: for the holder of a `kvctl lock`, run `kvctl elect NAME --listen`")
     }
 }
 
