@@ -8,7 +8,7 @@ x-member: &member
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   # It depends on the quota: see docs/guides/deployment.md#requirements.
-  mem_limit: 1664m
+  mem_limit: 2g
   restart: unless-stopped
   stop_grace_period: 20s
   healthcheck:

@@ -36,7 +36,7 @@ def three_members() -> None:
     for name, service in services["services"].items():
         [volume], variables = service["volumes"], service["environment"]
         assert service["read_only"] and service["healthcheck"]["test"][0] == "CMD"
-        assert int(service["mem_limit"]) >= 3 * int(variables["MARTLET_QUOTA_BACKEND_BYTES"]) + (128 << 20)
+        assert int(service["mem_limit"]) >= image.required_memory(variables)
         mounts = new_volume(volume["source"], volume["target"])
         container = Container(image, name, addresses[name][0], variables, mounts)
         container.start(image.command)

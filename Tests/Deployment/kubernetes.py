@@ -97,7 +97,7 @@ def check_placement() -> None:
     pod = members()["martlet-0"]
     spec = pod["spec"]["containers"][0]
     limit = int(spec["resources"]["limits"]["memory"].removesuffix("Gi")) << 30
-    assert limit >= 3 * int(cluster.environment(pod)["MARTLET_QUOTA_BACKEND_BYTES"]) + (128 << 20)
+    assert limit >= image.required_memory(cluster.environment(pod))
     assert spec["securityContext"]["readOnlyRootFilesystem"]
 
 

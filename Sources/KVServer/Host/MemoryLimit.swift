@@ -27,7 +27,7 @@ struct MemoryLimit: Equatable, Sendable {
             .reduce(ram) { $1.residentBytes < $0.residentBytes ? $1 : $0 }
     }()
 
-    private var residentBytes: UInt64 {
+    var residentBytes: UInt64 {
         bytes - (limitsMappings ? min(Self.unusedMappingBytes, bytes / 2) : 0)
     }
 
@@ -45,6 +45,12 @@ struct MemoryLimit: Equatable, Sendable {
         let rest: UInt64 = residentBytes - min(Self.reservedBytes, residentBytes / 2)
         // A budget that does not fit must not make every write compact the history.
         return (rest - min(UInt64(clientBytes), rest * 7 / 8)) / Self.bytesPerDataByte
+    }
+
+    /// Returns the resident memory that a member needs, or nil if the quota sets no bound.
+    static func requirement(quotaBytes: UInt64, clientBytes: Int) -> UInt64? {
+        guard quotaBytes < 1 << 60 else { return nil }
+        return quotaBytes * bytesPerDataByte + reservedBytes + UInt64(clientBytes)
     }
 
     /// Returns the settings adjusted so that the history is compacted before this limit is reached.

@@ -37,6 +37,7 @@ struct StartupCheck {
         }
         describeSecurity()
         describeHistory()
+        describeMemory()
         inspectDirectory(content)
         lookUpNames(isFirstStart: content != .member)
         checkListenAddresses()
@@ -117,6 +118,16 @@ struct StartupCheck {
         case .revisions(let count): add("history", "retained for \(count) revisions")
         case nil: add("history", "retained while space allows")
         }
+    }
+
+    private mutating func describeMemory() {
+        let needed: UInt64? = MemoryLimit.requirement(
+            quotaBytes: configuration.replica.store.quotaBytes,
+            clientBytes: configuration.clientMemoryBytes)
+        guard let needed else { return }
+        let limit: UInt64 = MemoryLimit.current.residentBytes
+        add(
+            "memory", "needs \(needed >> 20) MiB at its full quota; the limit is \(limit >> 20) MiB")
     }
 
     /// Formats a duration in the largest unit that divides it.
