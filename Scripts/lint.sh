@@ -23,4 +23,5 @@ files '*.js' |
     NODE_PATH=/usr/share/nodejs check /usr/bin/eslint --format unix --no-eslintrc --config Scripts/lint/eslint.json
 files '*.swift' ':!*/Generated/*' | check swift format lint --strict --parallel --configuration .swift-format
 python3 Scripts/lint/check-imports.py
+python3 Scripts/lint/check-messages.py
 python3 Scripts/plant-bugs.py --check

@@ -59,7 +59,7 @@ def resolve(report: str) -> None:
     assert "Program crashed" in report and ".swift" not in report, report
     shell("apt-get install -y --no-install-recommends /packages/martlet-dbgsym_*.deb")
     (root / "crash.log").write_text(report)
-    resolved = shell(example("deployment.md", "symbolize"))
+    resolved = shell(example("troubleshooting.md", "symbolize"))
     assert re.search(r"SelectableEventLoop\S* at \S+/SelectableEventLoop.swift:[1-9]", resolved), resolved
     other_build = re.sub(r" [0-9a-f]{40} ", " " + "0" * 40 + " ", report)
     result = subprocess.run([*INSIDE, "martlet-symbolize"], input=other_build, capture_output=True, text=True)

@@ -40,11 +40,11 @@ struct ManualLinkTests {
         #expect(broken == ["#d", "gone.md", "../README.md#gone"])
     }
 
-    @Test("the README links to every page")
+    @Test("the index links to every page")
     func contents() throws {
         let pages = try MarkdownPage.files(in: ["docs"]).filter { $0.hasSuffix(".md") }
-        let unlisted = Set(pages).subtracting(try MarkdownPage("README.md").links)
-        #expect(unlisted == [])
+        let listed = try MarkdownPage("docs/README.md").links.map { "docs/\($0)" }
+        #expect(Set(pages).subtracting(listed) == ["docs/README.md"])
     }
 
     @Test("pages named in sources, messages, scripts and packaging exist")

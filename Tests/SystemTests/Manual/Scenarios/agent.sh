@@ -1,7 +1,7 @@
 # shellcheck shell=bash source=/dev/null
 source ./harness.sh
 
-single_member 1
+local_member
 # The examples rely on the agent's default ports and on the system's nginx.
 script bin/kvagent <<'END'
 case $1 in

@@ -1,7 +1,7 @@
 # shellcheck shell=bash source=/dev/null
 source ./harness.sh
 
-single_member 1
+local_member
 script reload.sh <<'END'
 echo "applied $(cat live/limit)"
 END

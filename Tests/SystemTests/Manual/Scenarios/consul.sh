@@ -1,7 +1,7 @@
 # shellcheck shell=bash source=/dev/null
 source ./harness.sh
 
-single_member 1
+local_member
 script bin/kvagent <<'END'
 exec "$PROGRAMS/kvagent" "$@" --dns none
 END

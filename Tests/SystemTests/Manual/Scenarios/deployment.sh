@@ -5,11 +5,13 @@ scenario() {
     block martlet.yaml >/etc/martlet/martlet.yaml
     example start
     printed start "it can start"
+    printed start "needs 6"
     start n1 kvserver --config-file /etc/martlet/martlet.yaml
     for n in 2 3; do
         block martlet.yaml | for_host $n >n$n.yaml
         start n$n kvserver --config-file n$n.yaml
     done
+    example connect
     serving 1 2 3
 
     example add

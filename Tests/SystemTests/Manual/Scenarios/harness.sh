@@ -5,7 +5,8 @@
 set -Eeuo pipefail
 
 mkdir -p bin logs Scripts /etc/martlet /var/lib /run/
-export PATH="$HOME/bin:$PROGRAMS:$PATH" MARTLET_ENDPOINTS=http://10.0.0.1:2379 ETCDCTL_API=3
+# Nothing listens at this reserved port, so a page must say where its members are.
+export PATH="$HOME/bin:$PROGRAMS:$PATH" MARTLET_ENDPOINTS=http://127.0.0.1:$((BASE_PORT + 49)) ETCDCTL_API=3
 client_urls=("" http://10.0.0.1:2379 http://10.0.0.2:2379 http://10.0.0.3:2379 http://10.0.0.4:2379 http://10.0.0.5:2379)
 peer_urls=("" http://10.0.0.1:2380 http://10.0.0.2:2380 http://10.0.0.3:2380 http://10.0.0.4:2380 http://10.0.0.5:2380)
 declare -A pids=()
@@ -108,6 +109,12 @@ serving() {
 single_member() {
     member "$1" --initial-cluster-wait=false
     kvctl --endpoints "${client_urls[$1]}" endpoint health --wait 60s
+}
+
+# Stands for a member at the default address, which the sandbox maps to another port.
+local_member() {
+    single_member 1
+    export MARTLET_ENDPOINTS=http://localhost:2379
 }
 
 three_members() { echo "n1=${peer_urls[1]},n2=${peer_urls[2]},n3=${peer_urls[3]}"; }

@@ -1,7 +1,7 @@
 # shellcheck shell=bash source=/dev/null
 source ./harness.sh
 
-single_member 1
+local_member
 script server <<<'exec sleep 600'
 script migrate.sh <<<'echo migrated'
 script backup.sh <<<'echo ran >>backups'

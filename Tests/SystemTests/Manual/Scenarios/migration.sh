@@ -12,6 +12,7 @@ scenario() {
         mv /var/lib/martlet n$n
         member $n --initial-cluster "$(three_members)"
     done
+    example connect
     # The snapshot has authentication enabled.
     MARTLET_USER=root:secret-root serving 1 2 3
     kvctl --user root:secret-root auth disable

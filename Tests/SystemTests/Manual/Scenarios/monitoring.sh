@@ -11,6 +11,7 @@ cp "$REPOSITORY/monitoring/alerts.yml" .
 export OTEL_BSP_SCHEDULE_DELAY=50
 
 scenario() {
+    example connect
     # Only logs the requests. TracingTests checks their contents.
     start collector python3 -m http.server --bind 127.0.0.1 4318
     eventually curl http://127.0.0.1:4318/

@@ -5,6 +5,7 @@ for n in 1 2 3; do member $n --initial-cluster "$(three_members)"; done
 serving 1 2 3
 
 scenario() {
+    example connect
     kvctl put /app/state saved
     example backup
     [ "$(cat backup/app/state)" = saved ]
@@ -31,7 +32,7 @@ scenario() {
         mv /var/lib/martlet n$n
     done
     member 1 --initial-cluster "$(three_members)"
-    eventually prints majority kvctl endpoint status
+    eventually prints majority kvctl endpoint status --endpoints 10.0.0.1:2379
     fails kvctl put /app/state alone --command-timeout 1s
     for n in 2 3; do member $n --initial-cluster "$(three_members)"; done
     serving 1 2 3

@@ -1,7 +1,7 @@
 # shellcheck shell=bash source=/dev/null
 source ./harness.sh
 
-single_member 1
+local_member
 script shop <<'END'
 trap 'echo "reloaded $(cat live/http/port)"' HUP
 echo "started $HTTP_PORT ${DB_HOST-}"

@@ -21,6 +21,7 @@ END
     for n in 1 2; do city_member $n; done
     far_member
     serving 1 2 3
+    example list
     eventually measured
     eventually city_leads
     example list
