@@ -194,6 +194,7 @@ def ends(martlet):
     b, c = (martlet.start_agent(node, "--consul-api", "--consul-kv-prefix", "app/") for node in "bc")
     session = create(a, Behavior="delete")
     assert b.call("PUT", "session/destroy/" + session).status == 403
+    assert b.call("PUT", "session/destroy/" + create(a, Node="b")).status == 403
     for api in a, b, c:
         assert api.put("session/destroy/" + create(b)) == b"true"
 

@@ -152,17 +152,17 @@ final class SessionStore: Sendable {
         try await keys.settle(held)
     }
 
-    /// The end of another node's session must not release or delete keys that this agent cannot
-    /// reach. Its user may be unable to read their locks, so the prefixes decide.
+    /// The end of a session must not release or delete keys that this agent cannot reach. Its user
+    /// may be unable to read their locks, so the prefixes decide. Earlier releases recorded none.
     private func checkScope(of session: SessionRecord) throws(ConsulError) {
         let isCovered: Bool = (session.prefixes.isEmpty ? [""] : session.prefixes).allSatisfy {
             keys.exposed.allowed.contains(where: $0.utf8.starts)
         }
-        guard isCovered || isOwn(node: session.node) else {
+        guard isCovered || session.prefixes.isEmpty && isOwn(node: session.node) else {
             throw ConsulError(
                 .forbidden,
                 "Permission denied: the session can hold keys outside of this agent's "
-                    + "--consul-kv-prefix; destroy it through the agent that created it")
+                    + "--consul-kv-prefix; destroy it through an agent that exposes them")
         }
     }
 
