@@ -13,7 +13,7 @@ struct ConsulAPITests {
 
     @Test(
         "the API shares data with etcd clients, enforces access control and survives outages",
-        arguments: ["sharing", "overrides", "access", "outages"])
+        arguments: ["sharing", "overrides", "access", "outages", "consistency"])
     func agent(scenario: String) throws { try check("consul_api/extensions.py", scenario) }
 
     @Test("bad input and rejected records affect nothing else", arguments: ["invalid", "rejected"])

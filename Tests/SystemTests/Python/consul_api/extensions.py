@@ -3,9 +3,11 @@
 Usage: extensions.py SCENARIO PROGRAMS
 """
 
+import base64
 import subprocess
 
-from harness.martlet import run_scenario
+from harness.api import Api
+from harness.martlet import Martlet, run_scenario
 from harness.processes import wait_for
 
 
@@ -214,5 +216,36 @@ def outages(martlet):
     assert [entry["Service"]["Service"] for entry in a.get("health/service/web").json] == ["web"]
 
 
+def consistency(martlet: Martlet) -> None:
+    """In a large catalog, `?consistent` reads the history instead of all keys, unless that is compacted."""
+    store = Api(martlet.members["store"].port)
+
+    def put(*keys: str, port: int = 1) -> str:
+        value = base64.b64encode(b"127.0.0.1:%d" % port).decode()
+        puts = [{"request_put": {"key": base64.b64encode(key.encode()).decode(), "value": value}} for key in keys]
+        return str(store.call("POST", "/v3/kv/txn", {"success": puts}).json["header"]["revision"])
+
+    def ranges() -> float:
+        return sum(float(line.split()[-1]) for line in store.get("/metrics").body.decode().splitlines()
+                   if line.startswith("grpc_server_started_total") and '"Range"' in line)
+
+    for service in range(25):
+        put(*(f"/services/s{service}/{number}" for number in range(100)))
+    a = martlet.start_agent("a", "--consul-api")
+    for port in range(1, 21):
+        # The other instances keep the agent busy, so that its view lags.
+        put("/services/web/w", *(f"/services/s0/{number}" for number in range(100)), port=port)
+        put("other")
+        if port % 4 == 0:
+            assert store.call("POST", "/v3/kv/compaction", {"revision": put("other")}).status == 200
+        assert instances(a) == [("127.0.0.1", "w", port)]
+    before, count = ranges(), 100
+    for _ in range(count):
+        put("other")
+        assert instances(a)
+    # Each query reads the store's revision. A scan would be a second request.
+    assert ranges() - before < 2 * count
+
+
 if __name__ == "__main__":
-    run_scenario(sharing, overrides, access, outages)
+    run_scenario(sharing, overrides, access, outages, consistency)

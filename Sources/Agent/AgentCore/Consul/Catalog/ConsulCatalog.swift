@@ -9,6 +9,8 @@ actor ConsulCatalog {
     private static let cacheEntryBytes: Int = 4 << 10
     /// How long a query waits for the first state of the store.
     private static let startWait: TimeAmount = .seconds(2)
+    /// With more keys, a scan costs a member more than a look at the history.
+    private static let maxScannedKeys: Int64 = 2_000
 
     private let client: KVClient
     private let prefix: String
@@ -19,6 +21,8 @@ actor ConsulCatalog {
     private var updated: ChangeSignal = ChangeSignal()
     private var bodies: [CatalogIndex.Topic: [CatalogQuery: ByteBuffer]] = [:]
     private var cachedBytes: Int = 0
+    /// The latest revisions that are known to have left the catalog as it was.
+    private var unchanged: (cluster: UInt64, after: Int64, through: Int64)?
 
     init(_ client: KVClient, _ view: CatalogView) {
         self.client = client
@@ -105,23 +109,43 @@ actor ConsulCatalog {
         }
         while !Task.isCancelled, .now() < deadline {
             let (known, signal) = (view.known, updated)
-            if known.source == .store, known.revision >= target.revision,
-                known.clusterID ?? target.clusterID == target.clusterID
-            {
-                return
-            }
-            // No newer key and an equal count mean no put and no delete since the view's revision.
-            var request = Etcd.RangeRequest.keys(.prefix(prefix))
-            (request.minModRevision, request.limit, request.keysOnly) = (
-                known.revision + 1, 1, true
-            )
-            let newer: Etcd.RangeResponse
-            do { newer = try await client.range(request) } catch { throw ConsulError(store: error) }
-            if known.source == .store, newer.kvs.isEmpty, newer.count == known.keyCount { return }
+            if known.source == .store, try await isCurrent(known, at: target) { return }
             await signal.wait(until: deadline)
         }
         throw ConsulError(
             .internalServerError, "the agent's view is behind the store; retry, or omit ?consistent"
         )
+    }
+
+    /// A view has the revision of its last change, which other keys' writes leave behind.
+    private func isCurrent(_ known: KnownInstances, at target: Etcd.ResponseHeader)
+        async throws(ConsulError) -> Bool
+    {
+        guard known.clusterID ?? target.clusterID == target.clusterID else {
+            return try await matchesKeys(known)
+        }
+        var verified: Int64 = known.revision
+        if let unchanged, (unchanged.cluster, unchanged.after) == (target.clusterID, verified) {
+            verified = unchanged.through
+        }
+        guard verified < target.revision else { return true }
+        var hasChanged: Bool?
+        if known.keyCount > Self.maxScannedKeys {
+            hasChanged = await client.hasChanged(
+                .prefix(prefix), at: (verified + 1)...target.revision)
+        }
+        if hasChanged == nil { hasChanged = try await !matchesKeys(known) }
+        guard hasChanged == false else { return false }
+        unchanged = (target.clusterID, known.revision, target.revision)
+        return true
+    }
+
+    /// No newer key and an equal count mean no put and no delete since the view's revision.
+    private func matchesKeys(_ known: KnownInstances) async throws(ConsulError) -> Bool {
+        var request: Etcd.RangeRequest = .keys(.prefix(prefix))
+        (request.minModRevision, request.limit, request.keysOnly) = (known.revision + 1, 1, true)
+        let newer: Etcd.RangeResponse
+        do { newer = try await client.range(request) } catch { throw ConsulError(store: error) }
+        return newer.kvs.isEmpty && newer.count == known.keyCount
     }
 }
