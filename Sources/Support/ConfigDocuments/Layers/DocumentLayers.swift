@@ -83,9 +83,10 @@ package struct DocumentLayers<Failure: Error> {
                 }
             }
         }
-        for (directory, members) in Dictionary(
+        let applied: [String: [FileFamily.Member]] = Dictionary(
             grouping: members.applying(active), by: \.family.directory)
-        {
+        // Subdirectories come first, because a reference can name their settings.
+        for (directory, members) in applied.sorted(by: { $0.key > $1.key }) {
             do throws(Failure) {
                 var stack: [(layer: DocumentLayer, lists: [String: [String]])] = []
                 for member in members {
@@ -102,7 +103,7 @@ package struct DocumentLayers<Failure: Error> {
                     }
                 }
                 var layers: [DocumentLayer] = stack.map(\.layer) + stack.compactMap(correction)
-                try Self.resolveReferences(in: &layers, of: directory, keys, invalid: invalid)
+                try resolveReferences(in: &layers, of: directory, keys, invalid: invalid)
                 directories[directory] = .success(Self.withoutOverridden(layers))
             } catch {
                 directories[directory] = .failure(error)
@@ -184,8 +185,8 @@ package struct DocumentLayers<Failure: Error> {
             family: layer.family)
     }
 
-    /// Plain keys, and the other formats of later prefixes, take part as literal assignments.
-    private static func resolveReferences(
+    /// Plain keys, and the other files of other prefixes, take part as literal assignments.
+    private func resolveReferences(
         in layers: inout [DocumentLayer], of directory: String, _ keys: [PlainKey],
         invalid: (DocumentFile, DocumentError) -> Failure
     ) throws(Failure) {
@@ -196,14 +197,18 @@ package struct DocumentLayers<Failure: Error> {
                 name: Array(SettingName.variable(name).utf8), parts: [.text(text)], line: 1)
         }
         var sources: [(prefix: Int, layer: Int?, lines: [DotenvAssignment])] = []
-        for (index, layer) in layers.enumerated() {
-            if let lines = layer.assignments {
+        let referring: Set<Int> = Set(layers.filter { $0.assignments != nil }.map(\.file.prefix))
+        let below: [DocumentLayer] = directories.filter { $0.key.hasPrefix(directory) }
+            .sorted { $0.key < $1.key }.flatMap { (try? $0.value.get()) ?? [] }
+        for (index, layer) in (layers + below).enumerated() {
+            if index < layers.count, let lines = layer.assignments {
                 sources.append((layer.file.prefix, index, lines))
-            } else if layer.file.prefix > first.prefix {
+            } else if referring != [layer.file.prefix] {
+                let path: String = String(layer.family.directory.dropFirst(directory.count))
                 sources.append(
                     (
                         layer.file.prefix, nil,
-                        layer.settings.settings().map { literal($0.name, $0.value.utf8) }
+                        layer.settings.settings().map { literal(path + $0.name, $0.value.utf8) }
                     ))
             }
         }

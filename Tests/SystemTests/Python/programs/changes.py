@@ -29,6 +29,12 @@ def explain(martlet: Martlet) -> None:
         {"variable": "X", "source": "b/application-prod.yml, line 1 (x)", "value": "hidden"}]
     assert "--config-profile eu7" in martlet.kvctl(*"run a/ --profile eu7 -- true".split(), check=False).stderr
 
+    for key, value in {"c/.env": "URL=${DB_HOST:-none}", "d/x.yml": "db: {host: d}", "e/db/x.yml": "host: e"}.items():
+        martlet.kvctl("put", key, value)
+    for prefixes, host in {"d/ c/": "d", "e/ c/": "e", "c/ d/ e/": "e", "e/ d/ c/": "d"}.items():
+        seen = martlet.kvctl(*f"run {prefixes} --expand --once -- printenv DB_HOST URL".split()).stdout
+        assert seen.split() == [host, host], (prefixes, seen)
+
 
 def files(martlet: Martlet) -> None:
     for value in "12":
