@@ -182,6 +182,17 @@ final class ChildProcess: Sendable {
         martlet_guard_request(treeGuard.channel, .send, Int64(number))
     }
 
+    /// Whether the command has inherited an ignored signal from `nohup`, and installed no handler.
+    /// A shell script cannot install one.
+    func stillIgnores(_ number: Int32) -> Bool {
+        guard martlet_outlives_terminal(number) != 0,
+            let status = try? FileIO.read("/proc/\(pid)/status")
+        else { return false }
+        let words: [Substring] = String(rawBytes: status).split(whereSeparator: \.isWhitespace)
+        let mask: Substring = words.drop { $0 != "SigIgn:" }.dropFirst().first ?? ""
+        return (UInt64(mask, radix: 16) ?? 0) >> (number - 1) & 1 == 1
+    }
+
     /// Sends TERM to the command and its orphans, and KILL after the grace period or `limit`.
     func stop(within limit: Duration? = nil) {
         guard let treeGuard else { preconditionFailure("only a guarded command can be stopped") }

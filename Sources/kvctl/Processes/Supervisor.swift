@@ -75,6 +75,8 @@ actor Supervisor {
     /// Sends a signal that does not request termination.
     func notify(_ number: Int32) { child?.notify(number) }
 
+    func isIgnored(_ number: Int32) -> Bool { child?.stillIgnores(number) == true }
+
     /// Whether a signal that kvctl received explains a command's exit.
     func isCausedBySignal(_ status: Int32) -> Bool {
         endSignal != nil || forwarded.contains(status - 128)

@@ -271,6 +271,7 @@ struct ProgramRunner {
         do {
             try write(content)
             if let signal {
+                if await supervisor.isIgnored(signal) { answers.insert(.signalIgnored, at: 0) }
                 await supervisor.notify(signal)
             } else {
                 let status: Task<Int32, Never> = try await supervisor.start {

@@ -43,6 +43,8 @@ struct ProgramState<Values: Equatable & Sendable> {
         /// Answers `findFallbacks`, before any other event.
         case fallbacks([Version])
         case exited(Int32, isCausedByUser: Bool)
+        /// Follows `delivered` if the reload signal cannot reach the program.
+        case signalIgnored
         case treeGone
         case checked(passed: Bool)
         case registered(Bool)
@@ -161,6 +163,8 @@ struct ProgramState<Values: Equatable & Sendable> {
         case .exited(let status, let isCausedByUser):
             lastStatus = status
             if case .running = phase { handleExit(status, isCausedByUser: isCausedByUser) }
+        case .signalIgnored:
+            if case .running = phase { restartAfterReload("is ignored under nohup by") }
         case .treeGone: phase = .idle
         case .checked(let passed): if case .running = phase { handleCheck(passed) }
         case .registered(let isRegistered):
@@ -234,13 +238,7 @@ struct ProgramState<Values: Equatable & Sendable> {
 
     private mutating func handleExit(_ status: Int32, isCausedByUser: Bool) {
         if !isCausedByUser, wasSignalled, policy.reloadSignal == status - 128 {
-            let advice: String =
-                hasAdvisedExec ? "" : ". If it is a script, it must start the server with exec"
-            effects.append(
-                .note("the reload signal has terminated \(policy.name); starting it again\(advice)")
-            )
-            hasAdvisedExec = true
-            return stop()
+            return restartAfterReload("has terminated")
         }
         // A program that ends successfully after its first start has done its work.
         let isDone: Bool = !isCausedByUser && status == ExitStatus.success && origin == .start
@@ -251,6 +249,15 @@ struct ProgramState<Values: Equatable & Sendable> {
         }
         let verb: String = status == ExitStatus.success ? "ended" : "failed"
         fail("\(policy.name) \(verb) with exit code \(status)", exitStatus: status)
+    }
+
+    private mutating func restartAfterReload(_ outcome: String) {
+        let advice: String =
+            hasAdvisedExec ? "" : ". If it is a script, it must start the server with exec"
+        effects.append(
+            .note("the reload signal \(outcome) \(policy.name); starting it again\(advice)"))
+        hasAdvisedExec = true
+        stop()
     }
 
     // MARK: - Failures

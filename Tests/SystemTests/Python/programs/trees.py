@@ -162,6 +162,21 @@ def restarts(martlet: Martlet) -> None:
     process.terminate()
     process.wait(60)
 
+    # Under nohup, a script neither dies of HUP nor can trap it, but a server can.
+    server = """if True:
+        import pathlib, signal, time
+        signal.signal(signal.SIGHUP, lambda *_: pathlib.Path("seen").write_text("reloaded"))
+        pathlib.Path("seen").write_text("started")
+        time.sleep(200)"""
+    for script, outcome in (('"$@"; :', "started"), ('exec "$@"', "reloaded")):
+        command = ["sh", "-c", script, "sh", sys.executable, "-Sc", server]
+        process = martlet.start("nohup", ["nohup", *run, "--signal=HUP", "--dir=live", "--", *command])
+        take("seen")
+        martlet.kvctl("put", "app/v", outcome)
+        assert take("seen") == outcome
+        process.terminate()
+        process.wait(60)
+
 
 def first_process(martlet: Martlet) -> None:
     """The guard adopts the command's orphans, so the orphan here comes from before kvctl's start."""
