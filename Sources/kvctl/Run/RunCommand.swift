@@ -120,6 +120,16 @@ struct RunCommand: AsyncParsableCommand {
         if rolling.drain != nil, registration.put.isEmpty {
             throw ValidationError("--drain requires --put")
         }
+        for pair in registration.put where rolling.app != nil {
+            if prefixes.contains(where: {
+                pair.key.starts(with: DirectoryPrefix($0.rawBytes).bytes)
+            }
+            ) {
+                throw ValidationError(
+                    "--put \(String(rawBytes: pair.key).shellQuoted) is part of the configuration, so "
+                        + "each turn would be another change; register it outside of the prefixes")
+            }
+        }
         if noVariables, !delivery.hasFiles {
             throw ValidationError("--no-variables requires --env, --json or --dir")
         }

@@ -84,6 +84,8 @@ def turns(martlet: Martlet) -> None:
         return int(martlet.kvctl("get", "--prefix", "svc/", "--count-only").stdout)
 
     martlet.kvctl("put", "app/v", "1")
+    circular = "run app --app shop --max-unavailable 1 --put app/web1=1 -- true"
+    assert "outside of the prefixes" in martlet.kvctl(*circular.split(), check=False).stderr
     instance("web1")
     instance("web2")
     expect(0, "1 1")
