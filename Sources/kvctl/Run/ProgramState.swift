@@ -391,8 +391,7 @@ struct ProgramState<Values: Equatable & Sendable> {
 
     private mutating func stop() {
         phase = .stopping(
-            isStuck: policy.hasCheck && origin == .change && (readySince == nil || failedChecks > 0)
-        )
+            isStuck: policy.hasCheck && isOnProbation && (readySince == nil || failedChecks > 0))
         readySince = nil
         effects.append(.stop)
     }

@@ -101,10 +101,14 @@ def turns(martlet: Martlet) -> None:
     martlet.kvctl("put", "martlet/apps/shop/failure", json.dumps(stale))
     martlet.kvctl("put", "app/v", "hang")
     assert wait_for(Path("hung").exists) and registered() == 2
-    assert expect(4, "hang", "0")["outcome"] == "timed_out"
+    # An instance that starts during the change must not block the fix either.
+    Path("hung").unlink()
+    instance("web4")
+    assert wait_for(Path("hung").exists)
+    assert expect(4, "hang hang", "0")["outcome"] == "timed_out"
     revision = json.loads(martlet.kvctl("put", "app/v", "2", "-w", "json").stdout)["header"]["revision"]
-    assert [each["revision"] for each in expect(0, "2 2 2")["instances"]] == [revision] * 3 and registered() == 3
-    for name in ("web1", "web2", "web3"):
+    assert [each["revision"] for each in expect(0, "2 2 2 2")["instances"]] == [revision] * 4 and registered() == 4
+    for name in ("web1", "web2", "web3", "web4"):
         martlet.processes[name].terminate()
         assert martlet.processes[name].wait(60) == 143
     assert "no instance" in martlet.kvctl("rollout", "status", "--app", "shop", check=False).stderr
