@@ -1,11 +1,11 @@
 """Configuration changes to five HTTP servers behind nginx, with and without --max-unavailable."""
 
 import asyncio
+import contextlib
 import json
 import os
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import time
@@ -19,7 +19,7 @@ from .cluster import POLL_SECONDS, Cluster, Placement, Server, eventually
 from .system import reserve_port, spawn
 
 CHANGES, INSTANCES, REQUESTS_PER_SECOND, REQUEST_SECONDS = 20, 5, 50, 5
-SECONDS_PER_CHANGE, OTHER_STEPS_SECONDS = 40, 300
+SECONDS_PER_CHANGE, OTHER_STEPS_SECONDS, MAX_LAG_SECONDS = 40, 300, 4
 # Without exec, so that the server is not the command itself. Python rejects the port of "crash".
 START = """echo "$RELEASE" >>"$1/starts"
 case $RELEASE in crash) set -- "$1" none "$3" ;; hang) trap '' TERM; sleep 600 ;; esac
@@ -51,14 +51,11 @@ class Step:
 async def _get(port: int) -> str | None:
     """Returns why the request failed."""
     try:
-        # A reloading nginx closes connections that have sent nothing, so no other task may run in between.
-        with socket.create_connection(("127.0.0.1", port), REQUEST_SECONDS) as link:
-            link.sendall(b"GET / HTTP/1.0\r\n\r\n")
-            link.setblocking(False)
-            response = b""
-            async with asyncio.timeout(REQUEST_SECONDS):
-                while data := await asyncio.get_running_loop().sock_recv(link, 4096):
-                    response += data
+        async with asyncio.timeout(REQUEST_SECONDS):
+            reader, writer = await asyncio.open_connection("127.0.0.1", port)
+            with contextlib.closing(writer):
+                writer.write(b"GET / HTTP/1.0\r\n\r\n")
+                response = await reader.read()
     except OSError as error:
         return type(error).__name__
     return None if response.endswith(b"\r\n\r\nserved") else repr(response.partition(b"\r")[0])
@@ -159,7 +156,11 @@ class Shop:
         try:
             while not work.done():
                 requests.append(asyncio.create_task(_get(self._front)))
-                await asyncio.sleep(start + len(requests) / REQUESTS_PER_SECOND - time.monotonic())
+                due = start + len(requests) / REQUESTS_PER_SECOND
+                await asyncio.sleep(due - time.monotonic())
+                # This process also relays the members' traffic, and times the requests.
+                if time.monotonic() - due > MAX_LAG_SECONDS:
+                    raise DrillError(f"the drill fell {MAX_LAG_SECONDS} s behind its load; run it on an idle machine")
         finally:
             work.cancel()
         work.result()
