@@ -89,15 +89,15 @@ class Fleet(Crowd):
     def _disturb(self) -> None:
         assert self._leader.process
         if self._kind == "killed":
-            self._leader.end(signal.SIGKILL)
+            self._leader.end(signal.SIGKILL)  # type: ignore[no-untyped-call]
         elif self._kind == "frozen":
             self._leader.process.send_signal(signal.SIGSTOP)
             time.sleep(FROZEN_SECONDS)
             self._leader.process.send_signal(signal.SIGCONT)
         elif self._kind == "restart":
             for member in self._cluster.members:
-                member.end(signal.SIGTERM)
-                self._cluster.start()
+                member.end(signal.SIGTERM)  # type: ignore[no-untyped-call]
+                self._cluster.start()  # type: ignore[no-untyped-call]
         elif self._kind == "surge":
             self._ask(SURGE_REPETITIONS)
             time.sleep(SURGE_SECONDS)

@@ -24,8 +24,8 @@ struct RestoreRunTests {
     func compactedFounder() {
         let isFound = (UInt64(1)...2_000).contains { seed in
             let simulation = RestoreRun(seed: seed)
-            guard simulation.check.waitsForMajority, simulation.settings.retainedEntries == 0
-            else { return false }
+            guard simulation.check.waitsForMajority else { return false }
+            (simulation.settings.snapshotEntries, simulation.settings.retainedEntries) = (1, 0)
             #expect(simulation.run().violation == nil)
             return simulation.machines.compactMap(\.process).contains {
                 let gate = $0.replica.restoreGate
