@@ -127,7 +127,8 @@ struct StartupCheck {
         guard let needed else { return }
         let limit: UInt64 = MemoryLimit.current.residentBytes
         add(
-            "memory", "needs \(needed >> 20) MiB at its full quota; the limit is \(limit >> 20) MiB")
+            "memory", "needs \(needed >> 20) MiB at its full quota; the limit is \(limit >> 20) MiB"
+        )
     }
 
     /// Formats a duration in the largest unit that divides it.

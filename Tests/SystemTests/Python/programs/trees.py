@@ -188,4 +188,6 @@ def first_process(martlet: Martlet) -> None:
 
 
 if __name__ == "__main__":
+    # The Swift thread that starts this script blocks most signals.
+    signal.pthread_sigmask(signal.SIG_SETMASK, [])
     run_scenario(like_env, trees, terminals, killed, restarts, first_process)
