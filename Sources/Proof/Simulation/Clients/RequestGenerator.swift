@@ -4,6 +4,10 @@ import RaftCore
 
 /// Generates random client requests.
 struct RequestGenerator {
+    /// A request and the batch before it must fit into the smallest segment. In kvserver, the range
+    /// of `--max-request-bytes` ensures that.
+    private static let maxRequestBytes: Int = 11_000
+
     private let work: Scenario.Workload
     private var random: RandomStream
     private let totalWeight: UInt64
@@ -189,6 +193,9 @@ struct RequestGenerator {
         var txn = transaction(
             id, leases: leases, revision: revision, free: free, depth: 0, isReadOnly: isReadOnly)
         if isReadOnly, random.chance(300) { txn.beSerializable() }
+        while (try? txn.serializedData().count) ?? 0 > Self.maxRequestBytes {
+            _ = txn.failure.popLast() ?? txn.success.popLast()
+        }
         return txn
     }
 
