@@ -87,7 +87,7 @@ let package = Package(
         library("Sources/Support/Settings"),
         library("Sources/Support/ByteCoding"),
         library("Sources/Support/JSONCoding"),
-        library("Sources/Support/YAMLParsing", ["CYAML", "JSONCoding"]),
+        library("Sources/Support/YAMLParsing", ["CYAML", "JSONCoding", "TextDecoding"]),
         .target(
             name: "ConfigDocuments", dependencies: ["JSONCoding", "TextDecoding", "YAMLParsing"],
             path: "Sources/Support/ConfigDocuments",

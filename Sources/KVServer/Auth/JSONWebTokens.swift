@@ -1,3 +1,4 @@
+import TextDecoding
 import JSONCoding
 import KVCore
 import NIOCore
@@ -64,6 +65,7 @@ struct JSONWebTokens: TokenProvider {
             var reader = JSONReader(text, maxDepth: maxDepth)
             try reader.readObject { reader, name throws(JSONReader.ParseError) in
                 let name = String(decoding: name, as: UTF8.self)
+                if CombiningMarks.areExcessive(in: name) { throw reader.fault("invalid name") }
                 var value: Value?
                 switch try reader.kind() {
                 case .string: value = .text(try reader.readString())

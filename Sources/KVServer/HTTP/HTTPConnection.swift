@@ -1,3 +1,4 @@
+import TextDecoding
 import EtcdWire
 import HTTP2
 import Logging
@@ -119,6 +120,13 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
 
     private func begin(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
         hasSeenRequest = true
+        if CombiningMarks.areExcessive(in: PercentDecoding.decode(head.uri.utf8))
+            || head.headers.contains(where: { CombiningMarks.areExcessive(in: $0.value) })
+        {
+            return reject(
+                HTTPRequestHead(version: head.version, method: head.method, uri: ""), .badRequest,
+                .invalidArgument, "the URL or a header has \(CombiningMarks.excess)", context)
+        }
         if case .rejected(let reason) = router.origins.verdict(head) {
             return reject(head, .forbidden, .permissionDenied, reason, context)
         }

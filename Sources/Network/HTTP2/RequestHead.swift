@@ -1,3 +1,4 @@
+import TextDecoding
 import EtcdWire
 import NIOHPACK
 
@@ -210,6 +211,7 @@ enum FieldRules {
 
     static func isValid(value: String) -> Bool {
         value.utf8.allSatisfy { $0 != 0 && $0 != UInt8(ascii: "\r") && $0 != UInt8(ascii: "\n") }
+            && !CombiningMarks.areExcessive(in: value)
     }
 
     /// Parses a value that consists only of digits and fits an `Int`.

@@ -11,7 +11,10 @@ struct ImpairedMemberTests {
 
     @Test(
         "clients are served, or told where to go",
-        arguments: ["repeated_renewals", "abandoned", "moved", "deleted_directory", "full_stderr"])
+        arguments: [
+            "repeated_renewals", "abandoned", "moved", "deleted_directory", "full_stderr",
+            "accents",
+        ])
     func impaired(scenario: String) throws {
         try PythonScript.check("cluster/impaired.py", [scenario, PythonScript.programs])
     }

@@ -1,3 +1,5 @@
+import TextDecoding
+
 /// Parses TOML 1.0. Numbers and dates keep their spelling, except for underscores.
 struct TOMLReader: TextScanner {
     /// The limit on the parts of a dotted name, and on the nesting of arrays and inline tables.
@@ -54,7 +56,11 @@ struct TOMLReader: TextScanner {
         repeat {
             skipSpace()
             if next == "\"" || next == "'" {
-                parts.append(try readString())
+                let part: String = try readString()
+                if CombiningMarks.areExcessive(in: part) {
+                    throw fault("the name has \(CombiningMarks.excess)")
+                }
+                parts.append(part)
             } else {
                 let part = takeAll {
                     $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_" || $0 == "-")

@@ -211,7 +211,26 @@ def full_stderr(cluster):
     assert wait_for(lambda: b"serving" in os.read(reader, 1 << 20))
 
 
+def accents(cluster):
+    """Comparing a long run of combining marks would occupy a member for minutes."""
+    member = cluster.started()[0]
+    for pairs in 50, 51:
+        text = "e" + "\u0301\u0316" * pairs
+        escaped = json.dumps(text)
+        values = [
+            ("syntax/toml", escaped + "=1"), ("syntax/yaml", "a: " + escaped), ("syntax/yaml", text + ": 1"),
+            ("rules", "one-of a," + text), ("rules", 'schema {"enum": [' + escaped + "]}")]
+        responses = [
+            str(cluster.call(member, "memory/checkvalues", kvs=[pair]))
+            for pair in ({"key": encoded(f"martlet/{key}/a"), "value": encoded(value)} for key, value in values)]
+        for path, headers in ("/version", {"Origin": text.encode()}), ("/version?" + "%CC%81%CC%96" * pairs, {}):
+            with contextlib.closing(http.client.HTTPConnection(HOST, cluster.members[member].port)) as connection:
+                connection.request("GET", path, headers=headers)
+                responses.append(connection.getresponse().read().decode())
+        assert all(("combining marks" in response) == (pairs > 50) for response in responses), responses
+
+
 if __name__ == "__main__":
     run_scenario(
         hung_disk, hung_disk_with_login, repeated_renewals, abandoned, moved, deleted_directory, full_stderr,
-        kind=Cluster, starts_store=False)
+        accents, kind=Cluster, starts_store=False)
