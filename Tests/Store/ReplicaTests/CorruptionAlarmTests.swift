@@ -82,6 +82,19 @@ struct CorruptionAlarmTests {
         #expect(cluster.nodes[healthy].status?.alarms == [])
     }
 
+    @Test("a resync that a restart replays before it reviews the alarms stays pending")
+    func replayedResync() throws {
+        let cluster = try cluster()
+        corrupt(1, cluster)
+        write(to: cluster, on: 0)
+        let running = cluster.nodes[1].running!
+        var restarted = CorruptionGuard()
+        restarted.resync(2, running.replica.node)
+        let stopsServing = restarted.review(&running.replica.node)
+        let awaitsResync = restarted.awaitsResync
+        #expect(stopsServing && awaitsResync)
+    }
+
     @Test("without a majority state, no member serves until an operator resyncs one")
     func split() throws {
         let cluster = try cluster()

@@ -21,7 +21,8 @@ struct CorruptionGuard: ~Copyable {
     mutating func review(_ node: inout NodeState) -> Bool {
         guard node.store.hasCorruptionAlarm(node.id) != isAlarmed else { return false }
         isAlarmed.toggle()
-        awaitsResync = false
+        // A restart reviews its snapshot's alarm after it has replayed a request to resync.
+        if !isAlarmed { awaitsResync = false }
         nextDeadline = isAlarmed ? node.now : .max
         node.effects.append(.corruptionAlarmChanged(isAlarmed ? detail(node) : nil))
         return isAlarmed

@@ -75,7 +75,8 @@ struct LagMonitor: ~Copyable {
         // The newest overdue index stands for the earlier ones.
         missing.removeFirst(max(0, overdue - 1))
         let leader: MemberID? = node.core.isLeader ? nil : node.core.leader
-        let hasOlderLeader: Bool = leader.map { !node.reportsApplied($0) } ?? false
+        let hasOlderLeader: Bool =
+            leader.flatMap { node.peerProfiles[$0] }?.features.contains(.reportsApplied) == false
         if hasOlderLeader ? node.isDiskStalled : overdue > 0 { behindUntil = node.now + timeout }
 
         let isActive: Bool = node.core.isLeader || !missing.isEmpty || node.now < behindUntil
