@@ -170,6 +170,12 @@ extension SimulationRun {
         if phase != .faults, healed.contains(request.member), let start = recovery?.start,
             request.invokedAt > start, member.boot == request.boot
         {
+            // `scheduleStep` pauses between the steps of a large response, which can take seconds.
+            if member.process?.rangeBytes[id] != nil,
+                now < request.invokedAt + 2 * clientTimeoutMicroseconds
+            {
+                return schedule(.giveUp(id), in: clientTimeoutMicroseconds)
+            }
             report("RequestCompletion", "\(request.summary) got no response from n\(member.id)")
             return
         }
