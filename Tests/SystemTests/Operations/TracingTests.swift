@@ -165,7 +165,11 @@ import Testing
         await client.connection.close()
 
         func slow() -> [String: Any]? {
-            Self.objects(cluster.log(0)).first { $0["msg"] as? String == "slow request" }
+            // The harness's read is slow too if it has waited for the first election.
+            Self.objects(cluster.log(0)).first {
+                $0["msg"] as? String == "slow request"
+                    && $0["method"] as? String != "etcdserverpb.KV/Range"
+            }
         }
         try await eventually("the request is logged") { slow() != nil }
         let line = try #require(slow())
