@@ -1,4 +1,5 @@
 import JSONCoding
+import TextDecoding
 
 /// The JSON form of an instance. It is compatible with gRPC's resolver for etcd (`Op`, `Addr`,
 /// `Metadata`) and with readers of SkyDNS records (`host`, `port`, `weight`).
@@ -120,7 +121,7 @@ package struct InstanceRecord {
         try reader.readObject { (reader, name) throws(JSONReader.ParseError) in
             guard try reader.kind() != .null else { return try reader.skipValue() }
             // Match names case-insensitively, like the Go programs that write most records.
-            switch String(decoding: name, as: UTF8.self).lowercased() {
+            switch try reader.text(of: name).lowercased() {
             case "host": host = try reader.text()
             case "port": port = try reader.count(upTo: 65_535)
             case "addr", "address": address = try reader.text()
@@ -135,7 +136,7 @@ package struct InstanceRecord {
             case "taggedendpoints":
                 try reader.readObject { (reader, tag) throws(JSONReader.ParseError) in
                     let endpoint = try reader.textsByName()
-                    taggedAddresses[String(decoding: tag, as: UTF8.self)] = .init(
+                    taggedAddresses[try reader.text(of: tag)] = .init(
                         host: endpoint["host"] ?? "",
                         port: endpoint["port"].flatMap { Int($0) } ?? 0)
                 }
@@ -156,7 +157,14 @@ package struct InstanceRecord {
 
 extension JSONReader {
     fileprivate mutating func text() throws(ParseError) -> String {
-        String(decoding: try readString(), as: UTF8.self)
+        let bytes: [UInt8] = try readString()
+        return try text(of: bytes)
+    }
+
+    fileprivate func text(of bytes: [UInt8]) throws(ParseError) -> String {
+        let text: String = String(decoding: bytes, as: UTF8.self)
+        if CombiningMarks.areExcessive(in: text) { throw fault("found \(CombiningMarks.excess)") }
+        return text
     }
 
     /// Reads a string, and tolerates the other types that foreign writers use for the property.
@@ -192,7 +200,7 @@ extension JSONReader {
         }
         try readObject { (reader, name) throws(ParseError) in
             guard try reader.kind() == .string else { return try reader.skipValue() }
-            texts[String(decoding: name, as: UTF8.self)] = try reader.text()
+            texts[try reader.text(of: name)] = try reader.text()
         }
         return texts
     }
@@ -209,7 +217,7 @@ extension JSONReader {
     fileprivate mutating func appliedOverride() throws(ParseError) -> AppliedOverride {
         var applied: AppliedOverride = AppliedOverride()
         try readObject { (reader, name) throws(ParseError) in
-            switch String(decoding: name, as: UTF8.self) {
+            switch try reader.text(of: name) {
             case "drain": applied.override.drainReason = try reader.text()
             case "weight": applied.override.weight = try reader.count(upTo: Int(Int32.max))
             case "registeredStatus": applied.status = try reader.status()
@@ -226,7 +234,7 @@ extension JSONReader {
     fileprivate mutating func check() throws(ParseError) -> ServiceInstance.Check {
         var check = ServiceInstance.Check(name: "", status: .passing)
         try readObject { (reader, name) throws(ParseError) in
-            switch String(decoding: name, as: UTF8.self) {
+            switch try reader.text(of: name) {
             case "name": check.name = try reader.text()
             case "status": check.status = try reader.status()
             case "reason": check.reason = try reader.text()

@@ -1,4 +1,3 @@
-import TextDecoding
 import EtcdWire
 import HTTP2
 import Logging
@@ -120,12 +119,10 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
 
     private func begin(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
         hasSeenRequest = true
-        if CombiningMarks.areExcessive(in: PercentDecoding.decode(head.uri.utf8))
-            || head.headers.contains(where: { CombiningMarks.areExcessive(in: $0.value) })
-        {
+        if let reason = head.excessOfCombiningMarks {
             return reject(
                 HTTPRequestHead(version: head.version, method: head.method, uri: ""), .badRequest,
-                .invalidArgument, "the URL or a header has \(CombiningMarks.excess)", context)
+                .invalidArgument, reason, context)
         }
         if case .rejected(let reason) = router.origins.verdict(head) {
             return reject(head, .forbidden, .permissionDenied, reason, context)

@@ -1,6 +1,6 @@
-import TextDecoding
 import EtcdWire
 import NIOHPACK
+import TextDecoding
 
 /// The parsed headers of a request. A connection's requests with identical headers share one
 /// instance.

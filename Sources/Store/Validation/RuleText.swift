@@ -1,5 +1,6 @@
-import TextDecoding
 import JSONCoding
+import TextDecoding
+import YAMLParsing
 
 /// The text form of a rule, which users type and the store holds: a type name, optionally followed
 /// by a space and an argument.
@@ -37,7 +38,7 @@ extension ValidationRule {
         guard String(validating: text, as: UTF8.self) != nil else {
             throw ValidationError("the rule is not valid UTF-8; convert it to UTF-8")
         }
-        try checkMarks(text)
+        if CombiningMarks.areExcessive(in: text) { throw excessiveMarks }
         let first = text.drop(while: isSpace).prefix { !isSpace($0) }
         let isExact = first.elementsEqual(exactWord.utf8)
         var rule = try read(text, from: isExact ? first.endIndex : 0)
@@ -134,25 +135,12 @@ extension ValidationRule {
     ) throws(ValidationError) -> JSONNode {
         let before = text[..<argument.startIndex].map { $0 == 0x0a ? $0 : 0x20 }
         let root: JSONNode = try .read(before + argument)
-        // Escapes can hide marks from the check of the text.
-        var unchecked: [JSONNode] = [root]
-        while let node = unchecked.popLast() {
-            switch node.content {
-            case .string(let text): try checkMarks(text)
-            case .array(let elements): unchecked += elements
-            case .object(let object):
-                for member in object.members { try checkMarks(member.name) }
-                unchecked += object.members.map(\.value)
-            case .null, .bool, .number: break
-            }
-        }
-        return root
+        guard let checked = try? root.checkingCombiningMarks() else { throw excessiveMarks }
+        return checked
     }
 
-    private static func checkMarks(_ text: [UInt8]) throws(ValidationError) {
-        if CombiningMarks.areExcessive(in: text) {
-            throw ValidationError("the rule has \(CombiningMarks.excess)")
-        }
+    private static var excessiveMarks: ValidationError {
+        ValidationError("the rule has \(CombiningMarks.excess)")
     }
 
     // MARK: - Arguments

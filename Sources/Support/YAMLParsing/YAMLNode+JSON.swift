@@ -27,6 +27,7 @@ extension YAMLNode {
                 }
             return YAMLNode(content: content, line: firstLine)
         }
-        return convert(try JSONNode.parse(text, maxDepth: maxDepth, requiring: requirement))
+        let root: JSONNode = try .parse(text, maxDepth: maxDepth, requiring: requirement)
+        return convert(try root.checkingCombiningMarks())
     }
 }

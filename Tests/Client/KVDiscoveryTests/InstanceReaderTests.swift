@@ -75,4 +75,16 @@ import Testing
         let instance = try read("10.0.0.1:80", key: "/services/.critical/web/a")
         #expect(instance.service == "web" && instance.status == .critical)
     }
+
+    @Test(arguments: [#""tags":["TEXT"]"#, #""meta":{"TEXT":"a"}"#, #""TEXT":1"#])
+    func boundsCombiningMarks(field: String) throws {
+        func instance(marks: Int) throws -> ServiceInstance? {
+            let text = "e" + String(repeating: #"\u0301"#, count: marks)
+            let value = #"{"host":"a","port":1,\#(field.replacing("TEXT", with: text))}"#
+            let place = try #require(InstanceKeys().place(of: "/services/web/1"))
+            return try? InstanceReader.read(place, value: Array(value.utf8))
+        }
+        #expect(try instance(marks: 100)?.host == "a")
+        #expect(try instance(marks: 101) == nil)
+    }
 }

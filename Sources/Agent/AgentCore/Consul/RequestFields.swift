@@ -1,4 +1,5 @@
 import JSONCoding
+import YAMLParsing
 
 /// An object in a request body, read as Go does: names match in any case, and null is no value.
 struct RequestFields {
@@ -8,7 +9,7 @@ struct RequestFields {
 
     static func parse(_ body: [UInt8]) throws(ConsulError) -> JSONNode {
         do {
-            return try JSONNode.parse(body, maxDepth: maxDepth)
+            return try JSONNode.parse(body, maxDepth: maxDepth).checkingCombiningMarks()
         } catch {
             throw invalid("\(error)")
         }

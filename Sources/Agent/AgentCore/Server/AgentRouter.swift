@@ -1,4 +1,5 @@
 import ConfigDocuments
+import HTTP2
 import JSONCoding
 import KVDiscovery
 import NIOCore
@@ -16,6 +17,9 @@ struct AgentRouter: Sendable {
     let agent: Agent
 
     func respond(_ request: NIOHTTPServerRequestFull) async -> Response {
+        if let reason = request.head.excessOfCombiningMarks {
+            return Response(text: reason, .badRequest)
+        }
         let (path, query) = Self.split(request.head.uri)
         if Self.isReport(path) {
             guard request.head.method == .PUT else {
@@ -70,7 +74,9 @@ struct AgentRouter: Sendable {
     /// restarted.
     func respondToOverflow(_ request: NIOHTTPServerRequestFull) async -> Response {
         let path: String = Self.split(request.head.uri).path
-        if Self.isReport(path) || Self.monitoringPaths.contains(path) {
+        if request.head.excessOfCombiningMarks != nil || Self.isReport(path)
+            || Self.monitoringPaths.contains(path)
+        {
             return await respond(request)
         }
         let reason: String = "too many connections: \(agent.clients.shares.remedy)"

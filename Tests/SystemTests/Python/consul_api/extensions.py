@@ -66,6 +66,14 @@ def sharing(martlet):
     assert a.call("PUT", "agent/service/register", {"Name": "x", "Connect": {"Native": True}}).status == 501
     assert a.get("kv/" + "k" * (16 << 10)).status == 414
     assert a.call("PUT", "kv/large", b"x" * ((512 << 10) + 1)).status == 413
+    for pairs in 50, 51:
+        text = "e" + "\u0301\u0316" * pairs
+        for response in (
+                a.get("catalog/services?x=" + "%CC%81%CC%96" * pairs),
+                a.call("PUT", "agent/service/register", {"Name": "accents", "Tags": [text]}),
+                a.call("PUT", "txn", [{"KV": {"Verb": "get-tree", "Key": text}}])):
+            assert (response.status, b"combining marks" in response.body) == (
+                (400, True) if pairs > 50 else (200, False)), response.body
 
 
 def overrides(martlet):
