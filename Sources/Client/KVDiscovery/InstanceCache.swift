@@ -3,7 +3,7 @@ import FileAccess
 /// A file that caches the last known instances, for startup while no endpoint is reachable. Each
 /// line holds an instance's key as a JSON string, and its record.
 public struct InstanceCache: Sendable {
-    private let file: LocalCacheFile
+    package let file: LocalCacheFile
     private let keys: InstanceKeys
 
     /// Creates a cache at a path, which does not have to exist yet.
@@ -14,7 +14,11 @@ public struct InstanceCache: Sendable {
 
     /// Replaces the file atomically.
     public func write(_ instances: [ServiceInstance]) throws {
-        try file.write(instances.map { (keys.key(of: $0), InstanceRecord.bytes(of: $0)) })
+        try file.write(records(instances))
+    }
+
+    package func records(_ instances: [ServiceInstance]) -> [LocalCacheFile.Record] {
+        instances.map { (keys.key(of: $0), InstanceRecord.bytes(of: $0)) }
     }
 
     /// The cached instances; nil if the file does not exist. Malformed lines are skipped.

@@ -31,6 +31,13 @@ extension Etcd.Compare {
         compare.modRevision = revision
         return compare
     }
+
+    /// Holds if no key in the range was put after this revision.
+    static func noPuts(in range: KeyRange, after revision: Int64) -> Etcd.Compare {
+        var compare: Etcd.Compare = unchanged(Data(range.start), since: revision + 1)
+        (compare.rangeEnd, compare.result) = (Data(range.end), .less)
+        return compare
+    }
 }
 
 extension Etcd.TxnRequest {

@@ -81,11 +81,7 @@ struct ApplicationKeys: ExpressibleByArgument, Sendable {
             .modRevision(of: failure, .equal, write.basis.failureWritten),
         ]
         if write.isClaim {
-            var unchanged: Etcd.Compare = Etcd.Compare()
-            (unchanged.key, unchanged.rangeEnd) = (Data(all.start), Data(all.end))
-            (unchanged.target, unchanged.result) = (.mod, .less)
-            unchanged.modRevision = write.basis.revision + 1
-            conditions.append(KVTransaction.Condition(unchanged))
+            conditions.append(.init(.noPuts(in: all, after: write.basis.revision)))
         }
         var operations: [KVTransaction.Operation] = [
             .put(instance(id), Self.encoded(write.status), lease: lease),

@@ -110,11 +110,7 @@ extension Rollouts {
     private static func noNewFailures(_ entry: Entry) -> [Etcd.Compare] {
         guard entry.rollout.stopsOnFailure else { return [] }
         let range = KeyRange.prefix(Rollout.failureKey(entry.rollout.prefix))
-        var compare = Etcd.Compare()
-        (compare.key, compare.rangeEnd) = (Data(range.start), Data(range.end))
-        (compare.target, compare.result) = (.mod, .less)
-        compare.modRevision = entry.readAt + 1
-        return [compare]
+        return [.noPuts(in: range, after: entry.readAt)]
     }
 
     /// Fails if one of the keys has an unconfirmed change, whose revert would undo the promotion.

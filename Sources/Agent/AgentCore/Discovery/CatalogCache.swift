@@ -36,13 +36,10 @@ struct CatalogCache: Sendable {
     /// failures, which affect only the next start during an outage.
     func write(_ known: KnownInstances) -> Duration {
         let services: ServiceDirectory = known.directory
-        let instances: [LocalCacheFile.Record] = services.names.flatMap { name in
-            services.instances(of: name).map {
-                (services.keys.key(of: $0), InstanceRecord.bytes(of: $0))
-            }
-        }
+        let cache: InstanceCache = InstanceCache(path: instancesPath, keys: services.keys)
+        let instances = cache.records(services.names.flatMap { services.instances(of: $0) })
         let nodes: [LocalCacheFile.Record] = known.catalog.records.map { ($0.key, $0.value.bytes) }
-        if (try? LocalCacheFile(path: instancesPath, isPrivate: false).write(instances)) != nil {
+        if (try? cache.file.write(instances)) != nil {
             try? nodesFile.write(nodes)
             let cluster: String = known.clusterID.map { String($0, radix: 16) } ?? ""
             for (text, path) in [("\(known.revision)", revisionPath), (cluster, clusterPath)] {

@@ -40,7 +40,7 @@ public enum Exemption: Int, CaseIterable, Sendable {
     case rejectedProbe, timeForDiskSpace, timeForFirstWrite, timeForLostForward, timeForVerdict
     case saturatedLink, timeForCatchUp, lagWithOlderRelease, backupWithoutQuorum, backupDuringAlarm
     case restorationWithCorruption, splitOfDifferentSources, splitWithoutWaiting
-    case splitWithJoiners, splitWithAssumedWrites
+    case splitWithJoiners, splitWithAssumedWrites, timeForLargeResponse
 
     /// Returns the condition, and counts the exemption if it holds.
     @discardableResult

@@ -172,7 +172,8 @@ extension SimulationRun {
         {
             // `scheduleStep` pauses between the steps of a large response, which can take seconds.
             if member.process?.rangeBytes[id] != nil,
-                now < request.invokedAt + 2 * clientTimeoutMicroseconds
+                Exemption.timeForLargeResponse.applies(
+                    if: now < request.invokedAt + 2 * clientTimeoutMicroseconds)
             {
                 return schedule(.giveUp(id), in: clientTimeoutMicroseconds)
             }
