@@ -4,7 +4,7 @@
 #   Scripts/build-release.sh
 #   Scripts/build-release.sh --incremental [PROGRAM]   # recompile only what changed, with the last build's profile; not for a release
 #   Scripts/cluster.sh up --bin .build-release     # three nodes of it
-# Beside `swift build -c release`: up to 10 % more puts, transactions and reads (docs/internals/decisions.md has the figures).
+# Beside `swift build -c release`: up to 10 % more puts, transactions and reads.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # The build takes long: whoever asked for something else should hear of it at once.

@@ -515,19 +515,19 @@ show_status() {
         applied=$(json_field "${jsons[n]}" raftAppliedIndex)
         if [ "$applied" -gt "$highest" ]; then highest=$applied; fi
     done
-    printf '%-5s %-8s %-9s %5s %9s %5s %9s  %s\n' node pid role term revision lag size URL
+    printf '%-6s %-8s %-9s %5s %9s %5s %9s  %s\n' member pid role term revision lag size URL
     for n in $(nodes); do
         pid=$(running_pid "$n") || pid=-
         json=${jsons[n]}
         if [ -z "$json" ]; then
             role=$([ "$pid" = - ] && echo stopped || echo starting)
-            printf '%-5s %-8s %-9s %5s %9s %5s %9s  %s\n' "n$n" "$pid" "$role" - - - - \
+            printf '%-6s %-8s %-9s %5s %9s %5s %9s  %s\n' "n$n" "$pid" "$role" - - - - \
                 "$(client_url "$n")"
             continue
         fi
         role=follower
         if leads "$json"; then role=leader; fi
-        printf '%-5s %-8s %-9s %5s %9s %5s %9s  %s\n' "n$n" "$pid" "$role" \
+        printf '%-6s %-8s %-9s %5s %9s %5s %9s  %s\n' "n$n" "$pid" "$role" \
             "$(json_field "$json" raftTerm)" "$(json_field "$json" revision)" \
             "$((highest - $(json_field "$json" raftAppliedIndex)))" \
             "$(du -sh "$dir/n$n" 2>/dev/null | cut -f1)" "$(client_url "$n")"
@@ -535,7 +535,7 @@ show_status() {
     has_agent || return 0
     role=running
     pid=$(running_pid agent) || { pid=-; role=stopped; }
-    printf '%-5s %-8s %-9s %5s %9s %5s %9s  %s\n' agent "$pid" "$role" - - - - \
+    printf '%-6s %-8s %-9s %5s %9s %5s %9s  %s\n' agent "$pid" "$role" - - - - \
         "http://127.0.0.1:$(agent_http_port), DNS on port $(agent_dns_port)"
 }
 

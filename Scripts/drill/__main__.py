@@ -111,8 +111,8 @@ async def drill(server: Server, title: str, directory: Path, options: argparse.N
     finally:
         if results:
             print(f"\n{report.summary(results)}\n")
-            title = f"{title}, {report.load_average()}"
             (directory / "timeline.svg").write_text(timeline.draw(title, results), encoding="utf-8")
+            title = f"{title}, {report.load_average()}"
             document = {"server": title, "drills": [report.as_json(result) for result in results], "skipped": skipped}
             (directory / "results.json").write_text(json.dumps(document, indent=2) + "\n")
             print(f"Timeline: {directory / 'timeline.svg'}")

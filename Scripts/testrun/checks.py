@@ -30,7 +30,7 @@ CHECKS: list[Check] = [
         .build/release/kvsim run --from 1 --seeds 1000 --all-bounds --all-checks
         .build/release/kvsim run --from 1 --seeds 1000 --restores --all-checks
         .build/release/kvsim crash-points"""),
-    # Only a debug build checks the bounds of unsafe buffers. Those checks would cost the server 10 %.
+    # Only a debug build checks the bounds of unsafe buffers. That would cost the server 11 to 25 %.
     Check("fuzzing with bounds checks", f"""
         {BUILD} debug --product kvfuzz --disable-index-store
         .build/debug/kvfuzz run all --cases 1000 --finds {processes.LOGS}"""),

@@ -69,7 +69,7 @@ final class ClientOutbox {
     ) {
         var trailers: [(name: String, value: String)] = []
         if !failure.detail.isEmpty {
-            trailers.append((Self.detailTrailer, "node \(nodeName): \(failure.detail)"))
+            trailers.append((Self.detailTrailer, "member \(nodeName): \(failure.detail)"))
         }
         connection.finish(stream, GRPCStatus(failure.error), trailers: trailers)
     }

@@ -79,8 +79,8 @@ class ClusterView {
     this.rows.replaceChildren(...member.members.map((one) =>
       this.#row(one, answers.get(one.ID) ?? {}, newest)));
     this.remark.textContent = this.#closed.size === 0 ? '' :
-      'To see the statistics of the other members, open their web UI or ' +
-      `start them with --cors=${location.origin}.`;
+      'To see the statistics of the other members, open their web UI' +
+      (token() ? '. Your login is sent only to this member.' : ` or start them with --cors=${location.origin}.`);
     this.facts.replaceChildren(...this.#factsOf(status).map(([name, value]) =>
       el('div', {}, el('dt', {}, name), el('dd', {}, value))));
     this.#drawCharts();

@@ -52,8 +52,8 @@ extension Printer {
         text.line("")
         text.line(
             """
-            Start \(members.name) first. Then start \(others.joined(separator: ", ")), restored from the \
-            same source or with empty data directories. Set on all of them:
+            Restore \(others.joined(separator: ", ")) from the same source, then start all members. A member with \
+            an empty data directory can join once a restored one runs. Set on all of them:
             """)
         text.line("")
         text.line("ETCD_INITIAL_CLUSTER=\"\(cluster.joined(separator: ","))\"")

@@ -13,7 +13,7 @@ extension SnapshotCommand {
         static let configuration = CommandConfiguration(
             abstract: "Create a data directory from a snapshot or a surviving member.",
             discussion: """
-                SOURCE is a snapshot of Martlet or of etcd 3.4 to 3.6 (`snapshot save`) or, after \
+                SOURCE is a snapshot of Martlet or of etcd 3.4 to 3.7 (`snapshot save`) or, after \
                 quorum loss, the data directory of a stopped member. It is not modified. With -, a \
                 snapshot is read from standard input, through a temporary copy in $TMPDIR.
 

@@ -108,3 +108,13 @@ struct DeliveryOptions: ParsableArguments {
 }
 
 extension DocumentFormat: ExpressibleByArgument {}
+
+extension DeliveryOptions {
+    /// Points to `--config-profile` if `--profile` names no connection profile.
+    static func noteMistakenProfile(_ name: String?) {
+        guard let name, !name.contains("/"), (try? Profile.load(name)) == nil else { return }
+        Output.note(
+            "kvctl: --profile selects connection settings; for the program's profile, use "
+                + "--expand --config-profile \(name.shellQuoted)")
+    }
+}

@@ -94,7 +94,7 @@ struct Diagnosis {
         var found: [Finding] = cluster.strayEndpoints.map { port in
             Finding(
                 check: .ports, verdict: .wrong,
-                text: "the endpoint \(port.url) does not belong to this cluster: \(port.cause)",
+                text: "the endpoint \(port.url) reaches no member of this cluster: \(port.cause)",
                 remedies: knownEndpoints.isEmpty
                     ? [] : [Remedy("kvctl doctor --endpoints \(knownEndpoints)")])
         }

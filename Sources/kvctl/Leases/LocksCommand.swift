@@ -33,7 +33,9 @@ struct LocksCommand: AsyncParsableCommand {
                 "kvctl: no Consul client holds a lock"
                     + (prefix.isEmpty ? "" : " under \(prefix.shellQuoted)"))
         }
-        Output.note("kvctl: for the holder of a `kvctl lock`, run `kvctl elect NAME --listen`")
+        Output.note(
+            "kvctl: for a `kvctl lock`, this lists the holder, then the waiters: "
+                + "kvctl get --prefix NAME/ --keys-only --sort-by create")
     }
 }
 

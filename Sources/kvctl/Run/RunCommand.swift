@@ -147,13 +147,7 @@ struct RunCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        if let name = globals.connection.profile, !name.contains("/"),
-            (try? Profile.load(name)) == nil
-        {
-            Output.note(
-                "kvctl: --profile selects connection settings; for the program's profile, use "
-                    + "--expand --config-profile \(name.shellQuoted)")
-        }
+        DeliveryOptions.noteMistakenProfile(globals.connection.profile)
         let client: KVClient = try globals.makeClient()
         var source: ConfigurationSource = try ConfigurationSource(
             client, prefixes: prefixes.map { DirectoryPrefix($0.rawBytes).bytes },

@@ -112,6 +112,7 @@ struct WatchCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+        if delivery.hasFiles { DeliveryOptions.noteMistakenProfile(globals.connection.profile) }
         let client = try globals.makeClient()
         let reader: Subscription? = try delivery.subscriber.map {
             try Subscription($0, client, to: keys, named: range.key)

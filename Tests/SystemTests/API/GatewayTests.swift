@@ -156,7 +156,7 @@ struct GatewayTests {
         #expect(detail["@type"] as? String == "type.googleapis.com/google.rpc.DebugInfo")
         #expect(
             detail["detail"] as? String
-                == "node n0: the request has 1800007 bytes, --max-request-bytes allows 1572864")
+                == "member n0: the request has 1800007 bytes, --max-request-bytes allows 1572864")
         await client.close()
     }
 

@@ -64,7 +64,8 @@ struct FencingTests {
         let both = try cluster.control("doctor").output
         #expect(both.contains("is fenced, but its members still run"), "\(both)")
         #expect(
-            both.contains("This stops n0, n1") && !both.contains("does not belong to this cluster"))
+            both.contains("This stops n0, n1")
+                && !both.contains("reaches no member of this cluster"))
         // The fenced members come first among the endpoints.
         let current = cluster.dataDirectory(2) + ".snap"
         #expect(try cluster.control("snapshot", "save", current).code == 0)

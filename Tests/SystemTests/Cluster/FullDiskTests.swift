@@ -108,7 +108,7 @@ struct FullDiskTests {
         #expect(refusal?.status.code == .resourceExhausted)
         #expect(refusal?.status.message == EtcdError.noSpace.message)
         let detail = refusal?.trailers.first { $0.name == "martlet-detail" }?.value ?? ""
-        for part in ["node n0", disk.directory + "/log-", "free space"] {
+        for part in ["member n0", disk.directory + "/log-", "free space"] {
             #expect(detail.contains(part), "\(detail)")
         }
         #expect(try await client.count(prefix: "load/") == written)

@@ -345,7 +345,8 @@ struct DoctorTests {
             ProcessCluster.program("kvctl").path,
             ["doctor", "--endpoints", "\(cluster.endpoints),127.0.0.1:\(port)"])
         #expect(
-            stray.code == 1 && stray.output.contains("does not belong to this cluster"), "\(stray)")
+            stray.code == 1 && stray.output.contains("reaches no member of this cluster"),
+            "\(stray)")
         #expect(stray.output.contains("kvctl doctor --endpoints http://\(cluster.endpoints)"))
     }
 }

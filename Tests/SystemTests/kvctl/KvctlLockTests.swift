@@ -50,6 +50,14 @@ struct KvctlLockTests {
         try await eventually("the second kvctl waits") {
             try await store.all(prefix: "job/").count == 2
         }
+        // The command that `locks` suggests lists the holder first.
+        let locks = try kvctl(cluster, "locks")
+        #expect(try await locks.exitCode() == 0)
+        #expect(locks.errors.contains("kvctl get --prefix NAME/ --keys-only --sort-by create"))
+        let queue = try kvctl(
+            cluster, "get", "--prefix", "job/", "--keys-only", "--sort-by", "create")
+        #expect(try await queue.exitCode() == 0)
+        #expect(queue.output.hasPrefix(key + "\n"))
         // A waiter leaves the queue and exits with the signal's code.
         waiting.send(SIGTERM)
         #expect(try await waiting.exitCode() == 128 + SIGTERM)

@@ -27,7 +27,8 @@ def explain(martlet: Martlet) -> None:
     assert json.loads(martlet.kvctl(*run, "--show-values", "-w", "json").stdout)["variables"] == [
         {"variable": "SPRING_PROFILES_ACTIVE", "source": "the active profiles", "value": "prod"},
         {"variable": "X", "source": "b/application-prod.yml, line 1 (x)", "value": "hidden"}]
-    assert "--config-profile eu7" in martlet.kvctl(*"run a/ --profile eu7 -- true".split(), check=False).stderr
+    for command in "run a/ --profile eu7 -- true", "watch a/ --prefix --env e --profile eu7":
+        assert "--config-profile eu7" in martlet.kvctl(*command.split(), check=False).stderr
 
     for key, value in {"c/.env": "URL=${DB_HOST:-none}", "d/x.yml": "db: {host: d}", "e/db/x.yml": "host: e"}.items():
         martlet.kvctl("put", key, value)
