@@ -53,7 +53,7 @@ extension Printer {
         text.line(
             """
             Restore \(others.joined(separator: ", ")) from the same source, then start all members. A member with \
-            an empty data directory can join once a restored one runs. Set on all of them:
+            an empty data directory can join once a restored one runs. It needs these settings:
             """)
         text.line("")
         text.line("ETCD_INITIAL_CLUSTER=\"\(cluster.joined(separator: ","))\"")

@@ -106,6 +106,15 @@ extension SnapshotCommand {
                 source: source, directory: path, members: members, oldRevision: content.revision,
                 state: content.state, fencing: fencing)
             Output.write(globals.printer.restored(report))
+            let sourceSize: Int = content.cluster?.members.count ?? 0
+            if initialCluster == nil, waitForMajority || sourceSize > 1 {
+                Output.note(
+                    """
+                    kvctl: warning: without --initial-cluster, this is a cluster of one member, which \
+                    serves alone whatever its settings say. To restore several members, delete \
+                    \(path.shellQuoted) and list them all in --initial-cluster.
+                    """)
+            }
             guard members.all.count > 1, globals.writeOut != .json else { return }
             Output.note(
                 """

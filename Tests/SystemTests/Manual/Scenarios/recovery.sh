@@ -23,6 +23,10 @@ scenario() {
     join replace
     has_value /app/state lost --endpoints 10.0.0.2:2379
 
+    kvctl snapshot restore backup.snap --data-dir alone 2>warning
+    grep "a cluster of one member" warning
+    rm -r alone
+
     stop n1 n2 n3
     for n in 1 2 3; do
         example restore "s/--name n1/--name n$n/"
