@@ -94,21 +94,22 @@ struct ClientBehaviourTests {
     }
 
     @Test(
-        "END_STREAM can arrive in a separate frame after the message", .needs(.curl),
+        "END_STREAM can arrive in a separate frame after the message",
         arguments: [RPCMethod.authStatus, .checkValues, .range, .status, .leader])
     func separateEnd(method: RPCMethod) async throws {
         let cluster = try await ProcessCluster.started(size: 1)
-        // For a body of unknown length, curl sends END_STREAM in a separate frame.
-        let url = "http://127.0.0.1:\(cluster.clientPorts[0])\(method.path)"
-        let response = try run(
-            "curl",
-            [
-                "-s", "--http2-prior-knowledge", "-D", "-", "-o", "/dev/null", "-T", "-", "-X",
-                "POST",
-                "-H", "content-type: application/grpc", "-H", "te: trailers", url,
-            ], input: "\0\0\0\0\0")
-        #expect(response.output.contains("grpc-status: "), "\(response)")
-        #expect(!response.output.contains("unexpected EOF"), "\(response.output)")
+        // Not curl 7.88, which can drop a response that precedes its END_STREAM, also etcd's.
+        let client = try await RawClient.connect(port: cluster.clientPorts[0])
+        var together: GRPCStatus?
+        var separately: GRPCStatus?
+        do { _ = try await client.call(method, []) } catch { together = error.status }
+        let stream = client.connection.openStream(
+            GRPCRequest(path: method.path, timeoutNanoseconds: 10_000_000_000))
+        try await stream.send([])
+        stream.finishSending()
+        do { while try await stream.receive() != nil {} } catch { separately = error.status }
+        #expect(separately == together)
+        #expect((separately == nil) == ![.range, .leader].contains(method))
     }
 
     @Test("a read-only serializable transaction needs no leader")

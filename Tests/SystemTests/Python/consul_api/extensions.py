@@ -4,6 +4,7 @@ Usage: extensions.py SCENARIO PROGRAMS
 """
 
 import base64
+import json
 import subprocess
 
 from harness.api import Api
@@ -71,7 +72,7 @@ def sharing(martlet):
         for response in (
                 a.get("catalog/services?x=" + "%CC%81%CC%96" * pairs),
                 a.call("PUT", "agent/service/register", {"Name": "accents", "Tags": [text]}),
-                a.call("PUT", "txn", [{"KV": {"Verb": "get-tree", "Key": text}}])):
+                a.call("PUT", "txn", json.dumps([{"KV": {"Verb": "get-tree", "Key": text}}]))):
             assert (response.status, b"combining marks" in response.body) == (
                 (400, True) if pairs > 50 else (200, False)), response.body
 
