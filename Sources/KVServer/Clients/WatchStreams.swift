@@ -54,7 +54,7 @@ final class WatchStream: ReplicaWatcher {
     private let session: ClientSession
     private let replica: ReplicaLoop
     private let outbox: ClientOutbox
-    /// The lower pause threshold that applies while the memory budget is under pressure.
+    /// The lower pause threshold that applies while memory is scarce.
     private let drainedBytes: Int
     /// The stream's ID in the replica. It is set once, during initialization.
     private(set) var id: WatchStreamID = 0
@@ -90,7 +90,7 @@ final class WatchStream: ReplicaWatcher {
             session.connection.sendMessage(stream, message.head)
             outbox.add(session)
             // A stream with more than `drainedBytes` unsent always gets a `drained` call later.
-            let limit: Int = session.account.isUnderPressure ? drainedBytes : Self.maxUnsentBytes
+            let limit: Int = session.account.mayGrowBuffers ? Self.maxUnsentBytes : drainedBytes
             guard session.connection.unsentBytes(stream) > limit else { return }
         } else {
             backlog.append(message)

@@ -63,8 +63,9 @@ final class ClientAccount {
 
     /// Whether reading must go on, for lease renewals or for the window updates of unsent responses.
     var mustBeRead: Bool { (renewsLeases || unsentBytes > 0) && connection?.isMultiplexed == true }
-    /// Whether the member as a whole is short of memory.
-    var isUnderPressure: Bool { budget.isUnderPressure }
+    /// A buffer grows by doubling, so it can occupy twice the bytes that are charged for it. Those
+    /// that fill a quarter of the budget can thus occupy the half that is free of limits.
+    var mayGrowBuffers: Bool { budget.usedBytes <= budget.limitBytes / 4 }
     /// Whether the connection's new requests are rejected.
     var isOverdrawn: Bool { budget.isFull && (throttle.rejectsInput || budget.isOverdrawn(self)) }
     /// Whether lease renewals are rejected too. Only the connection's own load can cause this.
