@@ -8,6 +8,7 @@ import os
 import shutil
 import signal
 import subprocess
+from pathlib import Path
 
 from drill.syncs import SyncGate
 from harness.martlet import Martlet, run_scenario
@@ -185,6 +186,10 @@ def moved(cluster):
 
 def deleted_directory(cluster):
     _, deleted, replaced = cluster.started()
+    # A member stops if it needs a new file, so let it finish its spare segment. The header comes last.
+    for member in deleted, replaced:
+        spare = Path(member, f"log-{2:016x}")
+        assert wait_for(lambda spare=spare: spare.exists() and spare.read_bytes().startswith(b"MARTLOG"))
     shutil.rmtree(deleted)
     os.rename(replaced, "original")
     shutil.copytree("original", replaced)
