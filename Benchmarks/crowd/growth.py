@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import subprocess
 import sys
+import time
 from pathlib import Path
 from typing import NamedTuple
 
@@ -38,8 +39,8 @@ def _spent(cluster: Cluster) -> Cost:
     nanoseconds: int = 0
     for member in cluster.members:
         assert member.process
-        for thread in Path(f"/proc/{member.process.pid}/task").iterdir():
-            nanoseconds += int((thread / "schedstat").read_text().split()[0])
+        # The clock of clock_getcpuclockid(3), which also counts the threads that have exited.
+        nanoseconds += time.clock_gettime_ns(~member.process.pid << 3 | 2)
     allocated: int = sum(int.from_bytes(_counter(member).read_bytes(), sys.byteorder) for member in cluster.members)
     return Cost(nanoseconds / 1_000, allocated)
 
