@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds kvserver, kvctl and kvagent to be given to others, into .build-release: they run without Swift on the machine, and kvserver is compiled by what a
-# training run says of it. About 55 CPU-minutes, or over half an hour on 2 cores; nothing, if nothing has changed.
+# training run says of it. About 70 CPU-minutes, or over half an hour on 2 cores; nothing, if nothing has changed.
 #   Scripts/build-release.sh
 #   Scripts/build-release.sh --incremental [PROGRAM]   # recompile only what changed, with the last build's profile; not for a release
 #   Scripts/cluster.sh up --bin .build-release     # three nodes of it
