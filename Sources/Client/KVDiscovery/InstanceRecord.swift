@@ -121,7 +121,7 @@ package struct InstanceRecord {
         try reader.readObject { (reader, name) throws(JSONReader.ParseError) in
             guard try reader.kind() != .null else { return try reader.skipValue() }
             // Match names case-insensitively, like the Go programs that write most records.
-            switch try reader.text(of: name).lowercased() {
+            switch boundedText(name).lowercased() {
             case "host": host = try reader.text()
             case "port": port = try reader.count(upTo: 65_535)
             case "addr", "address": address = try reader.text()
@@ -136,7 +136,7 @@ package struct InstanceRecord {
             case "taggedendpoints":
                 try reader.readObject { (reader, tag) throws(JSONReader.ParseError) in
                     let endpoint = try reader.textsByName()
-                    taggedAddresses[try reader.text(of: tag)] = .init(
+                    taggedAddresses[boundedText(tag)] = .init(
                         host: endpoint["host"] ?? "",
                         port: endpoint["port"].flatMap { Int($0) } ?? 0)
                 }
@@ -155,17 +155,13 @@ package struct InstanceRecord {
     }
 }
 
-extension JSONReader {
-    fileprivate mutating func text() throws(ParseError) -> String {
-        let bytes: [UInt8] = try readString()
-        return try text(of: bytes)
-    }
+/// Excess marks must not invalidate a record, because it quotes check output and drain reasons.
+private func boundedText(_ bytes: [UInt8]) -> String {
+    CombiningMarks.truncated(String(decoding: bytes, as: UTF8.self))
+}
 
-    fileprivate func text(of bytes: [UInt8]) throws(ParseError) -> String {
-        let text: String = String(decoding: bytes, as: UTF8.self)
-        if CombiningMarks.areExcessive(in: text) { throw fault("found \(CombiningMarks.excess)") }
-        return text
-    }
+extension JSONReader {
+    fileprivate mutating func text() throws(ParseError) -> String { boundedText(try readString()) }
 
     /// Reads a string, and tolerates the other types that foreign writers use for the property.
     fileprivate mutating func textOrEmpty() throws(ParseError) -> String {
@@ -200,7 +196,7 @@ extension JSONReader {
         }
         try readObject { (reader, name) throws(ParseError) in
             guard try reader.kind() == .string else { return try reader.skipValue() }
-            texts[try reader.text(of: name)] = try reader.text()
+            texts[boundedText(name)] = try reader.text()
         }
         return texts
     }
@@ -217,7 +213,7 @@ extension JSONReader {
     fileprivate mutating func appliedOverride() throws(ParseError) -> AppliedOverride {
         var applied: AppliedOverride = AppliedOverride()
         try readObject { (reader, name) throws(ParseError) in
-            switch try reader.text(of: name) {
+            switch boundedText(name) {
             case "drain": applied.override.drainReason = try reader.text()
             case "weight": applied.override.weight = try reader.count(upTo: Int(Int32.max))
             case "registeredStatus": applied.status = try reader.status()
@@ -234,7 +230,7 @@ extension JSONReader {
     fileprivate mutating func check() throws(ParseError) -> ServiceInstance.Check {
         var check = ServiceInstance.Check(name: "", status: .passing)
         try readObject { (reader, name) throws(ParseError) in
-            switch try reader.text(of: name) {
+            switch boundedText(name) {
             case "name": check.name = try reader.text()
             case "status": check.status = try reader.status()
             case "reason": check.reason = try reader.text()

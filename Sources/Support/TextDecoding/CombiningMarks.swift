@@ -20,6 +20,17 @@ package enum CombiningMarks {
         areExcessive(in: String(decoding: bytes, as: UTF8.self))
     }
 
+    /// The text without the marks beyond the bound.
+    package static func truncated(_ text: String) -> String {
+        guard areExcessive(in: text) else { return text }
+        var run: Int = 0
+        return String(
+            text.unicodeScalars.filter { (scalar: Unicode.Scalar) -> Bool in
+                run = isMark(scalar) ? run + 1 : 0
+                return run <= maxRun
+            })
+    }
+
     private static func isMark(_ scalar: Unicode.Scalar) -> Bool {
         guard !scalar.isASCII else { return false }
         let category: Unicode.GeneralCategory = scalar.properties.generalCategory

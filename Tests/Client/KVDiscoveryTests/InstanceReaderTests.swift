@@ -76,15 +76,23 @@ import Testing
         #expect(instance.service == "web" && instance.status == .critical)
     }
 
-    @Test(arguments: [#""tags":["TEXT"]"#, #""meta":{"TEXT":"a"}"#, #""TEXT":1"#])
-    func boundsCombiningMarks(field: String) throws {
-        func instance(marks: Int) throws -> ServiceInstance? {
-            let text = "e" + String(repeating: #"\u0301"#, count: marks)
-            let value = #"{"host":"a","port":1,\#(field.replacing("TEXT", with: text))}"#
-            let place = try #require(InstanceKeys().place(of: "/services/web/1"))
-            return try? InstanceReader.read(place, value: Array(value.utf8))
+    @Test("excess combining marks are dropped, and the instance stays", arguments: [100, 101, 900])
+    func boundsCombiningMarks(count: Int) throws {
+        func instance(marks: Int) -> ServiceInstance {
+            let run = String(repeating: "\u{301}", count: marks)
+            let text = "a\(run)b\(run)c"
+            var instance = full()
+            instance.tags = [text]
+            instance.metadata = [text: text]
+            instance.checks[0].reason = text
+            return instance.applying(InstanceOverride(drainReason: text))
         }
-        #expect(try instance(marks: 100)?.host == "a")
-        #expect(try instance(marks: 101) == nil)
+        let bytes = InstanceRecord.bytes(of: instance(marks: count))
+        let escaped = Array(
+            bytes.split(separator: "\u{301}".utf8, omittingEmptySubsequences: false).joined(
+                separator: #"\u0301"#.utf8))
+        for record in [bytes, escaped] {
+            #expect(try read(String(decoding: record, as: UTF8.self)) == instance(marks: 100))
+        }
     }
 }
