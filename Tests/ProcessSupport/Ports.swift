@@ -14,8 +14,14 @@ package enum Ports {
 
     private static let all: Range<Int> = 10_240..<32_768
     private static let blockSize = 64
-    /// The addresses that are recorded in the data of releases.
-    private static let reserved: Range<Int> = 23_900..<23_932
+    /// The blocks that have a port of `fixed-ports.txt`.
+    private static let reserved: Result<Set<Int>, any Error> = Result {
+        let file: URL = URL(filePath: #filePath).deletingLastPathComponent()
+            .appending(path: "../fixed-ports.txt")
+        let ports: [Int] = try String(contentsOf: file, encoding: .utf8)
+            .split(whereSeparator: \.isWhitespace).compactMap { Int($0) }
+        return Set(ports.map { ($0 - all.lowerBound) / blockSize })
+    }
     /// What is left of the block that was claimed last.
     private static let unused: Mutex<Range<Int>> = Mutex(0..<0)
 
@@ -44,7 +50,9 @@ package enum Ports {
         for step in 0..<blockCount {
             let block: Int = (first + step) % blockCount
             let start: Int = all.lowerBound + block * blockSize
-            if claim(block) { return start..<(start + blockSize) }
+            if try !reserved.get().contains(block), claim(block) {
+                return start..<(start + blockSize)
+            }
         }
         throw Exhausted()
     }
@@ -60,7 +68,6 @@ package enum Ports {
     }
 
     private static func isFree(_ port: Int) -> Bool {
-        guard !reserved.contains(port) else { return false }
         var address = sockaddr_in()
         address.sin_family = sa_family_t(AF_INET)
         address.sin_port = UInt16(port).bigEndian

@@ -7,16 +7,13 @@ socket, which the kernel releases when the process exits. The Swift tests follow
 import errno
 import random
 import socket
+from pathlib import Path
 
 HOST = "127.0.0.1"
 FIRST_PORT, END_PORT, BLOCK_SIZE = 10240, 32768, 64
 BLOCK_COUNT = (END_PORT - FIRST_PORT) // BLOCK_SIZE
-FIXED_PORTS = {
-    17379, 18379, 19379, 22379, 32379,  # cluster.sh, whose peer ports are in the same blocks
-    *range(23900, 23940),  # the released data
-    *range(24700, 24730),  # upgrade-test.sh
-    *range(28379, 28409),  # build-release.sh
-}
+FIXED_PORTS_FILE = Path(__file__).resolve().parents[3] / "fixed-ports.txt"
+FIXED_PORTS = {int(word) for word in FIXED_PORTS_FILE.read_text().split() if word.isdigit()}
 
 
 def binds(link, address):
