@@ -1,4 +1,4 @@
-// EtcdBackup: reads snapshots of etcd 3.4 to 3.6, and writes them (`EtcdExport`).
+// EtcdBackup: reads snapshots of etcd 3.4 to 3.7, and writes them (`EtcdExport`).
 //
 // `etcdctl snapshot save` writes the member's bbolt database, followed by its SHA-256. Keys,
 // leases, users and the other data each have a bucket.

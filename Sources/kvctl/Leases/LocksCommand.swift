@@ -11,8 +11,7 @@ struct LocksCommand: AsyncParsableCommand {
         commandName: "locks", abstract: "List the locks of Consul clients, and who holds them.",
         discussion: """
             A lock is `held` while its session is alive, and `ending` until an agent has released \
-            it. It is then `delayed` for the session's lock delay. For the holder of a `kvctl \
-            lock`, use `kvctl elect NAME --listen`.
+            it. It is then `delayed` for the session's lock delay.
 
               kvctl locks
               kvctl locks vault/

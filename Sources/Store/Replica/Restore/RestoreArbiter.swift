@@ -168,7 +168,8 @@ package struct RestoreArbiter: Sendable {
                 .rejectsClients,
                 """
                 waiting for a majority of the initial members; start \
-                \(missing.joined(separator: ", ")), or restore again without --wait-for-majority
+                \(missing.joined(separator: ", ")), or restore again without \
+                --wait-for-majority, which risks split brain if they are running
                 """)
         }
         guard isStarting(now: now) else { return RestoreGate() }
