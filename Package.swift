@@ -123,8 +123,9 @@ let package = Package(
             "Sources/Store/Replica",
             ["Bounds", "ByteCoding", "DurableLog", "EtcdWire", "KVCore", "RaftCore"]),
 
-        library("Sources/Network/SocketTransport", ["CEpoll", "HeapModule", "NIOCore"]),
-        library("Sources/Network/HTTP1Client", ["NIOCore", "NIOHTTP1", "NIOPosix"]),
+        library(
+            "Sources/Network/SocketTransport", ["CEpoll", "HeapModule", "IPAddresses", "NIOCore"]),
+        library("Sources/Network/HTTP1Client", ["IPAddresses", "NIOCore", "NIOHTTP1", "NIOPosix"]),
         library(
             "Sources/Network/HTTP2",
             ["CZlib", "EtcdWire", "NIOCore", "NIOHPACK", "NIOHTTP1", "TextDecoding"]),
@@ -155,8 +156,8 @@ let package = Package(
         library(
             "Sources/Client/KVClient",
             [
-                "Crypto", "EtcdMessages", "EtcdWire", "HTTP2", "Logging", "NIOCore", "NIOPosix",
-                "SecureTransport", "Settings", "SwiftProtobuf",
+                "Crypto", "EtcdMessages", "EtcdWire", "HTTP2", "IPAddresses", "Logging", "NIOCore",
+                "NIOPosix", "SecureTransport", "Settings", "SwiftProtobuf",
             ]),
         library(
             "Sources/Client/KVConfiguration",
@@ -167,8 +168,8 @@ let package = Package(
         library(
             "Sources/Client/KVDiscovery",
             [
-                "FileAccess", "HashTreeCollections", "JSONCoding", "KVClient", "Settings",
-                "TextDecoding",
+                "FileAccess", "HashTreeCollections", "IPAddresses", "JSONCoding", "KVClient",
+                "Settings", "TextDecoding",
             ]),
         library("Sources/Client/ConsulRecords", ["JSONCoding", "KVClient"]),
         library("Sources/Client/KVRollouts", ["EtcdWire", "JSONCoding", "KVClient"]),
@@ -181,8 +182,8 @@ let package = Package(
                 "ArgumentParser", "ByteCoding", "CGuard", "ClientCommand", "ConfigDocuments",
                 "ConsulRecords",
                 "Crypto", "DataDirectory", "DurableLog", "EtcdBackup", "EtcdMessages", "EtcdWire",
-                "FileAccess", "HTTP1Client", "JSONCoding", "KVClient", "KVCore", "KVDiscovery",
-                "KVRollouts",
+                "FileAccess", "HTTP1Client", "IPAddresses", "JSONCoding", "KVClient", "KVCore",
+                "KVDiscovery", "KVRollouts",
                 "LineDiff", "NIOCore", "NIOPosix", "Release", "Replica", "Settings",
                 "SocketTransport", "Validation",
             ]),

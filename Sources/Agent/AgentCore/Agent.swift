@@ -13,6 +13,7 @@
 // Limitation: A service's health is checked only from its own node.
 
 import FoundationEssentials
+import IPAddresses
 import KVClient
 import KVDiscovery
 import Logging
@@ -215,7 +216,10 @@ package actor Agent {
             } catch {
                 log.error(
                     "cannot listen for \(what); free the port or change --\(what.lowercased())",
-                    metadata: ["address": "\(host):\(port)", "cause": "\(error)"])
+                    metadata: [
+                        "address": .string(Authority.text(host: host, port: port)),
+                        "cause": "\(error)",
+                    ])
             }
             try? await Task.sleep(for: .seconds(10))
         }

@@ -1,3 +1,4 @@
+import IPAddresses
 import Settings
 
 /// The address of a server.
@@ -44,7 +45,7 @@ public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
     }
 
     /// The value of the `:authority` header.
-    var authority: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
+    var authority: String { Authority.text(host: host, port: port) }
 
     private static func invalid(_ text: String, _ reason: String) -> KVClientError {
         KVClientError(

@@ -10,6 +10,7 @@
 // Limits. Weights and health are as registered by each instance's owner. `ServicePool` adds circuit
 // breakers for the failures that it observes.
 
+import IPAddresses
 import KVClient
 
 /// One registered instance of a service.
@@ -124,10 +125,7 @@ public struct ServiceInstance: Hashable, Sendable {
     }
 
     /// `host:port`, with brackets around an IPv6 address; without a port only the host.
-    public var address: String {
-        let host = host.contains(":") ? "[\(host)]" : host
-        return port == 0 ? host : "\(host):\(port)"
-    }
+    public var address: String { Authority.text(host: host, port: port == 0 ? nil : port) }
 
     /// The weight for the current status.
     public var currentWeight: Int {

@@ -1,3 +1,4 @@
+import IPAddresses
 import Settings
 import SocketTransport
 
@@ -16,9 +17,7 @@ struct Endpoint: Hashable, Sendable, CustomStringConvertible {
     var isIPv6: Bool { host.utf8.contains(UInt8(ascii: ":")) }
 
     /// The host and port, without the scheme.
-    var address: String {
-        isIPv6 ? "[\(host)]:\(port)" : "\(host):\(port)"
-    }
+    var address: String { Authority.text(host: host, port: port) }
 
     init(host: String, port: Int, isSecure: Bool = false) {
         self.host = host

@@ -1,11 +1,13 @@
 import Glibc
 import HTTP1Client
+import IPAddresses
 import Logging
 import NIOCore
 import NIOHTTP1
 import Release
 import SecureTransport
 import ServiceProcess
+import Settings
 import SocketTransport
 
 /// Sends spans to a collector over HTTP, on a separate thread.
@@ -35,6 +37,8 @@ final class TraceExporter: @unchecked Sendable {
     private var tls: TLSSource?
     private var isFailing = false
 
+    private var authority: String { Authority.text(host: settings.host, port: settings.port) }
+
     /// Creates the exporter and starts its thread.
     init(_ settings: TraceSettings, logger: Logger) {
         self.settings = settings
@@ -61,7 +65,7 @@ final class TraceExporter: @unchecked Sendable {
                 logStateChange(nil)
                 promise.succeed(rejected)
             case .failure(let error):
-                logStateChange("\(error)")
+                logStateChange(cause(of: error))
                 let retryAfter: TimeAmount? = (error as? Rejection).map(\.retryAfter) ?? .zero
                 guard tries < Self.maxAttempts, let wanted = retryAfter else {
                     return promise.fail(error)
@@ -107,7 +111,7 @@ final class TraceExporter: @unchecked Sendable {
 
     private func request(_ body: [UInt8]) -> HTTP1Request {
         var headers: HTTPHeaders = [
-            "host": HTTP1Request.authority(host: settings.host, port: settings.port),
+            "host": authority,
             "content-type": settings.encoding == .json
                 ? "application/json" : "application/x-protobuf",
             "user-agent": "martlet/\(Release.version)",
@@ -130,10 +134,15 @@ final class TraceExporter: @unchecked Sendable {
                 ? .seconds(min(max(seconds, 0), 3_600)) : nil)
     }
 
+    private func cause(of error: any Error) -> String {
+        guard case HTTP1Failure.timedOut = error else { return "\(error)" }
+        return "no response within \(GoDuration.text(rounding: Duration(settings.timeout)))"
+    }
+
     /// Logs one line when exports start to fail, and one when they recover.
     private func logStateChange(_ reason: String?) {
         defer { isFailing = reason != nil }
-        let metadata: Logger.Metadata = ["collector": "\(settings.host):\(settings.port)"]
+        let metadata: Logger.Metadata = ["collector": "\(authority)"]
         if let reason, !isFailing {
             logger.warning(
                 "cannot export spans to the trace collector; dropping them when the queue is full",

@@ -1,3 +1,4 @@
+import IPAddresses
 import NIOCore
 import NIOHTTP1
 import NIOPosix
@@ -24,11 +25,6 @@ package struct HTTP1Request: Sendable {
         }
     }
 
-    /// The value of the `host` header for an address.
-    package static func authority(host: String, port: Int) -> String {
-        host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
-    }
-
     /// Sends a GET request without TLS. The timeout applies to the connection and to the response.
     ///
     /// - Throws: `HTTP1Failure`, or the error of the channel or of the response's parser.
@@ -36,7 +32,7 @@ package struct HTTP1Request: Sendable {
         _ path: String, host: String, port: Int, maxResponseBytes: Int, timeout: TimeAmount,
         on eventLoops: any EventLoopGroup
     ) async throws -> HTTP1Response {
-        let headers: HTTPHeaders = ["host": authority(host: host, port: port)]
+        let headers: HTTPHeaders = ["host": Authority.text(host: host, port: port)]
         let request = HTTP1Request(
             HTTPRequestHead(version: .http1_1, method: .GET, uri: path, headers: headers),
             maxResponseBytes: maxResponseBytes)

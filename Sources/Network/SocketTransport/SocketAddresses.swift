@@ -1,4 +1,5 @@
 import Glibc
+import IPAddresses
 import NIOCore
 
 /// Creates a non-blocking TCP socket for the address's family.
@@ -73,6 +74,6 @@ extension SocketAddress {
     /// The address formatted as `host:port`, with brackets around an IPv6 host.
     package var text: String {
         guard let host = ipAddress, let port else { return description }
-        return host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
+        return Authority.text(host: host, port: port)
     }
 }

@@ -1,6 +1,7 @@
 import ClientCommand
 import Crypto
 import DurableLog
+import IPAddresses
 import KVCore
 import Replica
 import Settings
@@ -100,8 +101,8 @@ struct InitialMembers {
             guard let port = address.port else {
                 throw .usage("\(flag) has \"\(text)\": the port is missing; write http://HOST:PORT")
             }
-            let host = address.host.contains(":") ? "[\(address.host)]" : address.host
-            urls.append("\(address.isSecure == true ? "https" : "http")://\(host):\(port)")
+            let authority: String = Authority.text(host: address.host, port: port)
+            urls.append("\(address.isSecure == true ? "https" : "http")://\(authority)")
         }
         return urls
     }

@@ -37,4 +37,12 @@ import Testing
             #expect(IPNetwork(base, prefixBits: bits).contains(other) == (bits < 20))
         }
     }
+
+    @Test("only an IPv6 host gets brackets")
+    func authority() {
+        #expect(Authority.text(host: "a.example", port: 0) == "a.example:0")
+        #expect(Authority.text(host: "10.0.0.1", port: nil) == "10.0.0.1")
+        #expect(Authority.text(host: "fe80::1%eth0", port: 80) == "[fe80::1%eth0]:80")
+        #expect(Authority.text(host: "::1", port: nil) == "[::1]")
+    }
 }

@@ -149,6 +149,25 @@ import Testing
         #expect(cluster.log(0).components(separatedBy: "cannot export spans").count == 2)
     }
 
+    @Test("the warning about a collector that does not respond gives the timeout")
+    func silentCollector() async throws {
+        // The kernel accepts connections for a stopped process.
+        let collector = try await ProcessCluster.started(size: 1)
+        let process = try collector.processIdentifier(0)
+        kill(process, SIGSTOP)
+        defer { withExtendedLifetime(collector) { _ = kill(process, SIGCONT) } }
+        let cluster = try ProcessCluster(size: 1)
+        cluster.environment = [
+            "OTEL_EXPORTER_OTLP_ENDPOINT": "http://127.0.0.1:\(collector.clientPorts[0])",
+            "OTEL_BSP_SCHEDULE_DELAY": "50", "OTEL_EXPORTER_OTLP_TIMEOUT": "1000",
+        ]
+        try await cluster.startAllAndWait()
+        try Self.put(cluster.clientPorts[0], parent: "01")
+        try await eventually("the log has the cause") {
+            cluster.log(0).contains("no response within 1s")
+        }
+    }
+
     @Test("the log line of a slow request has its client, key, latency and slowest step", .alone)
     func slowCall() async throws {
         let cluster = try await ProcessCluster.started(

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import IPAddresses
 import JSONCoding
 import Settings
 import TextDecoding
@@ -46,8 +47,8 @@ struct CheckURL {
 
     /// The value of the `Host` header.
     var authority: String {
-        let name = host.contains(":") ? "[\(host.prefix { $0 != "%" })]" : host
-        return port == (isSecure ? 443 : 80) ? name : "\(name):\(port)"
+        let name: String = host.contains(":") ? String(host.prefix { $0 != "%" }) : host
+        return Authority.text(host: name, port: port == (isSecure ? 443 : 80) ? nil : port)
     }
 
     func hasSameOrigin(as other: CheckURL) -> Bool {
@@ -61,7 +62,7 @@ struct CheckURL {
         }
         let scheme = isSecure ? "https:" : "http:"
         if location.hasPrefix("//") { return try CheckURL(scheme + location) }
-        let origin = "\(scheme)//\(host.contains(":") ? "[\(host)]" : host):\(port)"
+        let origin = "\(scheme)//\(Authority.text(host: host, port: port))"
         guard
             let base = URL(string: origin.replacing("%", with: "%25") + target),
             let url = URL(string: Self.encoded(ArraySlice(location.utf8)), relativeTo: base)

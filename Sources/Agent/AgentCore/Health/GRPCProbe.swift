@@ -1,5 +1,6 @@
 import EtcdWire
 import HTTP2
+import IPAddresses
 import KVDiscovery
 import NIOCore
 
@@ -13,7 +14,7 @@ enum GRPCProbe {
         timeout: Duration, on eventLoops: any EventLoopGroup
     ) async -> CheckResult {
         let limit = TimeAmount(timeout)
-        let authority = host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
+        let authority = Authority.text(host: host, port: port)
         let configuration = GRPCClientConfiguration(
             authority: authority, isSecure: security != nil, userAgent: "kvagent")
         do {
