@@ -1,5 +1,6 @@
 import Foundation
 import Synchronization
+import TestSupport
 
 /// Hands out ports that no other test process uses.
 ///
@@ -16,8 +17,7 @@ package enum Ports {
     private static let blockSize = 64
     /// The blocks that have a port of `fixed-ports.txt`.
     private static let reserved: Result<Set<Int>, any Error> = Result {
-        let file: URL = URL(filePath: #filePath).deletingLastPathComponent()
-            .appending(path: "../fixed-ports.txt")
+        let file: URL = Repository.url("Tests/fixed-ports.txt")
         let ports: [Int] = try String(contentsOf: file, encoding: .utf8)
             .split(whereSeparator: \.isWhitespace).compactMap { Int($0) }
         return Set(ports.map { ($0 - all.lowerBound) / blockSize })

@@ -94,5 +94,7 @@ import Testing
         for record in [bytes, escaped] {
             #expect(try read(String(decoding: record, as: UTF8.self)) == instance(marks: 100))
         }
+        let unknownName = "e" + String(repeating: #"\u0301"#, count: count)
+        #expect(try read(#"{"host":"a","port":1,"\#(unknownName)":1}"#).host == "a")
     }
 }
