@@ -219,7 +219,8 @@ let package = Package(
                 "ByteCoding", "DurableLog", "EtcdMessages", "EtcdWire", "KVCore", "RaftCore",
                 "Replica", "SwiftProtobuf",
             ]),
-        program("Sources/Proof/kvsim", ["ArgumentParser", "Bounds", "Simulation"]),
+        library("Sources/Proof/Watchdog"),
+        program("Sources/Proof/kvsim", ["ArgumentParser", "Bounds", "Simulation", "Watchdog"]),
         library(
             "Sources/Proof/Fuzzing",
             [
@@ -227,7 +228,7 @@ let package = Package(
                 "EtcdMessages", "EtcdWire", "HTTP2", "JSONCoding", "KVCore", "NIOCore", "NIOHPACK",
                 "RaftCore", "Replica", "SwiftProtobuf", "TestSupport", "Validation",
             ]),
-        program("Sources/Proof/kvfuzz", ["ArgumentParser", "Fuzzing"]),
+        program("Sources/Proof/kvfuzz", ["ArgumentParser", "Fuzzing", "Watchdog"]),
 
         program(
             "Benchmarks/Load", named: "kvload",
@@ -313,7 +314,7 @@ let package = Package(
             "Tests/Proof/SimulationTests",
             [
                 "Bounds", "DurableLog", "EtcdMessages", "EtcdWire", "KVCore", "RaftCore", "Replica",
-                "Simulation", "SwiftProtobuf",
+                "Simulation", "SwiftProtobuf", "Watchdog",
             ]),
         tests("Tests/RaftCoreTests", ["RaftCore"], exclude: ["Scripts"]),
         tests("Tests/Store/DurableLogTests", ["DurableLog", "TestSupport"]),

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Foundation
 import Fuzzing
+import Watchdog
 
 /// Runs cases in a child process, so that a case that crashes it can be identified and saved.
 struct RunCommand: ParsableCommand {
@@ -26,7 +27,8 @@ struct RunCommand: ParsableCommand {
             try runHere(notes: notes)
         } else {
             let names = target == "all" ? Targets.all.map(\.name) : [target]
-            for name in names { try runChild(name) }
+            let failed: [String] = try names.filter { try !passesInChild($0) }
+            if !failed.isEmpty { throw ExitCode.failure }
         }
     }
 
@@ -47,7 +49,7 @@ struct RunCommand: ParsableCommand {
                 began = now
                 notes.write(number: number, input)
                 // A case that hangs is a failure too.
-                alarm(CaseNotes.secondsPerCase)
+                Watchdog.allow(cpuSeconds: CaseNotes.cpuSecondsPerCase)
             }
         } catch {
             print(error.breach)
@@ -65,7 +67,7 @@ struct RunCommand: ParsableCommand {
 
     // MARK: The parent
 
-    private func runChild(_ name: String) throws {
+    private func passesInChild(_ name: String) throws -> Bool {
         let path = NSTemporaryDirectory() + "/kvfuzz-\(getpid())-\(name).notes"
         defer { try? FileManager.default.removeItem(atPath: path) }
         let child = Process()
@@ -77,13 +79,14 @@ struct RunCommand: ParsableCommand {
         try child.run()
         child.waitUntilExit()
         switch (child.terminationReason, child.terminationStatus) {
-        case (.exit, 0): return
+        case (.exit, 0): return true
         case (.exit, CaseNotes.violationStatus): try report(name, path, "a property was violated")
         case (.exit, let status): throw ExitCode(status)
-        case (_, SIGALRM):
-            try report(name, path, "timed out after \(CaseNotes.secondsPerCase) seconds")
+        case (_, Watchdog.signal):
+            try report(name, path, "no result in \(CaseNotes.cpuSecondsPerCase) CPU seconds")
         case (_, let signal): try report(name, path, "the process was killed by signal \(signal)")
         }
+        return false
     }
 
     private func report(_ name: String, _ path: String, _ what: String) throws {
@@ -93,7 +96,7 @@ struct RunCommand: ParsableCommand {
         try Data(input).write(to: URL(fileURLWithPath: file))
         print("\(name), seed \(options.seed), case \(number): \(what)")
         print("reproduce it with: kvfuzz replay \(name) \(file)")
-        throw ExitCode.failure
+        fflush(nil)
     }
 }
 
@@ -102,8 +105,8 @@ struct RunCommand: ParsableCommand {
 struct CaseNotes {
     /// The child's exit status after a property violation.
     static let violationStatus: Int32 = 3
-    /// The timeout of one case.
-    static let secondsPerCase: UInt32 = 20
+    /// A case that needs more has hung.
+    static let cpuSecondsPerCase: Int = 20
 
     private static let headBytes = 16
     private static let maximumInputBytes = 1 << 20

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Foundation
 import Simulation
+import Watchdog
 
 extension Workers.Mode: ExpressibleByArgument {}
 
@@ -16,6 +17,7 @@ struct WorkerCommand: ParsableCommand {
     func run() {
         let points = mode == .crashPoints ? CrashPoints() : nil
         for seed in from..<from + seeds {
+            Watchdog.allow(cpuSeconds: Workers.cpuSecondsPerSeed)
             let start = clock()
             let result = points?.run(Int(seed)) ?? options.run(seed: seed)
             // Write unbuffered, because the next seed may crash this process.

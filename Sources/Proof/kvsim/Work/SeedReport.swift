@@ -36,7 +36,7 @@ struct SeedReport {
         self.seed = seed
         switch cause {
         case .trap(let place): violation = ("Trap", place)
-        case .hang: violation = ("Hang", "timed out after \(Int(Workers.timeoutSeconds)) seconds")
+        case .hang: violation = ("Hang", "no result in \(Workers.cpuSecondsPerSeed) CPU seconds")
         }
     }
 

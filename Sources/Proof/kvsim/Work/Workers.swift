@@ -1,6 +1,7 @@
 import Dispatch
 import Foundation
 import Synchronization
+import Watchdog
 
 /// Runs seeds in child processes, so that a failed precondition is reported like any other
 /// violation.
@@ -27,8 +28,8 @@ struct Workers: Sendable {
     var seedsPerProcess: UInt64 = 50
     /// Whether a seed that crashed its process is rerun to find the source location.
     var explainsTraps = true
-    /// The timeout for all seeds of one child process. A seed takes about a tenth of a second.
-    static let timeoutSeconds = 300.0
+    /// A seed that needs more has hung. One takes under a second in an optimized build.
+    static let cpuSecondsPerSeed: Int = 120
 
     /// Runs the seeds and passes each report to `report` as it arrives, in any order.
     ///
@@ -102,16 +103,10 @@ struct Workers: Sendable {
         } catch {
             preconditionFailure("cannot start a worker process: \(error)")
         }
-        let stopped = Mutex(false)
-        let watchdog = DispatchWorkItem {
-            stopped.withLock { $0 = true }
-            kill(child.processIdentifier, SIGKILL)
-        }
-        DispatchQueue.global().asyncAfter(
-            deadline: .now() + Self.timeoutSeconds, execute: watchdog)
         let data = pipe.fileHandleForReading.readDataToEndOfFile()
         child.waitUntilExit()
-        watchdog.cancel()
-        return (String(decoding: data, as: UTF8.self), stopped.withLock { $0 })
+        let wasStopped: Bool =
+            child.terminationReason == .uncaughtSignal && child.terminationStatus == Watchdog.signal
+        return (String(decoding: data, as: UTF8.self), wasStopped)
     }
 }
