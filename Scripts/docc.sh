@@ -17,6 +17,7 @@ done
 while IFS= read -r directory; do flags+=(-Xcc "-I$directory"); done < <(
     find "$PWD/.build/checkouts" -type d -name include -path '*/Sources/*')
 
+status=0
 for module in KVClient KVConfiguration KVDiscovery KVRollouts; do
     graphs=$out/$module.symbols
     rm -rf "$graphs"
@@ -25,6 +26,7 @@ for module in KVClient KVConfiguration KVDiscovery KVRollouts; do
         -module-cache-path "$out/cache" -emit-extension-block-symbols -skip-synthesized-members \
         -output-dir "$graphs"
     docc convert "Sources/Client/$module/$module.docc" --additional-symbol-graph-dir "$graphs" \
-        --warnings-as-errors --output-path "$out/$module.doccarchive"
+        --warnings-as-errors --output-path "$out/$module.doccarchive" || status=1
 done
+((status == 0)) || exit 1
 echo "built the API reference in $out"

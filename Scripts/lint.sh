@@ -15,6 +15,10 @@ files() {
 }
 check() { xargs --no-run-if-empty --delimiter='\n' "$@"; }
 
+# One failed check does not hide the next.
+set +e
+status=0
+trap 'status=1' ERR
 files '*.sh' | check shellcheck
 files '*.py' | check "$venv/bin/ruff" check --quiet --no-cache --select B,E,F,W --line-length 120
 files '*.py' ':!Tests' | check "$venv/bin/mypy" --strict --follow-imports silent --cache-dir .build/mypy
@@ -25,3 +29,4 @@ files '*.swift' ':!*/Generated/*' | check swift format lint --strict --parallel 
 python3 Scripts/lint/check-imports.py
 python3 Scripts/lint/check-messages.py
 python3 Scripts/plant-bugs.py --check
+exit $status

@@ -88,7 +88,6 @@ def main() -> int:
     if not all(install.result() for install in installs):
         if os.environ.get("CI"):
             report.failed.append("tools")
-            return report.summarize()
         for line in processes.log_of("tools").read_text(errors="replace").splitlines():
             if " is missing: " in line:
                 report.say(line)
@@ -97,10 +96,9 @@ def main() -> int:
     if not is_whole:
         report.say("only a whole run includes: " + ", ".join(check.name for check in checks.CHECKS))
     report.total = len(tests)
-    background = checks.start_all(report) if is_whole else []
+    background = pool.submit(checks.run_all, checks.CHECKS if is_whole else [], report)
     suites.run_all(tests, report)
-    for check in background:
-        check.result()
+    background.result()
     return report.summarize()
 
 

@@ -11,6 +11,7 @@ from pathlib import Path
 
 LOGS: Path = Path(".build/test-logs")
 GRACE_SECONDS: int = 1
+CORES: int = len(os.sched_getaffinity(0))
 
 _running: set[int] = set()
 _lock: threading.Lock = threading.Lock()

@@ -11,6 +11,8 @@ from .processes import log_of
 SLOWEST_SHOWN: int = 10
 EXCERPT_LINES: int = 120
 FAILURE: re.Pattern[str] = re.compile(r"✘.*recorded an issue|: error: |Fatal error")
+#: Tests that started, passed or were skipped; build steps; the counters of kvsim and kvfuzz.
+PROGRESS: re.Pattern[str] = re.compile(r"[◇✔➜] |\[\d+/\d+\] |(check|exemption) .* \d+ times$|\S+: \d+ cases, seed ")
 
 
 @dataclass
@@ -51,6 +53,8 @@ class Report:
             print(f"\nSkipped: {reason}", *tests, sep="\n  ")
         for name in self.failed:
             print(f"\nFailed: {name} (log: {log_of(name)})", *excerpt(name), sep="\n")
+        if len(self.failed) > 1:
+            print("\nAll failures:", *self.failed, sep="\n  ")
         outcome = f"after {time.monotonic() - self.began:.0f} seconds"
         if self.skipped:
             outcome += f"; {len(self.skipped)} skipped"
@@ -60,8 +64,8 @@ class Report:
 
 
 def excerpt(name: str) -> list[str]:
-    """The lines of a log from its first failure, or else its last lines."""
-    lines = log_of(name).read_text(errors="replace").splitlines()
+    """The lines of a log from its first failure, or else its last lines, without mere progress."""
+    lines = [line for line in log_of(name).read_text(errors="replace").splitlines() if not PROGRESS.match(line)]
     first = next((index for index, line in enumerate(lines) if FAILURE.search(line)), None)
     shown = lines[-EXCERPT_LINES:] if first is None else lines[first:first + EXCERPT_LINES]
     return [line[:2_000] for line in shown]

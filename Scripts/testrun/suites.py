@@ -4,7 +4,6 @@ Within one process, a busy test would occupy the threads that a test with a time
 """
 
 import json
-import os
 import re
 import subprocess
 import time
@@ -82,7 +81,6 @@ def run_all(tests: list[str], report: Report) -> None:
         deferred = pool.map(lambda name: run_group(name, groups[name], report, shared=True), names)
         return [test for group in deferred for test in group]
 
-    cores = len(os.sched_getaffinity(0))
-    alone = run_shared(units, cores) + run_shared(systems, cores * PROCESSES_PER_CORE)
+    alone = run_shared(units, processes.CORES) + run_shared(systems, processes.CORES * PROCESSES_PER_CORE)
     for test in alone:
         run_group(re.sub(r"\(.*", "", test).replace("/", "."), [test], report, shared=False)

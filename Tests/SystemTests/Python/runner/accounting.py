@@ -9,7 +9,7 @@ import os
 import sys
 import tempfile
 
-from testrun import processes, suites
+from testrun import checks, processes, suites
 from testrun.report import Report
 
 SAMPLES = "SystemTests.RunnerSamples/"
@@ -18,12 +18,13 @@ suites.BUNDLE[0] = os.path.abspath(sys.argv[1])
 os.environ["ETCDCTL_ENDPOINTS"] = os.environ["MARTLET_ENDPOINTS"] = "127.0.0.1:1"
 
 
-def run(outcome):
+def run(outcome, *commands):
     os.environ["MARTLET_TEST_SAMPLE"] = outcome
     report, output = Report(), io.StringIO()
     with tempfile.TemporaryDirectory() as directory, contextlib.chdir(directory), contextlib.redirect_stdout(output):
         processes.LOGS.mkdir(parents=True)
         suites.run_all([test for test in suites.list_tests() if test.startswith(SAMPLES)], report)
+        checks.run_all([checks.Check(f"check {n}", command) for n, command in enumerate(commands, 1)], report)
         return report.summarize(), report, output.getvalue()
 
 
@@ -40,3 +41,12 @@ assert code == 1 and "the sample's failure" in output and "tests failed" in outp
 # A process that exits with 0 in the middle of a test has not passed.
 code, report, output = run("exit")
 assert code == 1 and f"did not finish:\n  {SAMPLES}alone()\n  {SAMPLES}outcome()" in output, output
+
+# A failed check hides no later one, and its counters do not bury its cause. Checks keep our priority.
+code, report, output = run(
+    "pass", "echo 'seed 7: Hang'; seq -f 'check reads decided %g times' 200; false",
+    f"[ $(nice) = {os.nice(0)} ]", "echo another cause; false",
+)
+assert code == 1 and report.failed == ["check 1", "check 3"] and "check 2 passed" in output, output
+assert "seed 7: Hang\n\nFailed: check 3" in output, output
+assert "another cause\n\nAll failures:\n  check 1\n  check 3\n\n✘" in output, output
