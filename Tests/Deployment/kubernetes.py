@@ -140,7 +140,7 @@ def writes(variant: str) -> Iterator[None]:
 def rolling_restart(variant: str) -> None:
     before = members()
     with writes(variant):
-        edit("base/kustomization.yaml", "newTag: 0.5.0", "newTag: next")
+        edit("base/kustomization.yaml", "newTag: 0.6.0", "newTag: next")
         with subprocess.Popen(["bash", "-ec", script("upgrade", variant)], stdout=subprocess.DEVNULL) as rollout:
             fewest = 3
             while rollout.poll() is None:

@@ -138,7 +138,7 @@ struct ReleasedDataTests {
 /// From `71f2882` on, the data also has users, history, validation rules, last wills and a rollout.
 /// `Python/cluster/released.py` compares all of it with the record.
 extension ReleasedDataTests {
-    private static let recordedVersions = ["71f2882", "15df691", "1967df7"]
+    private static let recordedVersions = ["71f2882", "15df691", "1967df7", "40d0898"]
     /// The recorded change history must not age out.
     private static let flags = ["--kept-changes-days", "0"]
 
@@ -264,7 +264,7 @@ extension ReleasedDataTests {
 
     @Test(
         "an agent keeps its registrations, and the store its overrides", .needs(.curl, .xz),
-        arguments: ["15df691", "1967df7"])
+        arguments: ["15df691", "1967df7", "40d0898"])
     func registrations(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         let (agent, port) = try startSecondAgent(version, for: cluster)
@@ -289,7 +289,7 @@ extension ReleasedDataTests {
 
     @Test(
         "a passing TTL check, an external node and a Consul lock survive", .needs(.curl, .xz),
-        arguments: ["1967df7"])
+        arguments: ["1967df7", "40d0898"])
     func consulState(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try await startSingle(version, in: cluster)
@@ -313,7 +313,7 @@ extension ReleasedDataTests {
 
     @Test(
         "kvctl run starts from its cache, and then updates the cache and the directory",
-        .needs(.curl, .xz), arguments: ["1967df7"])
+        .needs(.curl, .xz), arguments: ["1967df7", "40d0898"])
     func clientFiles(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try unpack("\(version)/client.tar.xz", to: cluster.directory)
@@ -334,6 +334,29 @@ extension ReleasedDataTests {
         try expectPort(82, timeout: "30s")
         cluster.kill9(0)
         try expectPort(82, timeout: "300ms")
+    }
+
+    @Test(
+        "a stopped change stays stopped, and a new instance starts with the good values",
+        .needs(.curl, .xz), arguments: ["40d0898"])
+    func stoppedChange(version: String) async throws {
+        let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
+        try unpack("\(version)/client.tar.xz", to: cluster.directory)
+        try await startSingle(version, in: cluster)
+        let user = "--user=root:sample-root"
+        let status = try cluster.control(user, "rollout", "status", "--app", "site", "--wait")
+        #expect(status.code == 1 && (status.output + status.errors).contains("site-1"), "\(status)")
+        let instance = try BackgroundCommand(
+            ProcessCluster.program("kvctl"),
+            [
+                user, "--endpoints", cluster.endpoints, "run", "site/", "--expand",
+                "--config-profile", "prod", "--app", "site", "--max-unavailable", "1", "--cache",
+                cluster.directory.path + "/client/site.cache", "--", "sh", "-c",
+                "echo $MODE; exec sleep infinity",
+            ], in: cluster.directory)
+        try await eventually(instance.errors) { !instance.output.isEmpty }
+        #expect(instance.output == "good\n", "\(instance.errors)")
+        withExtendedLifetime(cluster) {}
     }
 
     @Test("every flag and subcommand still exists", .needs(.python3), arguments: recordedVersions)

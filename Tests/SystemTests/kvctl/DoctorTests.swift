@@ -323,10 +323,10 @@ struct DoctorTests {
                 == version
         }
         let status = try cluster.control("endpoint", "status", "-w", "json").output
-        #expect(status.contains(#""martletVersion":"0.5.0""#), "\(status)")
+        #expect(status.contains(#""martletVersion":"0.6.0""#), "\(status)")
         #expect(status.contains(#""clusterVersion":\#(version)"#), "\(status)")
         let metrics = try ProcessCluster.probe(cluster.clientPorts[0], "/metrics").body
-        #expect(metrics.contains(#"martlet_build_info{version="0.5.0",commit=""#))
+        #expect(metrics.contains(#"martlet_build_info{version="0.6.0",commit=""#))
         #expect(metrics.contains("\nmartlet_cluster_version \(version)\n"))
     }
 
