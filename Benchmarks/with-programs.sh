@@ -21,11 +21,7 @@ while [ $# -gt 0 ]; do
 done
 if [ -z "$bin" ]; then
     [ ${#package[@]} = 0 ] || "${package[@]}" --check-arguments
-    (
-        cd "$here/.."
-        Scripts/install-packages.sh
-        for program in $programs; do Scripts/swiftpm.sh build release --product "$program"; done
-    )
+    "$here/../Scripts/build.sh" $programs
     bin=$(dirname "$here")/.build/release
 fi
 [ ${#package[@]} = 0 ] || exec "${package[@]}" --bin "$bin"

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # Some kvservers on this machine, three at first: starts them, shows them, kills them, brings them back.
-# Needs bash, coreutils and /proc.
+# Needs bash, coreutils, find and /proc.
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+"$root/Scripts/require-linux.sh"
 dir="$root/.martlet"
 base_port=""
 bin=""
@@ -37,7 +38,8 @@ Usage: Scripts/cluster.sh COMMAND [--dir DIR] [--base-port PORT] [--bin DIR]
                  `drill --help` lists the drills and their options
 
   --dir DIR         where data, logs and pid files are kept    (default: .martlet)
-  --base-port PORT  clients on PORT, PORT+10, PORT+20 and so on, peers one above each
+  --base-port PORT  with the first `up`, or `restore`: clients on PORT, PORT+10, PORT+20 and so on,
+                    peers one above each, until `clean`
                     (default: clients 2379 22379 32379 and so on, peers 2380 22380 32380)
   --tls             with the first `up`, or `restore`: TLS for clients and between members, with a
                     CA and certificates that openssl creates in DIR/tls
@@ -113,82 +115,28 @@ running_pid() {
 
 # Who listens on a port: the process whose descriptors hold the socket that /proc/net/tcp lists.
 port_holder() {
-    local hex inode="" pid descriptor target fields command
+    local hex inode="" pid descriptor fields command
     printf -v hex ':%04X' "$1"
     while read -r -a fields; do
         if [[ ${fields[1]} == *"$hex" && ${fields[3]} == 0A ]]; then inode=${fields[9]}; fi
     done < <(cat /proc/net/tcp /proc/net/tcp6 2>/dev/null)
     [ -n "$inode" ] || return 1
-    for pid in /proc/[0-9]*; do
-        for descriptor in "$pid"/fd/*; do
-            target=$(readlink "$descriptor" 2>/dev/null) || continue
-            if [ "$target" = "socket:[$inode]" ]; then
-                command=$(tr '\0' ' ' <"$pid/cmdline")
-                echo "pid ${pid#/proc/} (${command:0:60})"
-                return 0
-            fi
-        done
-    done
+    descriptor=$(find /proc/[0-9]*/fd -lname "socket:\[$inode\]" -print -quit 2>/dev/null) || true
+    if [ -n "$descriptor" ]; then
+        pid=${descriptor%/fd/*}
+        command=$(tr '\0' ' ' <"$pid/cmdline")
+        echo "pid ${pid#/proc/} (${command:0:60})"
+        return 0
+    fi
     echo "a process of another user"
 }
 
 # --- building -----------------------------------------------------------------------------------
 
-install_missing() {
-    local code=0
-    "$root/Scripts/install-packages.sh" --log "$dir/apt.log" || code=$?
-    case $code in
-    0) ;;
-    2) exit 2 ;;
-    *) die "cannot install the build dependencies; see $dir/apt.log" ;;
-    esac
-}
-
 build() {
-    command -v swift >/dev/null || die "swift is not on PATH; install the Swift 6.3 toolchain"
-    mkdir -p "$dir"
-    local log="$dir/build.log" goal goals=(--target=ClusterPrograms)
-    if has_agent; then goals+=(--product=kvagent); fi
-    if [ ! -x "$(bin)/kvserver" ]; then
-        say "first build; README.md says how long it takes (log: $log)"
-    fi
-    : >"$log"
-    if ! (cd "$root" && for goal in "${goals[@]}"; do
-        Scripts/swiftpm.sh build release "$goal" 2>&1 || exit
-    done) | tee "$log" | progress; then
-        tail -n 20 "$log" >&2
-        die "the build failed; the full log is in $log"
-    fi
-}
-
-# Shows the elapsed time and the phase: on one line of a terminal, and otherwise every 20 seconds.
-progress() {
-    local line="" phase="resolving packages" shown="" last=0 status text
-    while :; do
-        status=0
-        IFS= read -r -t 1 text || status=$?
-        line+=$text
-        # A status above 128 is a timeout: one module can compile for minutes without any output.
-        if ((status > 0 && status <= 128)); then break; fi
-        if ((status == 0)); then
-            case $line in
-            \[*\]\ Compiling\ *.cc | \[*\]\ Compiling\ *.c | \[*\]\ Compiling\ *.S) phase="compiling C and C++" ;;
-            \[*\]\ Compiling\ *) text=${line#*Compiling }; phase="compiling Swift, ${text%% *} is done" ;;
-            \[*\]\ Linking\ *) phase="linking ${line##* }" ;;
-            Building\ for\ *) phase="planning the build" ;;
-            esac
-            line=""
-        fi
-        printf -v text '  %d:%02d  %s' $((SECONDS / 60)) $((SECONDS % 60)) "$phase"
-        if [ -t 1 ]; then
-            [ "$text" = "$shown" ] || printf '\r\033[K%s' "${text:0:78}"
-            shown=$text
-        elif ((SECONDS - last >= 20)); then
-            last=$SECONDS
-            say "$text"
-        fi
-    done
-    if [ -t 1 ]; then printf '\r\033[K'; fi
+    local programs=(kvserver kvctl)
+    if has_agent; then programs+=(kvagent); fi
+    "$root/Scripts/build.sh" "${programs[@]}"
 }
 
 # --- TLS ----------------------------------------------------------------------------------------
@@ -235,16 +183,55 @@ initial_cluster() {
     echo "${list#,}"
 }
 
+# A running member keeps its ports, and the data of several members has their peers' URLs.
+ports_are_fixed() {
+    local n
+    for n in $(nodes); do
+        if running_pid "$n" >/dev/null; then return 0; fi
+        if [ -e "$dir/n$n" ] && [ "$(nodes | wc -l)" -gt 1 ]; then return 0; fi
+    done
+    return 1
+}
+
+# The file is empty for the default ports. Clusters of earlier releases have none.
+recall_ports() {
+    [ -f "$dir/base-port" ] || return 0
+    local saved
+    saved=$(<"$dir/base-port")
+    if [ -z "$base_port" ]; then
+        base_port=$saved
+    elif [ "$base_port" != "$saved" ] && ports_are_fixed; then
+        die "the cluster in $dir has its first member on port ${saved:-2379}, and cannot move;" \
+            "omit --base-port, or create another cluster with --dir"
+    fi
+}
+
+# Checks every port before any member starts, so that the user can still choose others.
+claim_ports() {
+    local n
+    for n in "$@"; do
+        running_pid "$n" >/dev/null || require_member_ports "$n"
+    done
+    if has_agent && ! running_pid agent >/dev/null; then require_agent_ports; fi
+    mkdir -p "$dir"
+    if [ -n "$base_port" ] || ! ports_are_fixed; then echo "$base_port" >"$dir/base-port"; fi
+}
+
+require_member_ports() { require_ports "member $1" "$(client_port "$1")" "$(peer_port "$1")"; }
+require_agent_ports() { require_ports "the agent" "$(agent_http_port)" "$(agent_dns_port)"; }
+
 # require_ports OWNER PORT...
 require_ports() {
-    local port holder tries
+    local port holder tries remedy="use --base-port"
     for port in "${@:2}"; do
         # A process that was killed a moment ago is still letting go of its ports.
         tries=0
         while holder=$(port_holder "$port"); do
             tries=$((tries + 1))
-            [ $tries -le 20 ] ||
-                die "port $port of $1 is held by $holder; stop it or use --base-port"
+            if [ $tries -gt 20 ]; then
+                if ports_are_fixed; then remedy="create another cluster with --dir and --base-port"; fi
+                die "port $port of $1 is held by $holder; stop it or $remedy"
+            fi
             sleep 0.1
         done
     done
@@ -273,7 +260,7 @@ launch() {
         found="$found $n"
         return
     fi
-    require_ports "member $n" "$(client_port "$n")" "$(peer_port "$n")"
+    require_member_ports "$n"
     mkdir -p "$dir"
     local security=()
     if [ "$(scheme)" = https ]; then
@@ -362,7 +349,7 @@ agent_serves() (
 start_agent() {
     if ! running_pid agent >/dev/null; then
         [ -x "$(bin)/kvagent" ] || die "$(bin)/kvagent is missing; build it, or omit --bin"
-        require_ports "the agent" "$(agent_http_port)" "$(agent_dns_port)"
+        require_agent_ports
         mkdir -p "$dir"/agent/{state,config/{services,templates,ports}}
         spawn agent "$(bin)/kvagent" --endpoints "$(endpoints)" --node local --address 127.0.0.1 \
             --config "$dir/agent/config" --state "$dir/agent/state" --consul-api \
@@ -461,6 +448,8 @@ restore_cluster() {
         [ ! -e "$dir/n$n" ] ||
             die "$dir/n$n has data; first run: Scripts/cluster.sh clean, or choose another --dir"
     done
+    # shellcheck disable=SC2046
+    claim_ports $(seq 1 "$size")
     # shellcheck disable=SC2046
     set_nodes $(seq 1 "$size")
     if ! "$(bin)/kvctl" snapshot restore "$source" --name n1 --data-dir "$dir/n1" \
@@ -563,7 +552,7 @@ drill() {
     [ $etcd = no ] || [ $agent = yes ] || builds=no
     if [ $builds = yes ]; then
         "${run[@]}" --check-arguments
-        (install_missing && build) || exit 2
+        build || exit 2
     fi
     exec "${run[@]}"
 }
@@ -593,14 +582,15 @@ done
 case $dir in /*) ;; *) dir="$PWD/$dir" ;; esac
 case $bin in "" | /*) ;; *) bin="$PWD/$bin" ;; esac
 case $size in [1-9]) ;; *) die "--size must be from 1 to $max_nodes" ;; esac
+if [ -n "$base_port" ] && ! [[ $base_port =~ ^[1-9][0-9]{0,4}$ && $base_port -le 65534 ]]; then
+    die "--base-port must be a number from 1 to 65534"
+fi
+case $command in down | clean) ;; *) recall_ports ;; esac
 # For kvctl, which this script asks.
 if [ "$(scheme)" = https ]; then export MARTLET_CACERT="$dir/tls/ca.pem"; fi
 
 prepare() {
-    if [ -z "$bin" ]; then
-        install_missing
-        build
-    fi
+    if [ -z "$bin" ]; then build; fi
     if [ $tls = yes ]; then
         make_authority
         export MARTLET_CACERT="$dir/tls/ca.pem"
@@ -613,7 +603,6 @@ show_use() {
     say "Paste this to use it:"
     local options=""
     [ "$dir" = "$root/.martlet" ] || options=" --dir $dir"
-    [ -z "$base_port" ] || options="$options --base-port $base_port"
     [ -z "$bin" ] || options="$options --bin $bin"
     say "  eval \"\$($root/Scripts/cluster.sh env$options)\""
     say "  kvctl put greeting hello"
@@ -626,6 +615,8 @@ show_use() {
 case $command in
 up)
     prepare
+    # shellcheck disable=SC2046
+    claim_ports $(nodes)
     # shellcheck disable=SC2046
     [ -f "$dir/nodes" ] || [ "$size" = 3 ] || set_nodes $(nodes)
     for n in $(nodes); do launch "$n"; done
@@ -677,6 +668,8 @@ restore)
     ;;
 logs) exec tail -n 100 -f "$(log_file "$(pick_process "$argument")")" ;;
 env)
+    compgen -G "$dir/n[1-9]" >/dev/null ||
+        say "cluster.sh: $dir has no cluster yet, so these endpoints may be another program's" >&2
     printf 'export PATH="%s:$PATH"\n' "$(bin)"
     printf 'export MARTLET_ENDPOINTS=%s\n' "$(endpoints)"
     printf 'export ETCDCTL_API=3 ETCDCTL_ENDPOINTS=%s\n' "$(endpoints)"
@@ -703,7 +696,7 @@ clean)
     rm -rf "$dir/agent/state" "$(log_file agent)" "$(pid_file agent)"
     count=$(nodes | wc -l)
     for n in $(seq 1 "$max_nodes"); do forget_node "$n"; done
-    rm -f "$dir/nodes"
+    rm -f "$dir/nodes" "$dir/base-port"
     rm -rf "$dir/tls"
     say "removed the data of $count members in $dir"
     ;;

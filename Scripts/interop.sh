@@ -20,9 +20,7 @@ Benchmarks/install-etcd.sh
 etcd=.build-compare/venv/bin
 
 programs=${MARTLET_TEST_PROGRAMS:-.build/release}
-if [ -z "${MARTLET_TEST_PROGRAMS:-}" ]; then
-    for product in kvserver kvctl kvagent; do Scripts/swiftpm.sh build release --product "$product"; done
-fi
+if [ -z "${MARTLET_TEST_PROGRAMS:-}" ]; then Scripts/build.sh kvserver kvctl kvagent; fi
 
 failed=()
 export PYTHONPATH=$PWD/Tests/SystemTests/Python:$PWD/Scripts

@@ -3,6 +3,7 @@
 # Its release build is the one that cluster.sh, the tests, the simulator and the API reference share.
 #   Scripts/swiftpm.sh build release --product kvserver
 # Use plain `swift build` for a debugger. Switching between the two rebuilds that configuration.
+# MARTLET_COMPILER_WRAPPERS=off runs the compilers directly, without Scripts/compilers.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -10,6 +11,8 @@ case "${1-} ${2-}" in
 "build release" | "test release" | "build debug" | "test debug") ;;
 *) echo "usage: swiftpm.sh build|test release|debug [ARGUMENT...]" >&2; exit 64 ;;
 esac
+wrappers=${MARTLET_COMPILER_WRAPPERS:-on}
+[[ $wrappers =~ ^(on|off)$ ]] || { echo "swiftpm.sh: MARTLET_COMPILER_WRAPPERS must be on or off" >&2; exit 64; }
 
 MARTLET_COMMIT=$(Scripts/commit.sh)
 MARTLET_TOOLCHAIN=$(Scripts/toolchain.sh)
@@ -22,12 +25,14 @@ exec 9<"$MARTLET_PRECOMPILED"
 flock --nonblock 9 || { echo "waiting for another build in this checkout"; flock 9; }
 rm -f "$MARTLET_PRECOMPILED"/*
 
+# The wrappers and the other scripts rely on the commands and the directories of this build system.
+flags=(-c "$2" --build-system native -debug-info-format none)
+
 # The rest only saves time, and each part is left out if the toolchain lacks its program.
 has() { [ -x "$MARTLET_TOOLCHAIN/bin/$1" ]; }
-flags=(-c "$2" -debug-info-format none)
 if has ld.lld; then flags+=(-Xswiftc -use-ld=lld); fi
-if has clang; then export CC=${CC:-$PWD/Scripts/compilers/clang.sh}; fi
-if has swift-frontend; then
+if [ "$wrappers" = on ] && has clang; then export CC=${CC:-$PWD/Scripts/compilers/clang.sh}; fi
+if [ "$wrappers" = on ] && has swift-frontend; then
     flags+=(-Xswiftc -driver-use-frontend-path -Xswiftc "$PWD/Scripts/compilers/swift-frontend.sh")
     # The driver would otherwise look for the Swift runtime beside that script.
     flags+=(-Xswiftc -resource-dir -Xswiftc "$MARTLET_TOOLCHAIN/lib/swift")

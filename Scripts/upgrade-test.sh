@@ -11,7 +11,7 @@
 set -euo pipefail
 
 # The newest cluster version that each release supports.
-declare -A versions=([00d0c9c]=1 [71f2882]=4 [15df691]=6 [1967df7]=7)
+declare -A versions=([00d0c9c]=1 [71f2882]=4 [15df691]=6 [1967df7]=7 [40d0898]=7)
 declare -A prebuilt=()
 releases=()
 new=""
@@ -163,8 +163,7 @@ newest_version() (
 )
 
 if [ -z "$new" ]; then
-    Scripts/swiftpm.sh build release --target ClusterPrograms
-    Scripts/swiftpm.sh build release --product kvagent
+    Scripts/build.sh kvserver kvctl kvagent
     new=$PWD/.build/release
 fi
 mkdir -p "$folder"
