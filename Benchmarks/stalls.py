@@ -3,6 +3,7 @@
 import base64
 import contextlib
 import json
+import socket
 import subprocess
 import sys
 import tempfile
@@ -11,6 +12,7 @@ import urllib.request
 from collections.abc import Callable, Iterator
 
 import lone_member
+from crowd import rpc
 
 KEYS: int = 1_000_000
 LEASES: int = 100_000
@@ -54,10 +56,10 @@ class Member:
         command = [f"{self.programs}/kvctl", "--endpoints", self.endpoint, "--command-timeout", "60s", *arguments]
         subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
 
-    def call(self, path: str, body: dict[str, object], reason: str = "") -> None:
+    def call(self, path: str, body: dict[str, object], reason: str = "") -> bytes:
         headers = {"Grpc-Metadata-martlet-reason": reason} if reason else {}
         request = urllib.request.Request(f"http://{self.endpoint}/v3/{path}", json.dumps(body).encode(), headers)
-        urllib.request.urlopen(request, timeout=60).read()
+        return bytes(urllib.request.urlopen(request, timeout=60).read())
 
     @contextlib.contextmanager
     def watch_all(self, revision: int, as_json: bool = False) -> Iterator[None]:
@@ -94,6 +96,36 @@ class Member:
         time.sleep(1)
         longest = json.loads(reads.communicate()[0])["latency"]["maximumMicroseconds"] / 1000
         print(f"| {title} | {seconds * 1000:,.0f} ms | {longest:,.0f} ms |", flush=True)
+
+
+def flood(member: Member, frames: bytes) -> None:
+    """Sends HTTP/2 frames beyond the member's limit, and waits until it closes the connection."""
+    host, port = member.endpoint.split(":")
+    with socket.create_connection((host, int(port)), timeout=60) as link, contextlib.suppress(ConnectionError):
+        link.sendall(rpc.PREFACE + frames)
+        while link.recv(1 << 20):
+            pass
+
+
+def await_expiry(member: Member) -> None:
+    while b'"leases"' in member.call("lease/leases", {}):
+        time.sleep(0.05)
+
+
+def overload(member: Member) -> None:
+    pings = rpc.frame(rpc.PING, 0, 0, bytes(8)) * 300_000
+    member.measure("Flood with PINGs", lambda: flood(member, pings))
+    resets = b"".join(
+        rpc.frame(rpc.HEADERS, rpc.END_HEADERS, stream, rpc.header_block("KV/Range", b""))
+        + rpc.frame(rpc.RST_STREAM, 0, stream, bytes(4)) for stream in range(1, 200_000, 2))
+    member.measure("Flood with stream resets", lambda: flood(member, resets))
+    for lease in range(1, 10_001):
+        member.call("lease/grant", {"ID": lease, "TTL": 3})
+    member.measure("Wait for the last of 10,000 leases with a TTL of 3 s", lambda: await_expiry(member))
+    puts = member.start_load("run", "put", "--connections", "32", "--streams", "32", "--until-input-ends")
+    member.measure("Get /health beside 1,024 puts in flight", lambda: urllib.request.urlopen(
+        f"http://{member.endpoint}/health", timeout=60).read())
+    puts.communicate()
 
 
 def fill_history(member: Member) -> None:
@@ -162,13 +194,18 @@ def wills(member: Member) -> None:
     member.measure("Delete a range provisionally, with pending changes", lambda: delete_provisionally(member, last))
 
 
-if __name__ == "__main__":
+def on_new_member(programs: str, *groups: Callable[[Member], None]) -> None:
     with tempfile.TemporaryDirectory() as directory:
-        process, port = start_member(sys.argv[1], f"{directory}/member")
+        process, port = start_member(programs, f"{directory}/member")
         try:
-            print("| Operation | Duration | Longest concurrent read |\n|---|---|---|")
-            for operations in keys_and_leases, watches, wills:
-                operations(Member(sys.argv[1], port))
+            for operations in groups:
+                operations(Member(programs, port))
         finally:
             process.kill()
             process.wait()
+
+
+if __name__ == "__main__":
+    print("| Operation | Duration | Longest concurrent read |\n|---|---|---|")
+    on_new_member(sys.argv[1], keys_and_leases, watches, wills)
+    on_new_member(sys.argv[1], overload)

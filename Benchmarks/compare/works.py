@@ -1,8 +1,10 @@
 """The rows of the table: what is done to a cluster, and how good Martlet must be at it."""
 
+import json
 import signal
 import statistics
 import time
+import urllib.request
 from dataclasses import dataclass, field
 from typing import Callable, Optional
 
@@ -216,6 +218,24 @@ def killed(cluster):
                             bound=50), rounds=5)
 def stopped(cluster):
     return {"gap": longest_gap(cluster, signal.SIGTERM)}
+
+
+@work("leader-removed", Row("gap", "leader removed: longest gap between puts", "ms", bound=900),
+      is_alone=True)
+def removed(cluster):
+    leader, survivor = cluster.leader, cluster.follower
+    with urllib.request.urlopen(f"http://{leader.endpoint}/v3/maintenance/status", b"{}") as status:
+        leader_id = int(json.load(status)["leader"])
+    load = cluster.tools.begin_load(
+        survivor, "run", "put", "--connections", "4", "--streams", "4", "--seconds", "10",
+        "--allow-failures")
+    # etcd rejects the change until its members have been connected for five seconds.
+    time.sleep(6)
+    cluster.tools.etcdctl(survivor, "member", "remove", f"{leader_id:x}")
+    figures = cluster.tools.finish_load(load)
+    # The next work needs all three members.
+    cluster.start_fresh()
+    return {"gap": figures["longestGapMicroseconds"] / 1000}
 
 
 # A million keys
