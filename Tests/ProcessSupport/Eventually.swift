@@ -2,7 +2,7 @@ import Testing
 
 /// Polls a condition outside this process until it holds, and fails the test after `limit`.
 package func eventually(
-    _ what: @autoclosure () -> String, limit: Duration = .seconds(15),
+    _ what: @autoclosure () -> String, limit: Duration = hangLimit,
     _ condition: () async throws -> Bool
 ) async throws {
     let deadline = ContinuousClock.now + limit

@@ -64,7 +64,7 @@ package struct ToolRequirement: TestTrait, SuiteTrait {
         let action: String = installs ? "install" : "check"
         return try run(
             "sh", ["-c", #"exec "$0" "$@" 2>&1"#, script, action, tool.rawValue],
-            limitSeconds: 1_200)
+            limitSeconds: scriptLimitSeconds)
     }
 }
 

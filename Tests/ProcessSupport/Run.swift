@@ -3,7 +3,7 @@ import Foundation
 /// Runs a program to completion. It is killed after `limitSeconds`, so that a test cannot hang.
 package func run(
     _ program: String, _ arguments: [String], environment: [String: String] = [:],
-    input: String? = nil, limitSeconds: Int = 60
+    input: String? = nil, limitSeconds: Int = hangLimitSeconds
 ) throws -> (output: String, errors: String, code: Int32) {
     ForeignTool.checkDeclared(program)
     let process = Process()
