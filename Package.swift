@@ -253,7 +253,7 @@ let package = Package(
             [
                 "AgentCore", "ConfigDocuments", "ConsulRecords", "KVClient", "KVDiscovery",
                 "LineDiff", "Logging",
-                "NIOCore", "NIOHTTP1", "NIOPosix", "TestSupport",
+                "NIOCore", "NIOHTTP1", "NIOPosix", "ProcessSupport", "TestSupport",
             ]),
         tests(
             "Tests/Agent/GoTemplateTests", ["GoTemplate", "TestSupport"],
@@ -266,7 +266,10 @@ let package = Package(
             ["KVClient", "KVConfiguration", "KVDiscovery", "KVRollouts"]),
         tests(
             "Tests/Client/KVClientTests",
-            ["Crypto", "EtcdMessages", "EtcdWire", "HTTP2", "KVClient", "NIOCore", "NIOPosix"]),
+            [
+                "Crypto", "EtcdMessages", "EtcdWire", "HTTP2", "KVClient", "NIOCore", "NIOPosix",
+                "ProcessSupport",
+            ]),
         tests(
             "Tests/Client/KVConfigurationTests",
             ["ConfigDocuments", "Configuration", "FileAccess", "KVClient", "KVConfiguration"]),
@@ -300,7 +303,9 @@ let package = Package(
                 "EtcdWire", "HTTP2", "NIOCore", "NIOEmbedded", "NIOHPACK", "NIOHTTP1", "NIOPosix",
                 "TestSupport",
             ]),
-        tests("Tests/Network/SocketTransportTests", ["NIOCore", "NIOPosix", "SocketTransport"]),
+        tests(
+            "Tests/Network/SocketTransportTests",
+            ["NIOCore", "NIOPosix", "ProcessSupport", "SocketTransport"]),
         tests(
             "Tests/Proof/FuzzingTests",
             [

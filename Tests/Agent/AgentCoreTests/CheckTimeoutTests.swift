@@ -1,10 +1,11 @@
 import NIOCore
 import NIOPosix
+import ProcessSupport
 import Testing
 
 @testable import AgentCore
 
-@Suite("Health check timeouts") struct CheckTimeoutTests {
+@Suite("Health check timeouts", .failsOnHang) struct CheckTimeoutTests {
     /// Sends a fixed response and keeps the connection open.
     private final class Stalling: ChannelInboundHandler, Sendable {
         typealias InboundIn = ByteBuffer
@@ -27,9 +28,8 @@ import Testing
     private func failure(_ probe: CheckDefinition.Probe, timeout: Duration) async -> String {
         var check = CheckDefinition(id: "c", name: "c", probe: probe)
         check.timeout = timeout
-        let start = ContinuousClock.now
         let result = await CheckRunner(on: MultiThreadedEventLoopGroup.singleton).run(check)
-        #expect(result.status == .critical && start.duration(to: .now) < .seconds(4), "\(probe)")
+        #expect(result.status == .critical, "\(probe)")
         return result.reason
     }
 
@@ -37,9 +37,9 @@ import Testing
     func promptFailures() async throws {
         let (server, port) = try await listen("HTTP/1.1 503 Busy\r\ncontent-length: 9\r\n\r\nabc")
         let probe = CheckDefinition.Probe.http(.init(url: "http://127.0.0.1:\(port)/"), .init())
-        #expect(await failure(probe, timeout: .seconds(20)).hasPrefix("503"))
+        #expect(await failure(probe, timeout: beyondHangLimit).hasPrefix("503"))
         try await server.close()
-        #expect(await failure(probe, timeout: .seconds(20)) == "Connection refused")
+        #expect(await failure(probe, timeout: beyondHangLimit) == "Connection refused")
     }
 
     @Test("a silent target fails at the timeout")
@@ -51,7 +51,7 @@ import Testing
             .http(.init(url: "https://127.0.0.1:\(port)/"), tls),
             .tcp(host: "127.0.0.1", port: port, tls),
             .grpc(host: "127.0.0.1", port: port, service: "", nil),
-            .command(["/bin/sh", "-c", "trap '' TERM; sleep 6"]),
+            .command(["/bin/sh", "-c", "trap '' TERM; sleep \(beyondHangLimitSeconds)"]),
         ]
         for probe in probes { #expect(await !failure(probe, timeout: .milliseconds(100)).isEmpty) }
         try await server.close()

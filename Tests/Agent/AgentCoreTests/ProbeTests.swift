@@ -1,5 +1,6 @@
 import NIOCore
 import NIOPosix
+import ProcessSupport
 import Testing
 
 @testable import AgentCore
@@ -22,7 +23,7 @@ import Testing
         }
     }
 
-    private func run(_ probe: CheckDefinition.Probe, timeout: Duration = .seconds(60)) async
+    private func run(_ probe: CheckDefinition.Probe, timeout: Duration = hangLimit) async
         -> CheckResult
     {
         var check = CheckDefinition(id: "c", name: "c", probe: probe)

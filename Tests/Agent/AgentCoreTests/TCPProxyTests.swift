@@ -2,6 +2,7 @@ import Dispatch
 import KVDiscovery
 import Logging
 import NIOPosix
+import ProcessSupport
 import Testing
 
 @testable import AgentCore
@@ -49,7 +50,7 @@ import Testing
         let manager = ProxyManager(
             .init(node: "n1", address: "127.0.0.1"), clients, on: loops, log: log)
         let opening = Task { await manager.replace([ProxyDefinition(service: "web", port: 0)]) }
-        let deadline = ContinuousClock.now + .seconds(5)
+        let deadline = ContinuousClock.now + hangLimit
         while await manager.status.isEmpty, .now < deadline { await Task.yield() }
         let instance = ServiceInstance(service: "web", id: "1", host: "127.0.0.1", port: 1)
         await manager.instancesChanged(ServiceDirectory([instance]), changed: [])

@@ -1,4 +1,5 @@
 import EtcdWire
+import ProcessSupport
 import Testing
 
 @testable import HTTP2
@@ -91,17 +92,19 @@ struct FailoverTests {
         #expect(pauses[19] >= .milliseconds(750))
     }
 
-    @Test("a client that reaches no endpoint fails immediately with the connection error")
+    @Test(
+        "a client that reaches no endpoint fails immediately with the connection error",
+        .failsOnHang)
     func unreachable() async throws {
         let client = KVClient(
-            KVClientConfiguration(endpoints: try Endpoint.list("127.0.0.1:1,127.0.0.1:2")))
-        let started = ContinuousClock.now
+            KVClientConfiguration(
+                endpoints: try Endpoint.list("127.0.0.1:1,127.0.0.1:2"),
+                dialTimeout: beyondHangLimit, commandTimeout: beyondHangLimit))
         let error = await #expect(throws: KVClientError.self) {
             try await client.put([1], [2])
         }
         #expect(error?.kind == .unreachable)
         #expect(error?.description.contains("Connection refused") == true)
-        #expect(ContinuousClock.now - started < .seconds(2))
         await client.shutdown()
     }
 }

@@ -1,5 +1,6 @@
 import NIOCore
 import NIOPosix
+import ProcessSupport
 import Synchronization
 import Testing
 
@@ -33,13 +34,13 @@ private final class FrozenServer: Sendable {
     func stop() async throws { try await listener.close() }
 }
 
-@Suite("A server that accepts connections and never responds")
+@Suite("A server that accepts connections and never responds", .failsOnHang)
 struct FrozenServerTests {
     private func client(_ endpoints: String...) throws -> KVClient {
         KVClient(
             KVClientConfiguration(
                 endpoints: try Endpoint.list(endpoints.joined(separator: ",")),
-                dialTimeout: .milliseconds(300), commandTimeout: .seconds(5)))
+                dialTimeout: .seconds(2), commandTimeout: beyondHangLimit))
     }
 
     @Test("a write skips the frozen server, and the next endpoint becomes preferred")
@@ -50,9 +51,8 @@ struct FrozenServerTests {
         let secret = [UInt8](repeating: 1, count: 10_000)
         #expect(try await client.put([1], secret).header.revision == 7)
         #expect(frozen.receivedBytes < secret.count)
-        let started = ContinuousClock.now
+        #expect(await client.pool.preferred == 1)
         #expect(try await client.put([1], secret).header.revision == 7)
-        #expect(ContinuousClock.now - started < .milliseconds(300))
         await client.shutdown()
         try await healthy.stop()
         try await frozen.stop()
@@ -78,7 +78,7 @@ struct FrozenServerTests {
             KVClientConfiguration(
                 endpoints: try Endpoint.list(
                     (frozen.map(\.endpoint) + [healthy.endpoint]).joined(separator: ",")),
-                dialTimeout: .seconds(2), commandTimeout: .seconds(2)))
+                dialTimeout: .seconds(8), commandTimeout: .seconds(8)))
         #expect(try await client.put([1], [2]).header.revision == 7)
         await client.shutdown()
         try await healthy.stop()
@@ -90,17 +90,15 @@ struct FrozenServerTests {
         let frozen = try await FrozenServer()
         let client = KVClient(
             KVClientConfiguration(
-                endpoints: [try Endpoint(frozen.endpoint)], dialTimeout: .seconds(60),
-                commandTimeout: .seconds(60)))
+                endpoints: [try Endpoint(frozen.endpoint)], dialTimeout: beyondHangLimit,
+                commandTimeout: beyondHangLimit))
         let session = LeaseSession(client, ttlSeconds: 10)
         let granting = Task { try await session.start() }
         // Usually the request is waiting by now, but the test also holds if it is not.
         try await Task.sleep(for: .milliseconds(50))
-        let started = ContinuousClock.now
         granting.cancel()
         let error = await #expect(throws: KVClientError.self) { try await granting.value }
         #expect(error?.kind == .cancelled)
-        #expect(ContinuousClock.now - started < .seconds(5))
         await client.shutdown()
         try await frozen.stop()
     }

@@ -3,6 +3,7 @@ import HTTP2
 import KVCore
 import NIOCore
 import NIOEmbedded
+import ProcessSupport
 import Replica
 
 @testable import KVServer
@@ -26,7 +27,7 @@ final class RangeHarness {
     private var messages: [UInt64: [UInt8]] = [:]
     private var outcomes: [UInt64: ClientCore.Outcome] = [:]
     private var asked: UInt64 = 0
-    /// Closes the channel after 30 s, so that a test that waits for bytes fails instead of hanging.
+    /// Closes the channel at the hang limit, so that a test that waits for bytes fails.
     private var watchdog: Task<Void, Never>?
 
     /// Creates a store with this many keys and connects a client to it.
@@ -42,7 +43,7 @@ final class RangeHarness {
         }
         try await channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).get()
         watchdog = Task { [channel] in
-            guard (try? await Task.sleep(for: .seconds(30))) != nil else { return }
+            guard (try? await Task.sleep(for: hangLimit)) != nil else { return }
             try? await channel.close()
         }
         try await send()

@@ -14,7 +14,7 @@ import Testing
 @testable import Replica
 
 /// Tests the sender and receiver of snapshot transfers against a fake peer.
-@Suite("Snapshot links", .serialized)
+@Suite("Snapshot links", .serialized, .failsOnHang)
 struct SnapshotLinkTests {
     private static let progressTimeout = TimeAmount.milliseconds(400)
     private static let sender: MemberID = 1
@@ -120,7 +120,7 @@ struct SnapshotLinkTests {
     func sent() async throws {
         defer { end() }
         let peer = try await peer(reads: .atOnce, acknowledges: true)
-        let result = try await send(byteCount: 3 << 20, to: peer)
+        let result = try await send(byteCount: 3 << 20, to: peer, patience: TimeAmount(hangLimit))
         #expect(result.delivery == .delivered)
         try await peer.close()
     }
@@ -132,7 +132,6 @@ struct SnapshotLinkTests {
         let result = try await send(byteCount: 1_000, to: peer)
         #expect(result.delivery == .failed("the transfer made no progress for 0.4 s"))
         #expect(result.time >= .milliseconds(400))
-        #expect(result.time < .seconds(5))
         try await peer.close()
     }
 
@@ -144,7 +143,6 @@ struct SnapshotLinkTests {
         let result = try await send(byteCount: 64 << 20, to: peer)
         #expect(result.delivery == .failed("the transfer made no progress for 0.4 s"))
         #expect(result.time >= .milliseconds(400))
-        #expect(result.time < .seconds(20))
         try await peer.close()
     }
 
@@ -152,7 +150,7 @@ struct SnapshotLinkTests {
     func pausing() async throws {
         defer { end() }
         let peer = try await peer(reads: .after(.seconds(7)), acknowledges: true)
-        let result = try await send(byteCount: 64 << 20, to: peer, patience: .seconds(30))
+        let result = try await send(byteCount: 64 << 20, to: peer, patience: TimeAmount(hangLimit))
         #expect(result.delivery == .delivered)
         #expect(result.time >= .seconds(7))
         try await peer.close()

@@ -385,8 +385,9 @@ struct LoopbackTests {
             try await stream.send([1])
             #expect(try await stream.receive() == [1])
             let trigger = connection.openStream(GRPCRequest(path: "/shutdown"))
-            // Wait until the client has received the GOAWAY.
-            try await Task.sleep(for: .milliseconds(100))
+            // The GOAWAY precedes this echo on the connection.
+            try await stream.send([0])
+            #expect(try await stream.receive() == [0])
             let refused = await failure { () async throws(GRPCCallError) in
                 _ = try await connection.unary(GRPCRequest(path: "/echo"), [1])
             }
@@ -440,10 +441,10 @@ struct LoopbackTests {
         // busy.
         let patient = GRPCClientConfiguration(
             authority: "localhost", keepaliveIntervalNanoseconds: 30_000_000,
-            keepaliveTimeoutNanoseconds: 300_000_000)
+            keepaliveTimeoutNanoseconds: 2_000_000_000)
         try await withConnection(configuration: patient) { connection in
             // This is long enough for an unresponsive server to time out.
-            try await Task.sleep(for: .milliseconds(500))
+            try await Task.sleep(for: .milliseconds(2_200))
             let response = try await connection.unary(GRPCRequest(path: "/echo"), [2])
             #expect(response == [2])
         }

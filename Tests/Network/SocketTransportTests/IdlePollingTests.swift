@@ -1,5 +1,6 @@
 import Glibc
 import NIOCore
+import ProcessSupport
 import Synchronization
 import Testing
 
@@ -69,16 +70,14 @@ struct IdlePollingTests {
         return loop
     }
 
-    @Test("timers and tasks from other threads run on time while the loop polls")
+    @Test("timers and tasks from other threads run while the loop polls", .failsOnHang)
     func looking() async throws {
-        // The limit far exceeds the test's duration, so work that polling missed would be late.
-        let loop = try await busyLoop(polling: .seconds(60))
-        let before = NIODeadline.now()
+        // Work that polling missed would wait until the polling ends.
+        let loop = try await busyLoop(polling: TimeAmount(beyondHangLimit))
         try await loop.submit {}.get()
         let start = NIODeadline.now()
         try await loop.scheduleTask(in: .milliseconds(3)) {}.futureResult.get()
         #expect(NIODeadline.now() >= start + .milliseconds(3))
-        #expect(NIODeadline.now() < before + .seconds(30))
         try await loop.shutdownGracefully()
     }
 

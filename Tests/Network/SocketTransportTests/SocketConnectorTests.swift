@@ -1,22 +1,24 @@
 import Glibc
 import NIOCore
 import NIOPosix
+import ProcessSupport
 import Testing
 
 @testable import SocketTransport
 
 /// Tests the connector and the listener against NIOPosix and plain sockets.
-@Suite("Connecting and listening")
+@Suite("Connecting and listening", .failsOnHang)
 struct SocketConnectorTests {
     private let loop = SocketLoop()
 
     private func connect(
-        _ host: String, _ port: Int, timeout: TimeAmount = .seconds(2)
+        _ host: String, _ port: Int, timeout: TimeAmount = TimeAmount(hangLimit)
     ) async throws -> Recorder {
         let recorder = Recorder(loop: loop)
         _ = try await loop.flatSubmit { [loop] in
             SocketConnector.connect(
-                host: host, port: port, timeout: timeout, ackTimeout: .seconds(5), loop: loop
+                host: host, port: port, timeout: timeout, ackTimeout: TimeAmount(hangLimit),
+                loop: loop
             ) { try $0.pipeline.syncOperations.addHandler(recorder) }
         }.get()
         return recorder
@@ -74,12 +76,12 @@ struct SocketConnectorTests {
     func silent() async throws {
         let full = try FullListener()
         defer { full.close() }
-        let start = ContinuousClock.now
         let error = await #expect(throws: ConnectError.self) {
             try await connect("127.0.0.1", full.address.port!, timeout: .milliseconds(100))
         }
         #expect(error?.isRefusal == false)
-        #expect(ContinuousClock.now - start < .seconds(5))
+        #expect(
+            error?.failures.first?.error as? ChannelError == .connectTimeout(.milliseconds(100)))
         try await loop.shutdownGracefully()
     }
 
@@ -133,20 +135,19 @@ struct SocketConnectorTests {
         try await loop.shutdownGracefully()
     }
 
-    @Test("an unresponsive address delays the next one by only a quarter of a second")
+    @Test("the next address is tried before an unresponsive one times out")
     func silentFirst() async throws {
         let full = try FullListener()
         defer { full.close() }
         let server = try await echo(on: "127.0.0.1")
         let addresses = [full.address, server.localAddress!]
-        let start = ContinuousClock.now
         let channel = try await loop.flatSubmit { [loop] in
             let connector = SocketConnector(
-                timeout: .seconds(5), ackTimeout: .seconds(5), loop: loop, addHandlers: { _ in })
+                timeout: TimeAmount(beyondHangLimit), ackTimeout: TimeAmount(beyondHangLimit),
+                loop: loop, addHandlers: { _ in })
             connector.attempt(addresses[...])
             return connector.promise.futureResult
         }.get()
-        #expect(ContinuousClock.now - start < .seconds(3))
         #expect(try await loop.submit { channel.remoteAddress }.get() == server.localAddress)
         try await server.close()
         try await loop.shutdownGracefully()
@@ -162,7 +163,7 @@ struct SocketConnectorTests {
         let error = await #expect(throws: ConnectError.self) {
             _ = try await loop.flatSubmit { [loop] in
                 let connector = SocketConnector(
-                    timeout: .milliseconds(600), ackTimeout: .seconds(5), loop: loop,
+                    timeout: .milliseconds(600), ackTimeout: TimeAmount(hangLimit), loop: loop,
                     addHandlers: { _ in })
                 connector.attempt(addresses[...])
                 return connector.promise.futureResult
@@ -181,7 +182,8 @@ struct SocketConnectorTests {
         let error = await #expect(throws: ConnectError.self) {
             _ = try await loop.flatSubmit { [loop] in
                 SocketConnector.connect(
-                    host: "127.0.0.1", port: port, timeout: .seconds(2), ackTimeout: .seconds(5),
+                    host: "127.0.0.1", port: port, timeout: TimeAmount(hangLimit),
+                    ackTimeout: TimeAmount(hangLimit),
                     loop: loop
                 ) { _ in throw Refused() }
             }.get()

@@ -35,13 +35,17 @@ struct SocketLoopTests {
         let seen = Mutex<[Int]>([])
         let start = NIODeadline.now()
         let times = [30, 10, 20, 10, 40]
-        let scheduled = times.indices.map { number in
-            loop.scheduleTask(deadline: start + .milliseconds(Int64(times[number]))) {
-                #expect(NIODeadline.now() >= start + .milliseconds(Int64(times[number])))
-                seen.withLock { $0.append(number) }
+        // On the loop, so that no timer can run before all are scheduled and one is cancelled.
+        let scheduled: [Scheduled<Void>] = try await loop.submit {
+            let timers: [Scheduled<Void>] = times.indices.map { number in
+                loop.scheduleTask(deadline: start + .milliseconds(Int64(times[number]))) {
+                    #expect(NIODeadline.now() >= start + .milliseconds(Int64(times[number])))
+                    seen.withLock { $0.append(number) }
+                }
             }
-        }
-        scheduled[2].cancel()
+            timers[2].cancel()
+            return timers
+        }.get()
         try await scheduled[4].futureResult.get()
         #expect(seen.withLock { $0 } == [1, 3, 0, 4])
         await #expect(throws: EventLoopError.cancelled) {

@@ -1,5 +1,6 @@
 import Glibc
 import NIOCore
+import ProcessSupport
 import SocketTransport
 import Testing
 
@@ -71,7 +72,7 @@ final class Recorder: ChannelInboundHandler, DirectHandler, @unchecked Sendable 
         }
     }
 
-    /// Waits until the condition holds; fails after ten seconds.
+    /// Waits until the condition holds; fails at the hang limit.
     func wait(until condition: @escaping @Sendable (Recorder) -> Bool) async throws {
         try await loop.flatSubmit { [self] in
             let promise = loop.makePromise(of: Void.self)
@@ -79,7 +80,9 @@ final class Recorder: ChannelInboundHandler, DirectHandler, @unchecked Sendable 
                 promise.succeed()
             } else {
                 waiting.append((condition, promise))
-                loop.scheduleTask(in: .seconds(10)) { promise.fail(ChannelError.connectPending) }
+                loop.scheduleTask(in: TimeAmount(hangLimit)) {
+                    promise.fail(ChannelError.connectPending)
+                }
             }
             return promise.futureResult
         }.get()
