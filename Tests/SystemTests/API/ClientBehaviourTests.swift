@@ -104,7 +104,7 @@ struct ClientBehaviourTests {
         var separately: GRPCStatus?
         do { _ = try await client.call(method, []) } catch { together = error.status }
         let stream = client.connection.openStream(
-            GRPCRequest(path: method.path, timeoutNanoseconds: 10_000_000_000))
+            GRPCRequest(path: method.path, timeoutNanoseconds: hangLimitNanoseconds))
         try await stream.send([])
         stream.finishSending()
         do { while try await stream.receive() != nil {} } catch { separately = error.status }

@@ -59,12 +59,12 @@ struct CoordinationTests {
     func leaseEnds() async throws {
         let cluster = try await ProcessCluster.started(size: 1)
         let client = try await cluster.clients()[0]
-        let lease = try await client.grant(seconds: 2)
+        let asked = ContinuousClock.now
+        let lease = try await client.grant(seconds: 4)
         _ = try await client.lock("job", lease: lease)
-        let granted = ContinuousClock.now
         let next = try await client.lock("job", lease: try await client.grant())
         #expect(next.key != Data("job/\(String(lease, radix: 16))".utf8))
-        #expect(ContinuousClock.now - granted > .seconds(1))
+        #expect(ContinuousClock.now - asked > .seconds(3))
     }
 
     @Test("a waiter that disconnects or times out leaves the queue")
@@ -82,7 +82,7 @@ struct CoordinationTests {
         await clients[1].connection.close()
         _ = try? await left
         do {
-            _ = try await clients[2].lock("job", lease: leases[1], timeoutMilliseconds: 200)
+            _ = try await clients[2].lock("job", lease: leases[1], timeoutNanoseconds: 200_000_000)
             Issue.record("acquired a lock that was held")
         } catch let error as GRPCCallError {
             #expect(error.status.code == .deadlineExceeded)
@@ -203,7 +203,7 @@ struct CoordinationTests {
         let cluster = try await ProcessCluster.started(size: 1)
         let address = "http://127.0.0.1:\(cluster.clientPorts[0])/v3"
         func post(_ path: String, _ body: String) throws -> String {
-            try run("/usr/bin/curl", ["-sN", "-m", "5", "-d", body, "\(address)/\(path)"]).output
+            try run("/usr/bin/curl", ["-sN", "-d", body, "\(address)/\(path)"]).output
         }
         let lock = try post("lock/lock", #"{"name":"am9i"}"#)
         #expect(lock.contains(#""key":"am9iL"#), "\(lock)")
@@ -241,7 +241,7 @@ extension ProcessCluster {
 }
 
 extension RawClient {
-    fileprivate func grant(seconds: Int64 = 60) async throws -> Int64 {
+    fileprivate func grant(seconds: Int64 = 3_600) async throws -> Int64 {
         var request = LeaseGrantRequest()
         request.ttl = seconds
         var message: [UInt8] = []
@@ -252,22 +252,23 @@ extension RawClient {
     }
 
     private func ask<Answer: Message>(
-        _ method: RPCMethod, _ request: some Message, timeoutMilliseconds: Int64 = 15_000
+        _ method: RPCMethod, _ request: some Message,
+        timeoutNanoseconds: Int64 = hangLimitNanoseconds
     ) async throws -> Answer {
         let response = try await connection.unary(
-            GRPCRequest(path: method.path, timeoutNanoseconds: timeoutMilliseconds * 1_000_000),
+            GRPCRequest(path: method.path, timeoutNanoseconds: timeoutNanoseconds),
             try request.serializedBytes())
         return try Answer(serializedBytes: response)
     }
 
     fileprivate func lock(
-        _ name: String, lease: Int64, timeoutMilliseconds: Int64 = 15_000
+        _ name: String, lease: Int64, timeoutNanoseconds: Int64 = hangLimitNanoseconds
     ) async throws -> V3lockpb_LockResponse {
         let request = V3lockpb_LockRequest.with {
             $0.name = Data(name.utf8)
             $0.lease = lease
         }
-        return try await ask(.lock, request, timeoutMilliseconds: timeoutMilliseconds)
+        return try await ask(.lock, request, timeoutNanoseconds: timeoutNanoseconds)
     }
 
     fileprivate func unlock(_ key: Data) async throws {

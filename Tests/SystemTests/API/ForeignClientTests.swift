@@ -99,7 +99,7 @@ struct ForeignClientTests {
         #expect(txn == "SUCCESS\n\nOK\n\ngreeting\ndone\n")
         #expect(try ctl("del", "greeting") == "1\n")
 
-        let grant = try ctl("lease", "grant", "60")
+        let grant = try ctl("lease", "grant", "600")
         let lease = String(grant.split(separator: " ")[1])
         try ctl("put", "service", "here", "--lease", lease, on: endpoints[1])
         for endpoint in endpoints {
@@ -107,7 +107,7 @@ struct ForeignClientTests {
             #expect(left.contains("attached keys([service])"))
         }
         #expect(
-            try ctl("lease", "keep-alive", "--once", lease, on: endpoints[2]).contains("TTL(60)"))
+            try ctl("lease", "keep-alive", "--once", lease, on: endpoints[2]).contains("TTL(600)"))
         #expect(try ctl("lease", "list", on: endpoints[1]).contains(lease))
         #expect(try ctl("lease", "revoke", lease, on: endpoints[2]) == "lease \(lease) revoked\n")
         #expect(try ctl("get", "service") == "")
@@ -160,8 +160,9 @@ struct ForeignClientTests {
             return text
         }
         let writer = Task {
-            for number in 0..<200 where !Task.isCancelled {
-                _ = try await client.put("config/x", "\(number)")
+            let deadline = ContinuousClock.now + hangLimit
+            while ContinuousClock.now < deadline, !Task.isCancelled {
+                _ = try await client.put("config/x", "v")
                 try await Task.sleep(for: .milliseconds(50))
             }
             watch.terminate()  // Unblocks the reader if no event arrived.

@@ -2,6 +2,7 @@ import DurableLog
 import Foundation
 import NIOCore
 import NIOPosix
+import ProcessSupport
 import TestSupport
 import Testing
 
@@ -15,7 +16,7 @@ struct GarbageTests {
         let channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .connect(host: "127.0.0.1", port: port).get()
         channel.writeAndFlush(ByteBuffer(bytes: bytes), promise: nil)
-        let patience = channel.eventLoop.scheduleTask(in: .seconds(10)) {
+        let patience = channel.eventLoop.scheduleTask(in: TimeAmount(hangLimit)) {
             channel.close(promise: nil)
         }
         try await channel.closeFuture.get()
@@ -64,6 +65,6 @@ struct GarbageTests {
         try await send(framed(hello.encoded()), port: cluster.peerPorts[0])
         let reason =
             "member 2 supports peer protocol versions \(version) to \(version), but this member uses 2"
-        #expect(cluster.log(0).contains(reason))
+        try await eventually(cluster.log(0)) { cluster.log(0).contains(reason) }
     }
 }

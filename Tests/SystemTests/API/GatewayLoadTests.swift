@@ -137,7 +137,7 @@ struct GatewayLoadTests {
             #expect(try await watcher.status() == 200)
             await watcher.close()
         }
-        try await eventually("the connections are closed", limit: .seconds(5)) {
+        try await eventually("the connections are closed") {
             try Self.openSockets(cluster) <= before
         }
         _ = try await client.put("a", "1")

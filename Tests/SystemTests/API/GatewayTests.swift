@@ -13,7 +13,7 @@ struct GatewayTests {
         _ cluster: ProcessCluster, _ path: String, _ body: String, _ options: String...
     ) throws -> String {
         let url = "http://127.0.0.1:\(cluster.clientPorts[0])\(path)"
-        let result = try run("curl", ["-sS", "-m", "20"] + options + [url, "-d", body])
+        let result = try run("curl", ["-sS"] + options + [url, "-d", body])
         #expect(result.code == 0, "\(result.errors)")
         let header = /"header":{[^}]*"revision":"(\d+)"[^}]*}/
         return result.output.replacing(header) { "r\($0.1)" }

@@ -7,7 +7,7 @@ import Testing
 @Suite("Keep-alive streams", .serialized)
 struct KeepAliveStreamTests {
     private static let renewals = 500
-    private static let seconds: Int64 = 60
+    private static let seconds: Int64 = 600
 
     private static func open(_ client: RawClient, renewing lease: Int64) async throws
         -> GRPCClientStream

@@ -56,7 +56,7 @@ struct AgentDiscoveryTests {
         """.write(to: configuration, atomically: true, encoding: .utf8)
         let found = try run(
             ForeignTool.prometheusDirectory + "/promtool",
-            ["check", "service-discovery", "--timeout=2s", configuration.path, "all"])
+            ["check", "service-discovery", "--timeout=8s", configuration.path, "all"])
         #expect(
             found.output.contains("10.0.0.1:80") && found.output.contains(#""id": "b""#), "\(found)"
         )
@@ -87,7 +87,7 @@ struct AgentDiscoveryTests {
         try harness.write("{service: web, listen: \(ports[3])}", to: "ports/web.yaml")
         try harness.start()
         func get() throws -> String {
-            try run("curl", ["-s", "-m", "5", "http://127.0.0.1:\(ports[3])/"]).output
+            try run("curl", ["-s", "http://127.0.0.1:\(ports[3])/"]).output
         }
         try await eventually("the proxy responds: \(harness.log)") { try !get().isEmpty }
         let answers = try (0..<20).map { _ in try get() }
@@ -119,7 +119,7 @@ struct AgentDiscoveryTests {
         try harness.write("{{key \"config/none\"}}", to: "templates/b.ctmpl")
         try harness.write(
             "template: {source: b.ctmpl, destination: ../b.conf}", to: "templates/b.yaml")
-        try harness.start("--once", "--wait", "500ms")
+        try harness.start("--once", "--wait", "2s")
         agent = try #require(harness.agent)
         #expect(try await agent.exitCode() == 1)
         #expect(

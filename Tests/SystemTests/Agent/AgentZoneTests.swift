@@ -12,7 +12,7 @@ struct AgentZoneTests {
         let harness: AgentHarness = try await AgentHarness()
         let ports: [Int] = try Ports.free(4)
         func get(_ port: Int) throws -> String {
-            try run("curl", ["-s", "-m", "5", "http://127.0.0.1:\(port)/"]).output
+            try run("curl", ["-s", "http://127.0.0.1:\(port)/"]).output
         }
         func backends(_ port: Int) throws -> Set<String> {
             Set(try (0..<4).map { _ in try get(port) })

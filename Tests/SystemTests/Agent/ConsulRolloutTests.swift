@@ -35,7 +35,7 @@ struct ConsulRolloutTests {
         } else {
             try harness.start("--consul-api", "--labels=tier=canary")
         }
-        try await eventually("the agent serves", limit: .seconds(60)) {
+        try await eventually("the agent serves") {
             try harness.get("/v1/kv/app/z?raw") == "z"
         }
     }
@@ -69,11 +69,11 @@ struct ConsulRolloutTests {
         -> Response
     {
         let client: BackgroundCommand = try block(query, after: last)
-        try await eventually("the query blocks", limit: .seconds(60)) {
+        try await eventually("the query blocks") {
             try kvctl("rollout status").contains("revision \(last.index) ")
         }
         try kvctl(line)
-        #expect(try await client.exitCode(limit: .seconds(60)) == 0)
+        #expect(try await client.exitCode() == 0)
         let response: Response = try Response(client.output)
         #expect(response.index > last.index, "\(line)")
         return response
@@ -103,7 +103,7 @@ struct ConsulRolloutTests {
         try await step("put martlet/rollouts/refusals/app/a/other \(failure)", gives: "1")
         try await step("rollout widen app/a --to 100%", gives: "3")
         #expect(try kvctl("rollout list").contains("0 of 1 applied"))
-        try await step("rollout promote app/a --wait --timeout 60s", gives: "3")
+        try await step("rollout promote app/a --wait --timeout \(hangLimitSeconds)s", gives: "3")
         #expect(try kvctl("get app/a --raw") == "3")
     }
 
@@ -120,7 +120,7 @@ struct ConsulRolloutTests {
         try kvctl("rollout abort app/a")
         try await startAgent()
         let client: BackgroundCommand = try block(query, after: staged)
-        #expect(try await client.exitCode(limit: .seconds(60)) == 0)
+        #expect(try await client.exitCode() == 0)
         let stable: Response = try Response(client.output)
         #expect(stable.values.hasPrefix("1") && stable.index > staged.index)
     }

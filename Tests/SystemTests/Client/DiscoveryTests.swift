@@ -87,7 +87,7 @@ struct DiscoveryTests {
         let client = try cluster.makeClient()
         let copy = cluster.directory.appendingPathComponent("copy").path
         let told = Told()
-        let session = LeaseSession(client, ttlSeconds: 60) { client, lease in
+        let session = LeaseSession(client, ttlSeconds: 600) { client, lease in
             try await client.put("/services/web/1", "10.0.0.1:80", lease: lease)
         }
         var listening = told.listen(client, copy)
@@ -97,7 +97,7 @@ struct DiscoveryTests {
 
         // A restarted program resumes its lease, or gets a new one if that has expired.
         let id = await session.id
-        let heir = LeaseSession(client, ttlSeconds: 60) { client, lease in
+        let heir = LeaseSession(client, ttlSeconds: 600) { client, lease in
             try await client.put("/services/web/2", "10.0.0.2:80", lease: lease)
         }
         try await heir.resume(id)

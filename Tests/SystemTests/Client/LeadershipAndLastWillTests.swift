@@ -4,7 +4,7 @@ import KVClient
 import ProcessSupport
 import Testing
 
-@Suite("withLeadership and setLastWill", .serialized, .timeLimit(.minutes(2)))
+@Suite("withLeadership and setLastWill", .serialized, .failsOnHang)
 struct LeadershipAndLastWillTests {
     private let election = Array("scheduler".utf8)
 
@@ -68,7 +68,7 @@ struct LeadershipAndLastWillTests {
     func loss() async throws {
         try await withClient { client in
             let error = await #expect(throws: LockLostError.self) {
-                try await client.withLeadership(of: election, value: [], ttlSeconds: 3) { hold in
+                try await client.withLeadership(of: election, value: [], ttlSeconds: 12) { hold in
                     _ = try await client.leaseRevoke(hold.leaseID)
                     try await Task.sleep(for: .seconds(3_600))
                 }
@@ -94,7 +94,7 @@ struct LeadershipAndLastWillTests {
     @Test("a last will runs when its lease expires, and an expired lease accepts no new one")
     func expiry() async throws {
         try await withClient { client in
-            let lease = try await client.leaseGrant(ttlSeconds: 3).id
+            let lease = try await client.leaseGrant(ttlSeconds: 5).id
             try await client.setLastWill(put("status", "offline"), of: lease)
             try await eventually("the will") {
                 try await client.get("status")?.valueText == "offline"

@@ -8,7 +8,7 @@ struct PausedMemberTests {
     @Test("a watch reports the silence and resumes, and a pending write still gets its response")
     func pause() async throws {
         let cluster: ProcessCluster = try await ProcessCluster.started(size: 1)
-        let client: KVClient = try cluster.makeClient(commandTimeout: .seconds(30))
+        let client: KVClient = try cluster.makeClient(commandTimeout: hangLimit)
         let watch: Watch = client.watch(WatchOptions(.prefix("k")))
         _ = try await watch.next()
         let member: Int32 = try cluster.processIdentifier(0)

@@ -4,7 +4,7 @@ import Logging
 import ProcessSupport
 import Testing
 
-@Suite("Typed transactions, leader changes and logging", .serialized, .timeLimit(.minutes(2)))
+@Suite("Typed transactions, leader changes and logging", .serialized, .failsOnHang)
 struct TypedClientTests {
     @Test("every condition and operation has the intended effect on the server")
     func transactions() async throws {

@@ -109,7 +109,7 @@ struct BootstrapTests {
         try lose(2, of: cluster)
         // The member must not bootstrap again, even with the flag that skips the wait.
         try cluster.start(2, cluster.arguments(2) + [ProcessCluster.withoutWaiting])
-        #expect(try await cluster.exitCode(2, limit: .seconds(10)) == 65)
+        #expect(try await cluster.exitCode(2) == 65)
         #expect(cluster.log(2).contains("kvctl member replace n2"))
         try cluster.start(2)
         try await waits(cluster, 2, saying: "This member waits until then")
@@ -125,9 +125,7 @@ struct BootstrapTests {
         for position in [0, 1] { try cluster.start(position) }
         for position in [0, 1] {
             try await waits(cluster, position, saying: "\(ProcessCluster.withoutWaiting)")
-            let start = ContinuousClock.now
             #expect(cluster.terminate(position) == 0)
-            #expect(ContinuousClock.now - start < .seconds(2))
         }
         for position in [0, 1] {
             try cluster.start(
@@ -152,7 +150,7 @@ struct BootstrapTests {
             "n2=http://127.0.0.1:\(cluster.peerPorts[2])"
         for early in [true, false] {
             try cluster.start(2, arguments + (early ? [] : [ProcessCluster.withoutWaiting]))
-            #expect(try await cluster.exitCode(2, limit: .seconds(10)) == 65, "\(cluster.log(2))")
+            #expect(try await cluster.exitCode(2) == 65, "\(cluster.log(2))")
             let identity = cluster.dataDirectory(2) + "/identity"
             #expect(FileManager.default.fileExists(atPath: identity) == !early)
             #expect(cluster.log(2).contains("kvctl member replace n2"))

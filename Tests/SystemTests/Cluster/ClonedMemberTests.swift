@@ -1,4 +1,6 @@
 import ProcessSupport
+import DataDirectory
+import DurableLog
 import Foundation
 import Testing
 
@@ -37,6 +39,23 @@ struct ClonedMemberTests {
         await client.connection.close()
     }
 
+    /// Waits until every member has applied the entry with the original member's start ID.
+    private func waitUntilStartIsRecorded(_ cluster: ProcessCluster) async throws {
+        var disk = PosixDisk(directory: cluster.dataDirectory(2))
+        let starts: [UInt64] = try StartRecord.load(from: &disk).startIDs
+        let start: UInt64 = try #require(starts.last)
+        let encoded: Data = withUnsafeBytes(of: start.littleEndian) { Data($0) }
+        let segments: [URL] = try FileManager.default.contentsOfDirectory(
+            at: URL(fileURLWithPath: cluster.dataDirectory(0)), includingPropertiesForKeys: nil
+        ).filter { $0.lastPathComponent.hasPrefix("log-") }
+        try await eventually("the start ID is in the log of n0") {
+            try segments.contains { try Data(contentsOf: $0).range(of: encoded) != nil }
+        }
+        // A later write commits the entry, and a linearizable read waits until it is applied.
+        try #require(try cluster.control("put", "key", "later").code == 0)
+        try await cluster.waitUntilServing()
+    }
+
     @Test("a process on a stale copy exits, and the original member keeps serving")
     func olderCopy() async throws {
         let cluster = try await ProcessCluster.started(size: 3)
@@ -45,8 +64,7 @@ struct ClonedMemberTests {
         try cluster.start(2)
         try await cluster.waitUntilServing()
         try await checkServing(cluster)
-        // Give the member's start record time to commit.
-        try await Task.sleep(for: .seconds(1))
+        try await waitUntilStartIsRecorded(cluster)
 
         let clone = try startClone(copy, of: cluster)
         try await eventually("the copy ends") { !clone.isRunning }
@@ -60,7 +78,7 @@ struct ClonedMemberTests {
     func clone() async throws {
         let cluster = try await ProcessCluster.started(size: 3)
         try await checkServing(cluster)
-        try await Task.sleep(for: .seconds(1))
+        try await waitUntilStartIsRecorded(cluster)
         let clone = try startClone(try copyDirectory(of: cluster), of: cluster)
         let reason = "a copy of its data directory is running"
         try await eventually("n0 rejects one of the two") { cluster.log(0).contains(reason) }

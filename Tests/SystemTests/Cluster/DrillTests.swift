@@ -38,7 +38,7 @@ final class DrillTests {
             ["drill", "--dir", directory.path, "--bin", programs.path] + arguments,
             // A member that inherited this would not start.
             environment: ["ETCD_CONFIG_FILE": directory.appendingPathComponent("absent").path],
-            limitSeconds: 300)
+            limitSeconds: scriptLimitSeconds)
     }
 
     private func output(_ name: String) throws -> URL {

@@ -29,7 +29,7 @@ struct EmptyMemberTests {
         let url = "http://127.0.0.1:\(added.peerPorts[0])"
         try #require(try cluster.control("member", "add", "n1", "--peer-urls", url).code == 0)
         try added.start(0, added.arguments(0).filter { $0 != ProcessCluster.withoutWaiting })
-        #expect(try await added.exitCode(0, limit: .seconds(15)) == 64)
+        #expect(try await added.exitCode(0) == 64)
         #expect(added.log(0).contains("would create a separate cluster"), "\(added.log(0))")
         #expect(!FileManager.default.fileExists(atPath: added.dataDirectory(0) + "/identity"))
         withExtendedLifetime(cluster) {}
@@ -51,7 +51,7 @@ struct EmptyMemberTests {
         try #require(restored.code == 0, "\(restored.errors)")
         let earlier = cluster.log(2).count
         try cluster.start(2)
-        #expect(try await cluster.exitCode(2, limit: .seconds(15)) == 65)
+        #expect(try await cluster.exitCode(2) == 65)
         #expect(!cluster.log(2).dropFirst(earlier).contains("info serving"), "\(cluster.log(2))")
     }
 

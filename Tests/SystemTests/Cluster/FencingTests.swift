@@ -32,12 +32,10 @@ struct FencingTests {
     private func waitForDoctor(
         _ cluster: ProcessCluster, on position: Int, _ condition: (String) -> Bool
     ) async throws {
-        let deadline = ContinuousClock.now + .seconds(60)
-        var output = try cluster.control("doctor", on: position).output
-        while !condition(output) {
-            try #require(ContinuousClock.now < deadline, "\(output)")
-            try await Task.sleep(for: .milliseconds(100))
+        var output: String = ""
+        try await eventually(output) {
             output = try cluster.control("doctor", on: position).output
+            return condition(output)
         }
     }
 

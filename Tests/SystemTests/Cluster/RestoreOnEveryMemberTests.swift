@@ -67,7 +67,7 @@ struct RestoreOnEveryMemberTests {
                 position,
                 arguments + ["--listen-peer-urls=https://127.0.0.1:\(cluster.peerPorts[position])"])
         }
-        try await cluster.waitUntilServing(limit: .seconds(60))
+        try await cluster.waitUntilServing()
         #expect(try (0..<3).count { try hasYielded(cluster, $0) } == 2)
         #expect(try cluster.control("endpoint", "health").code == 0)
         withExtendedLifetime(ca) {}
@@ -79,7 +79,7 @@ struct RestoreOnEveryMemberTests {
     func majority() async throws {
         let source = try await KvctlHarness()
         let file = source.path("backup")
-        let lease = try await source.client.grantLease(seconds: 4)
+        let lease = try await source.client.grantLease(seconds: 12)
         try await source.client.put("leased", bytes: [49], lease: lease)
         try #require(try source.kvctl("snapshot", "save", file).code == 0)
         let cluster = try ProcessCluster(size: 3)
@@ -87,7 +87,7 @@ struct RestoreOnEveryMemberTests {
         try cluster.start(0)
         try await cluster.waitForReadiness(0, saying: "waiting for a majority")
         // The lease's TTL, plus the election timeout that a new leader adds.
-        let expiry = ContinuousClock.now + .milliseconds(5_200)
+        let expiry = ContinuousClock.now + .milliseconds(13_200)
         #expect(try ProcessCluster.probe(cluster.clientPorts[0], "/livez").status == 200)
         try await Task.sleep(until: expiry)
         #expect(try cluster.control("put", "k", "v", on: 0).errors.contains("start n1, n2"))

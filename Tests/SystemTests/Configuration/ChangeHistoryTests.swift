@@ -54,17 +54,20 @@ struct ChangeHistoryTests {
         }
     }
 
-    @Test("a rollback to a time includes automatic changes", .alone)
+    @Test("a rollback to a time includes automatic changes")
     func times() async throws {
         let harness = try await KvctlHarness()
         let client = harness.client
         _ = try harness.kvctl("put", "config/a", "10")
         _ = try await client.put("config/a", "20")
-        try await Task.sleep(for: .seconds(3))
+        // The argument has whole seconds, so keep it clear of both changes.
+        try await Task.sleep(for: .seconds(2))
+        let between: String = Date().ISO8601Format()
+        try await Task.sleep(for: .seconds(2))
         _ = try await client.put("config/a", "99999")
         #expect(
-            try harness.kvctl("diff", "config", "--from", "2s").output.hasPrefix("~ config/a\n"))
-        let back = try harness.kvctl("rollback", "config", "--to", "2s")
+            try harness.kvctl("diff", "config", "--from", between).output.hasPrefix("~ config/a\n"))
+        let back = try harness.kvctl("rollback", "config", "--to", between)
         #expect(back.code == 0, "\(back.errors)")
         #expect(try harness.kvctl("get", "config/a", "--raw").output == "20")
     }
@@ -111,7 +114,7 @@ struct ChangeHistoryTests {
         _ = try harness.kvctl("put", "config/a", "good")
         _ = try harness.kvctl("put", "config/c", "good")
         let change = try harness.kvctl(
-            "txn", "--confirm-within", "4s", "-m", "looks fine",
+            "txn", "--confirm-within", "12s", "-m", "looks fine",
             input: "\nput config/a bad\nput config/b bad\nput config/c bad\n\n\n")
         #expect(change.errors.contains("unless you run: kvctl confirm "))
         _ = try harness.kvctl("put", "config/c", "somebody's")
@@ -138,7 +141,8 @@ struct ChangeHistoryTests {
         let id = String(try #require(words.last).trimmingCharacters(in: .whitespacesAndNewlines))
         let second = try harness.kvctl("put", "a", "2", "--confirm-within", "1h")
         #expect(second.code == 1 && second.errors.contains("kvctl confirm \(id)"))
-        #expect(try harness.kvctl("confirm").output.contains("\(id)  pending, 35"))
+        let pending: String = try harness.kvctl("confirm").output
+        #expect(pending.contains(try Regex("\(id)  pending, 3[0-9]{3}")), "\(pending)")
         #expect(try harness.kvctl("confirm", id).output == "confirmed\n")
         let late = try harness.kvctl("confirm", id)
         #expect(late.code == 1 && late.errors.contains("too late: confirmed"))

@@ -14,7 +14,7 @@ struct ConfigurationFileTests {
         let watch = ["watch", "shop/", "--prefix", "--expand", "--env", harness.path("env")]
         try put("http:\n\tport: 80")
         let failing = try harness.start(watch)
-        #expect(try await failing.exitCode(limit: .seconds(60)) == 1)
+        #expect(try await failing.exitCode() == 1)
         #expect(failing.errors.contains("shop/app.yaml, line 2: ") && read("env") == nil)
 
         try put("http: {port: 80}")
@@ -91,7 +91,7 @@ struct ConfigurationFileTests {
         }
         let start = ["rollout", "start", "c", "--from", harness.path("new"), "--to"]
         let unmatched = try harness.start(start + ["tier=canary,region=eu", "-m", "try it"])
-        #expect(try await unmatched.exitCode(limit: .seconds(60)) == 0)
+        #expect(try await unmatched.exitCode() == 0)
         #expect(unmatched.errors.contains("matches no subscriber"))
         let widened = try harness.kvctl("rollout", "widen", "c", "--to", "tier=canary")
         #expect(widened.code == 0 && widened.errors.isEmpty, "\(widened.errors)")

@@ -71,7 +71,7 @@ struct ConfigurationProviderTests {
         let client = try cluster.makeClient()
         try await client.put("/app/http/port", "80")
         try await client.put("/app/name", "shop")
-        let reader = try cluster.makeClient(commandTimeout: .seconds(2))
+        let reader = try cluster.makeClient()
         let provider = try await KVConfigurationProvider(reader, prefix: "/app/")
         let config = ConfigReader(provider: provider)
         let services = ServiceGroup(services: [provider])
@@ -133,7 +133,7 @@ struct ConfigurationProviderTests {
         try await following.value
 
         cluster.kill9(0)
-        let reader = try cluster.makeClient(commandTimeout: .seconds(1))
+        let reader = try cluster.makeClient(commandTimeout: .seconds(4))
         let later = try await KVConfigurationProvider(reader, prefix: "/app/", options: options)
         let config = ConfigReader(provider: later)
         #expect(config.int(forKey: "http.port") == 80)

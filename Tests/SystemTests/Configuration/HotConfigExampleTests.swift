@@ -14,7 +14,8 @@ struct HotConfigExampleTests {
         let result = try run(
             "env",
             ["--default-signal", "bash", "-c", #"PATH="$0:$PATH" exec "$1""#, programs, demo],
-            environment: ["MARTLET_ENDPOINTS": harness.cluster.endpoints], limitSeconds: 300)
+            environment: ["MARTLET_ENDPOINTS": harness.cluster.endpoints],
+            limitSeconds: scriptLimitSeconds)
         try #require(result.code == 0, "\(result.output)\(result.errors)")
 
         let pages = result.output.matches(of: #/web-2: (.*) \(process (\d+)\)/#)

@@ -87,7 +87,7 @@ struct RolloutCommandTests {
         #expect(try harness.kvctl("get", "gone/a").code == 1)
 
         try start("waits")
-        _ = try harness.kvctl("put", "waits/a", "2", "--confirm-within", "1m")
+        _ = try harness.kvctl("put", "waits/a", "2", "--confirm-within", "1h")
         #expect(try refusal(of: "waits").contains("has an unconfirmed change"))
 
         try start("ruled")

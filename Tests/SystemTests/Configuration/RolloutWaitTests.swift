@@ -24,7 +24,7 @@ struct RolloutWaitTests {
                 exit "$(cat "$DIR/verdict")"
                 """,
             ])
-        try await eventually("\(name) runs", limit: .seconds(60)) {
+        try await eventually("\(name) runs") {
             try harness.kvctl("rollout", "status").output.contains(name)
         }
         return watch
@@ -38,7 +38,7 @@ struct RolloutWaitTests {
     /// Starts `rollout COMMAND --wait`, and returns when it has read the rollout.
     private func wait(_ command: String, _ flags: String...) async throws -> BackgroundCommand {
         let waiter = try harness.start(["rollout", command, "app/port", "--wait"] + flags)
-        try await eventually("it waits", limit: .seconds(60)) {
+        try await eventually("it waits") {
             waiter.errors.contains("staged values")
         }
         return waiter

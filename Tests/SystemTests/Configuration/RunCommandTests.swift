@@ -25,7 +25,7 @@ struct RunCommandTests {
     private func expect(_ name: String, _ expected: [String], _ runner: BackgroundCommand)
         async throws
     {
-        try await eventually("\(lines(name)) \(runner.errors)", limit: .seconds(30)) {
+        try await eventually("\(lines(name)) \(runner.errors)") {
             lines(name) == expected
         }
     }
@@ -47,9 +47,9 @@ struct RunCommandTests {
         func instance(_ name: String) throws -> BackgroundCommand {
             try run(
                 "app", "--expand", "--config-profile", "prod", "--as", "\(name),name=\(name)",
-                "--min-uptime", "1s",
+                "--min-uptime", "3s",
                 "--cache", harness.path("\(name).cache"), "--put", "services/\(name)=up",
-                "--ttl", "2", "--command-timeout", "1s",
+                "--ttl", "8", "--command-timeout", "4s",
                 // Release 3 crashes.
                 script: """
                     echo $DB $(env | sed -n 's/^K[0-9]*=//p' | sort | uniq -c) >> \(name)
@@ -100,7 +100,7 @@ struct RunCommandTests {
 
         harness.cluster.kill9(0)
         other.send(SIGTERM)
-        #expect(try await other.exitCode(limit: .seconds(30)) == 128 + SIGTERM)
+        #expect(try await other.exitCode() == 128 + SIGTERM)
         let restarted = try instance("other")
         try await expect("other", seen(1, 2, 4, 4), restarted)
         try harness.cluster.start(0)
@@ -137,7 +137,7 @@ struct RunCommandTests {
         let program = ["--", "sh", "-c", "echo started; exit ${CODE:-0}"]
         func once(_ flags: String...) async throws -> BackgroundCommand {
             let runner = try harness.start(
-                ["run", "--once", "--command-timeout", "1s"] + flags + program)
+                ["run", "--once", "--command-timeout", "4s"] + flags + program)
             _ = try await runner.exitCode()
             return runner
         }

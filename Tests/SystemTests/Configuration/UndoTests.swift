@@ -7,7 +7,7 @@ struct UndoTests {
     /// Starts a cluster and waits for the cluster version that a purge needs.
     private func start(size: Int = 1) async throws -> KvctlHarness {
         let harness = try await KvctlHarness(size: size)
-        try await eventually("cluster version 6", limit: .seconds(60)) {
+        try await eventually("cluster version 6") {
             try harness.kvctl("history", "purge", "nothing").code == 0
         }
         return harness
@@ -113,7 +113,7 @@ struct UndoTests {
             #expect(output.contains("did you mean /shop/ (1 key)?"), "\(command)")
         }
         let watch = try harness.start(["watch", "shop/", "--prefix"])
-        try await eventually("the watch's hint", limit: .seconds(60)) {
+        try await eventually("the watch's hint") {
             watch.errors.contains("did you mean /shop/")
         }
         #expect(try harness.kvctl("ls", "/purge").errors.contains("did you mean purge/"))

@@ -28,7 +28,7 @@ struct WatchDeliveryTests {
                 """, ProcessCluster.program("kvctl").path,
             ], in: harness.cluster.directory)
         var newest = 0
-        let deadline = ContinuousClock.now + .seconds(60)
+        let deadline = ContinuousClock.now + hangLimit
         while newest < 30 {
             try #require(.now < deadline, "\(writer.errors) \(watch.errors)")
             for name in ["live/a", "live/d/z"] {
@@ -68,7 +68,7 @@ struct WatchDeliveryTests {
         ])
         try await eventually("\(watch.errors)") { watch.output == "up\n" }
         _ = try await harness.client.put("app/port", "80")
-        try await eventually("\(watch.errors)", limit: .seconds(30)) {
+        try await eventually("\(watch.errors)") {
             watch.errors.contains("use kvctl run")
         }
         watch.send(SIGTERM)

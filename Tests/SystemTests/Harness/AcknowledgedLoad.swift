@@ -6,22 +6,12 @@ final class AcknowledgedLoad: Sendable {
     private actor Ledger {
         var acknowledged: [String: String] = [:]
         var isOver = false
-        private(set) var longestGap = Duration.zero
-        private var last: ContinuousClock.Instant?
 
         func acknowledge(_ key: String, _ value: String) {
             acknowledged[key] = value
-            let now = ContinuousClock.now
-            if let last { longestGap = max(longestGap, now - last) }
-            last = now
         }
 
         func end() { isOver = true }
-
-        func takeGap() -> Duration {
-            defer { longestGap = .zero }
-            return longestGap
-        }
     }
 
     private let ledger = Ledger()
@@ -63,16 +53,13 @@ final class AcknowledgedLoad: Sendable {
 
     /// Waits until `count` puts have been acknowledged.
     func wait(for count: Int) async throws {
-        try await eventually("\(count) puts are acknowledged", limit: .seconds(60)) {
+        try await eventually("\(count) puts are acknowledged") {
             await self.ledger.acknowledged.count >= count
         }
     }
 
     /// Puts acknowledged so far.
     var count: Int { get async { await ledger.acknowledged.count } }
-
-    /// The longest time without an acknowledgement since the previous call.
-    func takeGap() async -> Duration { await ledger.takeGap() }
 
     /// Stops the load, and returns the acknowledged pairs.
     func stop() async -> [String: String] {

@@ -31,7 +31,7 @@ final class AgentHarness {
             [
                 "--config", folder.path, "--state", folder.appendingPathComponent("state").path,
                 "--node", node, "--address", "127.0.0.1", "--http", "127.0.0.1:\(httpPort)",
-                "--dns", "127.0.0.1:\(dnsPort)", "--endpoints", cluster.endpoints, "--ttl", "5s",
+                "--dns", "127.0.0.1:\(dnsPort)", "--endpoints", cluster.endpoints, "--ttl", "20s",
             ] + arguments, in: cluster.directory)
     }
 
@@ -54,7 +54,7 @@ final class AgentHarness {
 
     /// The body of the agent's HTTP response.
     func get(_ path: String) throws -> String {
-        try run("curl", ["-s", "-m", "5", "http://127.0.0.1:\(httpPort)\(path)"]).output
+        try run("curl", ["-s", "http://127.0.0.1:\(httpPort)\(path)"]).output
     }
 
     /// The values under a prefix, by key.

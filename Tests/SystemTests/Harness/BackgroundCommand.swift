@@ -43,8 +43,8 @@ final class BackgroundCommand {
     func send(_ signal: Int32) { kill(process.processIdentifier, signal) }
 
     /// Waits for the program to exit, and returns its exit code.
-    func exitCode(limit: Duration = .seconds(15)) async throws -> Int32 {
-        try await eventually("the program exits", limit: limit) { !self.process.isRunning }
+    func exitCode() async throws -> Int32 {
+        try await eventually("the program exits") { !self.process.isRunning }
         return process.terminationReason == .exit
             ? process.terminationStatus : 128 + process.terminationStatus
     }

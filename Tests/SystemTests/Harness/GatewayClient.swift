@@ -2,6 +2,7 @@ import Foundation
 import NIOCore
 import NIOHTTP1
 import NIOPosix
+import ProcessSupport
 import Testing
 
 /// An HTTP/1.1 connection to the JSON gateway.
@@ -43,8 +44,10 @@ final class GatewayClient {
                     try channel.pipeline.syncOperations.addHandler(Inbox(inbox))
                 }
             }.connect(host: "127.0.0.1", port: port).get()
-        // A timeout, so that a test fails instead of hanging.
-        channel.eventLoop.scheduleTask(in: .seconds(60)) { channel.close(promise: nil) }
+        // Ends a test that hangs, but too late to satisfy a wait for the connection to close.
+        channel.eventLoop.scheduleTask(in: TimeAmount(beyondHangLimit)) {
+            channel.close(promise: nil)
+        }
         return GatewayClient(channel, parts)
     }
 

@@ -31,7 +31,7 @@ struct KvctlHarness {
             environment: [
                 "MARTLET_ENDPOINTS": cluster.endpoints, "DIR": cluster.directory.path,
                 "KVCTL": ProcessCluster.program("kvctl").path,
-            ])
+            ], limitSeconds: scriptLimitSeconds)
         #expect(result.code == 0, "\(result.errors)")
         return result.output
     }

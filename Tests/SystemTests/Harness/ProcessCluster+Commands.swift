@@ -16,16 +16,19 @@ extension ProcessCluster {
         return KVClient(configuration)
     }
 
-    /// The position of the leader.
+    /// The position of the leader, once any election has ended.
     func leader() async throws -> Int {
         var leader: Int?
-        for position in clientPorts.indices where leader == nil {
-            let client = try await connect(position)
-            let status = try await client.status()
-            await client.connection.close()
-            if status.leader == status.header.memberID { leader = position }
+        try await eventually("a member leads") {
+            for position in clientPorts.indices where leader == nil {
+                let client = try await connect(position)
+                let status = try await client.status()
+                await client.connection.close()
+                if status.leader == status.header.memberID { leader = position }
+            }
+            return leader != nil
         }
-        return try #require(leader, "no member leads")
+        return try #require(leader)
     }
 
     /// Runs kvctl against one member, or against all.
@@ -40,7 +43,7 @@ extension ProcessCluster {
     /// A GET request on loopback; the status is 0 without a response.
     static func probe(_ port: Int, _ path: String) throws -> (status: Int, body: String) {
         let url = "http://127.0.0.1:\(port)\(path)"
-        let text = try run("curl", ["--noproxy", "*", "-sm10", "-w", "%{http_code}", url]).output
+        let text = try run("curl", ["--noproxy", "*", "-s", "-w", "%{http_code}", url]).output
         return (Int(text.suffix(3)) ?? 0, String(text.dropLast(3)))
     }
 

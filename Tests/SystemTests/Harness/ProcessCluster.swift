@@ -19,6 +19,13 @@ final class ProcessCluster {
     /// cluster.
     static let withoutWaiting = "--initial-cluster-wait=false"
 
+    /// Four times the default election timeout, and with it the request timeout, for a test that
+    /// must keep its leader while members are overloaded or paused.
+    static let slowElections = "--election-timeout=4000"
+
+    /// An election timeout that no test outlasts.
+    static let withoutElectionTimeout = "--election-timeout=\(beyondHangLimitSeconds * 1_000)"
+
     /// Locates a program next to the test bundle, or in the directory that `MARTLET_TEST_PROGRAMS`
     /// names.
     static func program(_ name: String) -> URL {
@@ -133,9 +140,9 @@ final class ProcessCluster {
     }
 
     /// Waits until every member serves a linearizable read and has the client URLs of all members.
-    func waitUntilServing(limit: Duration = .seconds(20)) async throws {
+    func waitUntilServing() async throws {
         for (position, port) in clientPorts.enumerated() {
-            let deadline = ContinuousClock.now + limit
+            let deadline = ContinuousClock.now + hangLimit
             while true {
                 if let client = try? await RawClient.connect(port: port) {
                     let response = try? await client.all(prefix: "no such key")
@@ -169,10 +176,10 @@ final class ProcessCluster {
         return try #require(Int(kibibytes)) * 1_024
     }
 
-    /// Waits for a member to exit and returns its exit code, or nil if it still runs at the limit.
-    func exitCode(_ position: Int, limit: Duration) async throws -> Int32? {
+    /// Waits for a member to exit and returns its exit code, or nil if it hangs.
+    func exitCode(_ position: Int) async throws -> Int32? {
         guard let process = processes[position] else { return nil }
-        let deadline = ContinuousClock.now + limit
+        let deadline = ContinuousClock.now + hangLimit
         while process.isRunning {
             if ContinuousClock.now > deadline { return nil }
             // Poll, because waiting for a process has no timeout.

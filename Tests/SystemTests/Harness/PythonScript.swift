@@ -25,7 +25,8 @@ enum PythonScript {
     /// Runs a script that needs only the standard library, and expects it to succeed.
     static func check(_ name: String, _ arguments: [String] = []) throws {
         let result = try run(
-            "python3", ["-B", path(name)] + arguments, environment: environment, limitSeconds: 300)
+            "python3", ["-B", path(name)] + arguments, environment: environment,
+            limitSeconds: scriptLimitSeconds)
         #expect(result.code == 0, "\(result.errors)\(result.output)")
     }
 }

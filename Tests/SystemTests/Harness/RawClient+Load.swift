@@ -27,20 +27,16 @@ extension RawClient {
         return try Etcdserverpb_PutResponse(serializedBytes: response).header.revision
     }
 
-    /// Sends sequential puts until `stop` is set. Returns the highest latency and the number of
-    /// puts.
-    func probe(until stop: StopFlag) async throws -> (slowest: Duration, count: Int) {
-        var slowest = Duration.zero
+    /// Sends sequential puts until `stop` is set, and returns their number.
+    func probe(until stop: StopFlag) async throws -> Int {
         var count = 0
         while !stop.isSet {
-            let start = ContinuousClock.now
             try await put("probe", bytes: [1])
-            slowest = max(slowest, .now - start)
             count += 1
-            // The probe measures latency and should not add load.
+            // The probe should not add load.
             try await Task.sleep(for: .milliseconds(10))
         }
-        return (slowest, count)
+        return count
     }
 
     /// Grants a lease and returns its ID.

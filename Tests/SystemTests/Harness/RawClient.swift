@@ -3,6 +3,7 @@ import EtcdWire
 import HTTP2
 import NIOCore
 import NIOPosix
+import ProcessSupport
 
 /// A minimal client for one member. It never retries, so every outcome is the server's own.
 struct RawClient: Sendable {
@@ -12,7 +13,7 @@ struct RawClient: Sendable {
         port: Int, limits: HTTP2Limits = HTTP2Limits()
     ) async throws -> RawClient {
         let connection = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-            .connectTimeout(.seconds(1))
+            .connectTimeout(TimeAmount(hangLimit))
             .connect(host: "127.0.0.1", port: port) { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try GRPCClientConnection.add(
@@ -80,6 +81,6 @@ struct RawClient: Sendable {
 
     func call(_ method: RPCMethod, _ message: [UInt8]) async throws(GRPCCallError) -> [UInt8] {
         try await connection.unary(
-            GRPCRequest(path: method.path, timeoutNanoseconds: 10_000_000_000), message)
+            GRPCRequest(path: method.path, timeoutNanoseconds: hangLimitNanoseconds), message)
     }
 }

@@ -60,9 +60,12 @@ struct ExampleSandbox {
             "PROMTOOL=\(ForeignTool.prometheusDirectory)/promtool",
             "PROGRAMS=\(ProcessCluster.program("kvctl").deletingLastPathComponent().path)",
         ]
-        let command = ["sh", "-c", "cd && exec timeout -k 30 240 bash \(script) >log 2>&1"]
+        let command = [
+            "sh", "-c", "cd && exec timeout -k 30 \(scriptLimitSeconds) bash \(script) >log 2>&1",
+        ]
         return try run(
-            "env", ["-i", "--default-signal"] + inherited + variables + command, limitSeconds: 300
+            "env", ["-i", "--default-signal"] + inherited + variables + command,
+            limitSeconds: scriptLimitSeconds + hangLimitSeconds
         ).code
     }
 }

@@ -5,7 +5,7 @@ import ProcessSupport
 import TestSupport
 import Testing
 
-@Suite("The client guide's examples", .serialized, .timeLimit(.minutes(2)))
+@Suite("The client guide's examples", .serialized, .failsOnHang)
 struct GuideTests {
     /// The code between `// [name]` and `// [end]`, without its indentation.
     private static func examples(_ source: String) -> [String] {

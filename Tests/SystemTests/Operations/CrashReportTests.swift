@@ -12,7 +12,7 @@ struct CrashReportTests {
             size: 1, environment: settings.map { ["SWIFT_BACKTRACE": $0] } ?? [:])
         kill(try cluster.processIdentifier(0), SIGSEGV)
         // Symbolication is slow.
-        try await eventually("the report is complete: \(cluster.log(0))", limit: .seconds(60)) {
+        try await eventually("the report is complete: \(cluster.log(0))") {
             cluster.log(0).contains("Backtrace took")
         }
         let log = cluster.log(0)

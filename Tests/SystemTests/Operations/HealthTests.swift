@@ -10,7 +10,7 @@ import Testing
 struct HealthTests {
     private func get(_ path: String, port: Int) throws -> (status: Int, body: String) {
         let response = try run(
-            "curl", ["-sS", "-m", "20", "-w", "%{http_code}", "http://127.0.0.1:\(port)\(path)"])
+            "curl", ["-sS", "-w", "%{http_code}", "http://127.0.0.1:\(port)\(path)"])
         try #require(response.code == 0, "\(response.errors)")
         return (try #require(Int(response.output.suffix(3))), String(response.output.dropLast(3)))
     }

@@ -31,7 +31,7 @@ struct MemoryLimitTests {
         try cluster.start(0)
         // The long election timeout keeps this member a follower.
         try cluster.start(1, cluster.arguments(1) + ["--election-timeout=30000"])
-        try await cluster.waitUntilServing(limit: .seconds(60))
+        try await cluster.waitUntilServing()
         let client = try await cluster.connect(1)
         let value = [UInt8](repeating: 7, count: 1_000_000)
         for _ in 0..<55 { try await client.put("key", bytes: value) }
@@ -56,7 +56,7 @@ struct MemoryLimitTests {
         let value = [UInt8](repeating: 7, count: 1_000_000)
         for _ in 0..<450 {
             // Writes are rejected while a snapshot keeps compacted history in memory.
-            try await eventually("\(cluster.log(0))", limit: .seconds(90)) {
+            try await eventually("\(cluster.log(0))") {
                 (try? await client.put("key", bytes: value)) != nil
             }
         }
@@ -64,6 +64,6 @@ struct MemoryLimitTests {
         await client.connection.close()
         cluster.kill9(0)
         try cluster.start(0)
-        try await cluster.waitUntilServing(limit: .seconds(60))
+        try await cluster.waitUntilServing()
     }
 }

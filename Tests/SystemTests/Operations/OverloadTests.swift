@@ -13,7 +13,6 @@ import Testing
 struct OverloadTests {
     private static let smallBudget: [String] = ["--client-memory-bytes", "16777216"]
     private static let megabyte: [UInt8] = [UInt8](repeating: 7, count: 1_000_000)
-    private static let patience: Duration = .seconds(60)
 
     /// Sends a request once, with a deadline that is long enough for a loaded machine.
     @discardableResult
@@ -21,7 +20,7 @@ struct OverloadTests {
         _ method: RPCMethod, _ message: [UInt8], by client: RawClient
     ) async throws -> [UInt8] {
         try await client.connection.unary(
-            GRPCRequest(path: method.path, timeoutNanoseconds: 120_000_000_000), message)
+            GRPCRequest(path: method.path, timeoutNanoseconds: hangLimitNanoseconds), message)
     }
 
     private static func list(_ prefix: String) -> [UInt8] {
@@ -40,7 +39,7 @@ struct OverloadTests {
     }
 
     private static func waitUntilMemoryIsReleased(_ cluster: ProcessCluster) async throws {
-        try await eventually("the client memory is released", limit: patience) {
+        try await eventually("the client memory is released") {
             try metric("martlet_client_memory_bytes", of: cluster) < 10_000
         }
     }
@@ -113,7 +112,7 @@ struct OverloadTests {
             streams.append(stream)
         }
         var round: Int = 0
-        try await eventually("a stalled connection is closed", limit: Self.patience) {
+        try await eventually("a stalled connection is closed") {
             round += 1
             _ = try await modest.put("modest", "\(round)")
             #expect(try await modest.all(prefix: "modest") == ["modest": "\(round)"])
@@ -148,7 +147,7 @@ struct OverloadTests {
             streams.append(stream)
         }
         var peak = 0.0
-        try await eventually("a stalled connection is closed", limit: Self.patience) {
+        try await eventually("a stalled connection is closed") {
             peak = max(peak, try Self.metric("martlet_client_memory_bytes", of: cluster))
             return try Self.metric("martlet_client_connections_evicted_total", of: cluster) > 0
         }
@@ -165,7 +164,7 @@ struct OverloadTests {
         let cluster = try await ProcessCluster.started(size: 1, extraArguments: Self.smallBudget)
         let client = try await cluster.connect()
         let port: Int = cluster.clientPorts[0]
-        // Connecting beside the puts could exceed the harness's connect timeout.
+        // Connect first, so that the puts arrive together.
         var writers: [RawClient] = []
         for _ in 0..<100 { writers.append(try await RawClient.connect(port: port)) }
         try await concurrently(0..<100, width: 100) { [writers] number in
@@ -199,7 +198,7 @@ struct OverloadTests {
         try await stream.send(try request.serializedBytes())
         _ = try await stream.receive()
         try await Self.call(.deleteRange, Self.list("big/"), by: client)
-        try await eventually("the watcher is evicted", limit: Self.patience) {
+        try await eventually("the watcher is evicted") {
             try Self.metric("martlet_client_connections_evicted_total", of: cluster) == 1
         }
         let error: GRPCCallError? = await #expect(throws: GRPCCallError.self) {
@@ -263,7 +262,7 @@ struct OverloadTests {
             Repository.url("Benchmarks/crowd.sh").path,
             ["--bin", PythonScript.programs, "--base-port", "\(base)", "--ignore-latency"]
                 + arguments,
-            limitSeconds: 900)
+            limitSeconds: scriptLimitSeconds)
         #expect(result.code == 0, "\(result.errors)\(result.output)")
     }
 
@@ -281,7 +280,8 @@ struct OverloadTests {
         for number in 0..<count { try await client.put("big/\(number)", bytes: noise) }
         func download(by client: RawClient) async throws -> GRPCClientStream {
             let stream: GRPCClientStream = client.connection.openStream(
-                GRPCRequest(path: RPCMethod.snapshot.path, timeoutNanoseconds: 120_000_000_000))
+                GRPCRequest(path: RPCMethod.snapshot.path, timeoutNanoseconds: hangLimitNanoseconds)
+            )
             try await stream.send([])
             stream.finishSending()
             return stream
@@ -320,7 +320,7 @@ struct OverloadTests {
         }
         kill(process, SIGCONT)
         // The metrics connection is accepted after all the reset ones.
-        try await eventually("only one connection is left", limit: Self.patience) {
+        try await eventually("only one connection is left") {
             try Self.metric("martlet_client_connections", of: cluster) == 1
         }
         let details: MemberDetails = try MemberDetails(
@@ -354,7 +354,7 @@ struct OverloadTests {
         try await eventually("the proxy is silent") { proxy.output.contains("silent") }
         // Each write needs both members.
         let client: RawClient = try await cluster.connect()
-        try await eventually("writes resume: \(cluster.log(0))", limit: Self.patience) {
+        try await eventually("writes resume: \(cluster.log(0))") {
             (try? await client.put("after", "silence")) != nil
         }
         #expect((cluster.log(0) + cluster.log(1)).contains("replacing the connection"))

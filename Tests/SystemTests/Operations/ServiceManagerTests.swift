@@ -1,4 +1,5 @@
 import Foundation
+import ProcessSupport
 import ServiceProcess
 import Testing
 
@@ -21,7 +22,7 @@ private final class NotifySocket {
             }
         }
         try #require(result == 0)
-        var limit = timeval(tv_sec: 20, tv_usec: 0)
+        var limit = timeval(tv_sec: hangLimitSeconds, tv_usec: 0)
         setsockopt(
             descriptor, SOL_SOCKET, SO_RCVTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
     }

@@ -1,6 +1,8 @@
 import ProcessSupport
+import EtcdMessages
 import EtcdWire
 import Foundation
+import HTTP2
 import Testing
 
 /// Real members export spans to a collector and log slow and failed requests. The collector decodes
@@ -55,6 +57,7 @@ import Testing
             "OTEL_EXPORTER_OTLP_PROTOCOL": encoding, "OTEL_EXPORTER_OTLP_HEADERS": "x-key=1",
             "OTEL_TRACES_SAMPLER": "parentbased_always_off", "OTEL_BSP_SCHEDULE_DELAY": "100",
         ]
+        let started: Double = Date().timeIntervalSince1970
         try await cluster.startAllAndWait()
         try Self.put(cluster.clientPorts[0], parent: "00")
         try Self.put(cluster.clientPorts[0], parent: "01")
@@ -76,7 +79,9 @@ import Testing
         #expect(attributes["martlet.request"] as? String == #""a""#)
         let begin = try #require(call["begin"] as? Int)
         let end = try #require(call["end"] as? Int)
-        #expect(abs(Double(end) / 1e9 - Date().timeIntervalSince1970) < 60)
+        let ended: Double = Double(end) / 1e9
+        #expect(ended > started - 1)
+        #expect(ended < Date().timeIntervalSince1970 + 1)
         let steps = spans.filter { $0["kind"] as? Int == 1 }
         #expect(steps.compactMap { $0["name"] as? String } == ["queue", "sync", "quorum", "apply"])
         for step in steps {
@@ -168,38 +173,45 @@ import Testing
         }
     }
 
-    @Test("the log line of a slow request has its client, key, latency and slowest step", .alone)
+    @Test("the log line of a slow request has its client, key, latency and slowest step")
     func slowCall() async throws {
         let cluster = try await ProcessCluster.started(
-            size: 3, extraArguments: ["--log-format=json"])
+            size: 3, extraArguments: ["--log-format=json", ProcessCluster.slowElections])
         let client = try await cluster.connect()
         _ = try await client.put("quick", "v")
         let others = try [1, 2].map { try cluster.processIdentifier($0) }
         for other in others { kill(other, SIGSTOP) }
-        async let response = client.put("slow", "secret")
+        let put = client.connection.openStream(GRPCRequest(path: RPCMethod.put.path))
+        var request = Etcdserverpb_PutRequest()
+        (request.key, request.value) = (Data("slow".utf8), Data("secret".utf8))
+        try await put.send(try request.serializedBytes())
+        put.finishSending()
+        // A connection is read in order, so the member has now received the put.
+        _ = try await client.status()
         // Longer than the slow-request threshold of 300 ms, and shorter than the election timeout.
-        try await Task.sleep(for: .milliseconds(500))
+        try await Task.sleep(for: .seconds(1))
         for other in others { kill(other, SIGCONT) }
-        _ = try await response
+        _ = try await put.receive()
         await client.connection.close()
 
         func slow() -> [String: Any]? {
-            // The harness's read is slow too if it has waited for the first election.
+            // Other requests may be slow too.
             Self.objects(cluster.log(0)).first {
                 $0["msg"] as? String == "slow request"
-                    && $0["method"] as? String != "etcdserverpb.KV/Range"
+                    && $0["request"] as? String == #""slow""#
             }
         }
         try await eventually("the request is logged") { slow() != nil }
         let line = try #require(slow())
-        #expect(line["request"] as? String == #""slow""#)
         #expect(line["method"] as? String == "etcdserverpb.KV/Put")
         #expect((line["from"] as? String)?.hasPrefix("127.0.0.1:") == true)
         #expect(line["level"] as? String == "warning")
         #expect(try #require(line["tookMs"] as? Double) > 300)
         #expect(["quorum", "queue"].contains(line["step"] as? String))
         #expect(!cluster.log(0).contains("secret"))
-        #expect(!cluster.log(0).contains("\"quick"))
+        for other in Self.objects(cluster.log(0)) where other["request"] as? String == #""quick""# {
+            #expect(try #require(other["tookMs"] as? Double) >= 300)
+        }
     }
 
     @Test("the log line of a failed request has the error") func failedCall() async throws {

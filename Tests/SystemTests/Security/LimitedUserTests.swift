@@ -28,7 +28,7 @@ struct LimitedUserTests {
     ) throws -> String {
         let url = "http://\(cluster.endpoints)/v3/\(path)"
         return try run(
-            "curl", ["--noproxy", "*", "-sm10", "-H", "Authorization: \(token)", "-d@-", url],
+            "curl", ["--noproxy", "*", "-s", "-H", "Authorization: \(token)", "-d@-", url],
             input: body
         ).output
     }

@@ -33,9 +33,11 @@ struct TLSReloadTests {
         let watch = try BackgroundCommand(
             ProcessCluster.program("kvctl"),
             ["--endpoints", member.endpoint, "--cacert", ca.certificate] + alice.flags
-                + ["watch", "a"], in: ca.directory)
+                + ["watch", "a", "--rev", "1"], in: ca.directory)
         #expect(try member.handshake().contains("subject=CN = first"))
-        #expect(try member.etcdctl(bob.flags + ["put", "a", "0"]).code != 0)
+        #expect(
+            try member.etcdctl(TLSTests.rejectionTimeouts + bob.flags + ["put", "a", "0"]).code != 0
+        )
 
         // The old certificate stays in use until the new one's key is also in place.
         let second = try ca.issue("second")
@@ -52,8 +54,11 @@ struct TLSReloadTests {
         #expect(try member.etcdctl(alice.flags + ["put", "a", "2"]).output == "OK\n")
 
         // Revocation rejects new connections and keeps existing ones.
+        try await eventually("the watch is connected: \(watch.errors)") { !watch.output.isEmpty }
         try replace(revoked, by: text(ca.revoke(alice)))
-        #expect(try member.etcdctl(alice.flags + ["put", "a", "3"]).code != 0)
+        #expect(
+            try member.etcdctl(TLSTests.rejectionTimeouts + alice.flags + ["put", "a", "3"]).code
+                != 0)
         try await member.expectLog("\"CN=alice\" (serial")
         #expect(try member.etcdctl(bob.flags + ["put", "a", "4"]).output == "OK\n")
         try await eventually("the watch continues: \(watch.output)\(watch.errors)") {

@@ -5,6 +5,9 @@ import Testing
 /// One member that serves clients over TLS, tested with third-party programs.
 @Suite("Client TLS", .needs(.etcdctl, .openssl), .serialized)
 struct TLSTests {
+    /// For an etcdctl that must be rejected: it retries a failed handshake until its timeout.
+    static let rejectionTimeouts: [String] = ["--command-timeout=2s", "--dial-timeout=2s"]
+
     /// A member that serves with a certificate of `authority`.
     final class Member {
         let cluster: ProcessCluster
@@ -50,7 +53,8 @@ struct TLSTests {
                 "etcdctl",
                 [
                     "--endpoints", endpoint, "--cacert", authority.certificate,
-                    "--command-timeout", "2s", "--dial-timeout", "2s",
+                    "--command-timeout", "\(hangLimitSeconds)s", "--dial-timeout",
+                    "\(hangLimitSeconds)s",
                 ] + arguments, environment: ["ETCDCTL_API": "3"])
         }
 
@@ -68,7 +72,7 @@ struct TLSTests {
         /// Waits until the log contains `text`. A rejection is logged shortly after the client sees
         /// it.
         func expectLog(_ text: String) async throws {
-            try await eventually("\"\(text)\" in \(cluster.log(0))", limit: .seconds(5)) {
+            try await eventually("\"\(text)\" in \(cluster.log(0))") {
                 cluster.log(0).contains(text)
             }
         }
@@ -214,7 +218,7 @@ struct TLSTests {
         let watch = try BackgroundCommand(
             ProcessCluster.program("kvctl"),
             ["--endpoints", member.endpoint, "--cacert", ca.certificate] + good.flags
-                + ["watch", "a"], in: ca.directory)
+                + ["watch", "a", "--rev", "1"], in: ca.directory)
         #expect(try member.etcdctl(good.flags + ["put", "before", "1"]).output == "OK\n")
 
         let other = try TestCA(name: "Other CA")
@@ -234,10 +238,9 @@ struct TLSTests {
                 "was issued by \"CN=Other CA\", whose certificate is not in --trusted-ca-file"
             ),
         ]
-        // etcdctl retries a failed handshake until its timeout.
-        let timeouts = ["--command-timeout=1s", "--dial-timeout=1s"]
         for attempt in refused {
-            let result = try member.etcdctl(timeouts + attempt.flags + ["put", "x", "1"])
+            let result = try member.etcdctl(
+                Self.rejectionTimeouts + attempt.flags + ["put", "x", "1"])
             #expect(result.code != 0, "\(attempt.name) was admitted")
             try await member.expectLog(attempt.text)
         }

@@ -194,17 +194,17 @@ struct UserTests {
                 "401"))
     }
 
-    @Test("a token stays valid while it is used, and expires when idle", .needs(.curl), .alone)
+    @Test("a token stays valid while it is used, and expires when idle", .needs(.curl))
     func expiry() async throws {
         let cluster = try await ProcessCluster.withUsers(
-            size: 1, extraArguments: ["--auth-token-ttl", "1"])
+            size: 1, extraArguments: ["--auth-token-ttl", "4"])
         let port = cluster.clientPorts[0]
         let token = try logIn(cluster)
-        for _ in 0..<8 {
+        for _ in 0..<18 {
             #expect(try post("kv/range", Self.ownKey, token: token, to: port).hasSuffix("200"))
             try await Task.sleep(for: .milliseconds(300))
         }
-        try await Task.sleep(for: .milliseconds(1_100))
+        try await Task.sleep(for: .milliseconds(4_100))
         #expect(try post("kv/range", Self.ownKey, token: token, to: port).hasSuffix("401"))
     }
 

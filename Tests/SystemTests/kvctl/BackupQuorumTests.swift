@@ -25,18 +25,20 @@ struct BackupQuorumTests {
         try #require(try await client.status(at: 0).header.revision < revision)
         await client.shutdown()
 
+        // Each command waits this long for a quorum. Those that then ask a member need more room.
         let timeout: String = "--command-timeout=1s"
+        let longer: String = "--command-timeout=4s"
         for verb in ["save", "export"] {
             try FileManager.default.removeItem(atPath: file)
             let strict = try harness.kvctl("snapshot", verb, file, "--require-quorum", timeout)
             #expect(strict.code == 1 && !FileManager.default.fileExists(atPath: file), "\(strict)")
-            let saved = try harness.kvctl("snapshot", verb, file, timeout)
+            let saved = try harness.kvctl("snapshot", verb, file, longer)
             #expect(saved.code == 0 && saved.errors.contains("may lack recent writes"), "\(saved)")
             let status: String = try harness.kvctl("snapshot", "status", file, "-w", "json").output
             #expect(status.contains("\"revision\":\(revision),"), "\(status)")
         }
         #expect(
             try harness.kvctl("snapshot", "save", "--dir", harness.path("d"), timeout).code == 1)
-        #expect(try harness.kvctl("member", "replace", "n4", timeout).errors.contains("restore"))
+        #expect(try harness.kvctl("member", "replace", "n4", longer).errors.contains("restore"))
     }
 }

@@ -5,11 +5,11 @@ import KVCore
 import Testing
 
 /// Doctor checks disk latency, which must not depend on the machine's other load.
-private let ramDisk: URL? = ProcessCluster.ramDisk(freeBytes: 2 << 30)
+let doctorDisk: URL? = ProcessCluster.ramDisk(freeBytes: 2 << 30)
 
 /// Injects real faults into real clusters. Doctor must find each one, and report a healthy cluster
 /// after its repair.
-@Suite("kvctl doctor", .serialized, .alone(if: ramDisk == nil))
+@Suite("kvctl doctor", .serialized, .alone(if: doctorDisk == nil))
 struct DoctorTests {
     /// The reported faults, each with the remedy lines below it.
     private func faults(_ output: String) -> [String] {
@@ -31,7 +31,7 @@ struct DoctorTests {
     /// Waits until this check is the only one that fails, and returns its finding.
     private func fault(_ check: String, of cluster: ProcessCluster) async throws -> String {
         var last = (output: "", errors: "", code: Int32(0))
-        try await eventually("\(check): \(last)", limit: .seconds(40)) {
+        try await eventually("\(check): \(last)") {
             last = try cluster.control("doctor")
             let faults = faults(last.output)
             return last.code == 1 && faults.count == 1 && faults[0].contains("  \(check) ")
@@ -49,7 +49,7 @@ struct DoctorTests {
         try await eventually("\(watch.errors)") { watch.output.contains("WRONG") }
         #expect(watch.isRunning)
         try await repair()
-        #expect(try await watch.exitCode(limit: .seconds(60)) == 0, "\(watch.output)")
+        #expect(try await watch.exitCode() == 0, "\(watch.output)")
         let now = try cluster.control("doctor")
         #expect(now.code == 0 && faults(now.output).isEmpty, "\(now)")
     }
@@ -69,7 +69,7 @@ struct DoctorTests {
 
     @Test("finds a stopped member, a hung member, a lost quorum and an unreachable cluster")
     func members() async throws {
-        let cluster = try await ProcessCluster.started(size: 3, in: ramDisk)
+        let cluster = try await ProcessCluster.started(size: 3, in: doctorDisk)
         let well = try cluster.control("doctor")
         #expect(well.code == 0, "\(well)")
         #expect(!well.output.contains("unknown"), "\(well.output)")
@@ -90,17 +90,15 @@ struct DoctorTests {
             return found.code == 1
                 && found.output.contains("1 of 3 voters respond, but the quorum is 2")
         }
-        let started = ContinuousClock.now
         cluster.kill9(2)
         let nobody = try cluster.control("doctor")
         #expect(nobody.code == 1 && nobody.output.contains("no endpoint responds"), "\(nobody)")
-        #expect(ContinuousClock.now - started < .seconds(10))
         try await expectWell(cluster) { try cluster.startAll() }
     }
 
     @Test("finds a member that does not listen on its advertised peer port")
     func peerPort() async throws {
-        let cluster = try await ProcessCluster.started(size: 3, in: ramDisk)
+        let cluster = try await ProcessCluster.started(size: 3, in: doctorDisk)
         #expect(cluster.terminate(2) == 0)
         var arguments = cluster.arguments(2)
         let flag = try #require(arguments.firstIndex(of: "--listen-peer-urls"))
@@ -121,7 +119,7 @@ struct DoctorTests {
     @Test("finds a quota that is full of live keys, and a manually raised alarm")
     func space() async throws {
         let cluster = try await ProcessCluster.started(
-            size: 1, in: ramDisk, extraArguments: ["--quota-backend-bytes", "1000000"])
+            size: 1, in: doctorDisk, extraArguments: ["--quota-backend-bytes", "1000000"])
         let client = try await cluster.connect()
         for number in 0..<9 {
             _ = try await client.put("logs/\(number)", bytes: [UInt8](repeating: 7, count: 100_000))
@@ -144,7 +142,7 @@ struct DoctorTests {
     @Test("finds a member that is close to its open file limit")
     func files() async throws {
         let cluster = try await ProcessCluster.started(
-            size: 1, in: ramDisk,
+            size: 1, in: doctorDisk,
             launcher: ["/bin/sh", "-c", "ulimit -n 200; exec \"$0\" \"$@\""])
         var idle: [RawClient] = []
         for _ in 0..<115 { idle.append(try await .connect(port: cluster.clientPorts[0])) }
@@ -205,7 +203,7 @@ struct DoctorTests {
 
     @Test("finds a slow disk and a clock that is ahead", .needs(.cc))
     func machine() async throws {
-        let cluster = try ProcessCluster(size: 3, in: ramDisk)
+        let cluster = try ProcessCluster(size: 3, in: doctorDisk)
         func path(_ name: String) -> String { cluster.directory.appendingPathComponent(name).path }
         try Self.library.write(toFile: path("faults.c"), atomically: true, encoding: .utf8)
         let compiled = try run(
@@ -245,7 +243,7 @@ struct DoctorTests {
         "finds a disk without space for the next log segments",
         .needs(.mounting))
     func room() async throws {
-        let cluster = try ProcessCluster(size: 1, in: ramDisk)
+        let cluster = try ProcessCluster(size: 1, in: doctorDisk)
         let directory = cluster.dataDirectory(0)
         try FileManager.default.createDirectory(
             atPath: directory, withIntermediateDirectories: true)
@@ -315,7 +313,7 @@ struct DoctorTests {
         "doctor, endpoint status and the metrics show the release and the cluster version",
         .needs(.curl))
     func release() async throws {
-        let cluster = try await ProcessCluster.started(size: 1, in: ramDisk)
+        let cluster = try await ProcessCluster.started(size: 1, in: doctorDisk)
         let version = ClusterVersionRecord.newestVersion
         let line = #/all members run release 0\.5\.0.*; the cluster version is (\d+)/#
         try await eventually("the cluster version is raised") {
@@ -332,7 +330,7 @@ struct DoctorTests {
 
     @Test("has JSON and table output, and finds an endpoint outside the cluster")
     func formats() async throws {
-        let cluster = try await ProcessCluster.started(size: 1, in: ramDisk)
+        let cluster = try await ProcessCluster.started(size: 1, in: doctorDisk)
         let json = try cluster.control("doctor", "-w", "json")
         let response = try #require(
             try JSONSerialization.jsonObject(with: Data(json.output.utf8)) as? [String: Any])

@@ -57,7 +57,7 @@ private final class Walk {
     private func output(_ line: String, input: String? = nil, codes: [Int32]) async throws -> String
     {
         var result = (output: "", errors: "", code: Int32(0))
-        try await eventually("kvctl \(line): \(result.errors)", limit: .seconds(60)) {
+        try await eventually("kvctl \(line): \(result.errors)") {
             result = try run(
                 ProcessCluster.program("kvctl").path, arguments(line),
                 environment: [
@@ -82,11 +82,11 @@ private final class Walk {
     /// For a command that runs until it is stopped, and prints a document per line.
     private func stream(_ line: String) async throws {
         let command = try harness.start(arguments(line))
-        try await eventually("kvctl \(line): \(command.errors)", limit: .seconds(60)) {
+        try await eventually("kvctl \(line): \(command.errors)") {
             command.output.hasSuffix("\n")
         }
         command.send(SIGTERM)
-        _ = try await command.exitCode(limit: .seconds(60))
+        _ = try await command.exitCode()
         for text in command.output.split(separator: "\n") { _ = try Self.parse(String(text), line) }
     }
 
@@ -181,7 +181,7 @@ private final class Walk {
         try await json("member update \(learner) \(urls)")
         try cluster.start(2, cluster.arguments(2) + ["--initial-cluster-state", "existing"])
         try await json("member promote \(learner)")
-        try await eventually("the member announces its name", limit: .seconds(60)) {
+        try await eventually("the member announces its name") {
             try harness.kvctl("member", "list").output.contains("n2")
         }
         #expect(cluster.terminate(2) == 0)

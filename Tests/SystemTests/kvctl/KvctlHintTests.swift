@@ -9,7 +9,7 @@ struct KvctlHintTests {
     init() async throws {
         let harness: KvctlHarness = try await KvctlHarness()
         self.harness = harness
-        try await eventually("cluster version 6", limit: .seconds(60)) {
+        try await eventually("cluster version 6") {
             try harness.kvctl("history", "purge", "nothing").code == 0
         }
         _ = try harness.script(

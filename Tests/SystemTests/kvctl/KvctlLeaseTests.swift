@@ -6,14 +6,18 @@ import Testing
 /// `kvctl lease …` against a real member.
 @Suite("kvctl lease", .serialized)
 struct KvctlLeaseTests {
+    private static let ttlSeconds: Int = 5
+    /// Outlasts a lease that is not renewed, including the time that a new leader adds.
+    private static let observation: Duration = .seconds(ttlSeconds + 2)
+
     private func hold(
-        _ cluster: ProcessCluster, ttl: Int = 2, _ command: String
+        _ cluster: ProcessCluster, flags: [String] = [], _ command: String
     ) throws -> BackgroundCommand {
         try BackgroundCommand(
             ProcessCluster.program("kvctl"),
-            [
-                "--endpoints", cluster.endpoints, "lease", "run", "--ttl", "\(ttl)", "--put",
-                "svc/a=here", "--put", "svc/b=there", "--", "sh", "-c", command,
+            flags + [
+                "--endpoints", cluster.endpoints, "lease", "run", "--ttl", "\(Self.ttlSeconds)",
+                "--put", "svc/a=here", "--put", "svc/b=there", "--", "sh", "-c", command,
             ], in: cluster.directory)
     }
 
@@ -40,7 +44,7 @@ struct KvctlLeaseTests {
         }
         let lease = try lease(cluster)
         let start = ContinuousClock.now
-        while ContinuousClock.now - start < .seconds(5) {
+        while ContinuousClock.now - start < Self.observation {
             #expect(try await client.count(prefix: "svc/") == 2)
             // Poll often enough to notice a gap between two renewals.
             try await Task.sleep(for: .milliseconds(200))
@@ -64,7 +68,8 @@ struct KvctlLeaseTests {
             (try? await cluster.connect()) != nil
         }
         let marker = cluster.directory.appendingPathComponent("started").path
-        let holder = try hold(cluster, "touch \(marker)")
+        let holder = try hold(
+            cluster, flags: ["--command-timeout=\(beyondHangLimitSeconds)s"], "touch \(marker)")
         let asked = ContinuousClock.now
         while ContinuousClock.now - asked < .seconds(1) {
             #expect(holder.isRunning)
@@ -72,7 +77,7 @@ struct KvctlLeaseTests {
             try await Task.sleep(for: .milliseconds(50))
         }
         holder.send(SIGINT)
-        #expect(try await holder.exitCode(limit: .seconds(2)) == 128 + SIGINT)
+        #expect(try await holder.exitCode() == 128 + SIGINT)
         #expect(!FileManager.default.fileExists(atPath: marker))
     }
 
@@ -80,11 +85,14 @@ struct KvctlLeaseTests {
     func lost() async throws {
         let cluster = try await ProcessCluster.started(size: 1)
         let client = try await cluster.connect()
-        let holder = try hold(cluster, "exec sleep 60")
+        let holder = try hold(cluster, "exec sleep 600")
         try await eventually("\(holder.errors)") { try await client.count(prefix: "svc/") == 2 }
         let first = try lease(cluster)
+        // Paused, the holder cannot write the keys again before they are counted.
+        holder.send(SIGSTOP)
         _ = try kvctl(cluster, "lease", "revoke", first)
         #expect(try await client.count(prefix: "svc/") == 0)
+        holder.send(SIGCONT)
         try await eventually("\(holder.errors)") { try await client.count(prefix: "svc/") == 2 }
         #expect(holder.errors.contains("lease \(first) was lost; granting a new one"))
         #expect(try lease(cluster) != first)
@@ -97,7 +105,7 @@ struct KvctlLeaseTests {
     func restart() async throws {
         let cluster = try await ProcessCluster.started(size: 1)
         let client = try await cluster.connect()
-        let holder = try hold(cluster, "exec sleep 60")
+        let holder = try hold(cluster, "exec sleep 600")
         try await eventually("\(holder.errors)") { try await client.count(prefix: "svc/") == 2 }
         await client.connection.close()
         cluster.kill9(0)
@@ -110,7 +118,7 @@ struct KvctlLeaseTests {
             holder.errors.components(separatedBy: "is active, TTL").count >= 3
         }
         let start = ContinuousClock.now
-        while ContinuousClock.now - start < .seconds(4) {
+        while ContinuousClock.now - start < Self.observation {
             #expect(try await again.count(prefix: "svc/") == 2)
             // Poll often enough to notice a gap between two renewals.
             try await Task.sleep(for: .milliseconds(200))
@@ -123,13 +131,14 @@ struct KvctlLeaseTests {
     func keepAlive() async throws {
         let cluster = try await ProcessCluster.started(size: 1)
         let client = try await cluster.connect()
-        let granted = try kvctl(cluster, "lease", "grant", "2")
+        let granted = try kvctl(cluster, "lease", "grant", "\(Self.ttlSeconds)")
         let lease = String(granted.split(separator: " ")[1])
         let keeper = try BackgroundCommand(
             ProcessCluster.program("kvctl"),
             ["--endpoints", cluster.endpoints, "lease", "keep-alive", lease], in: cluster.directory)
         try await eventually("\(keeper.errors)") {
-            keeper.output.components(separatedBy: "keepalived with TTL(2)").count > 5
+            keeper.output.components(separatedBy: "keepalived with TTL(\(Self.ttlSeconds))").count
+                > 5
         }
         #expect(try await client.leaseCount() == 1)
         _ = try kvctl(cluster, "lease", "revoke", lease)

@@ -73,11 +73,10 @@ struct KvctlLockTests {
         let cluster = try await ProcessCluster.started(size: 1)
         let store = try await cluster.connect()
         let told = cluster.directory.appendingPathComponent("told").path
-        let script = "trap 'touch \(told); exit' TERM; while true; do sleep 0.05; done"
-        let holder = try kvctl(cluster, "lock", "--ttl", "2", "job", "--", "sh", "-c", script)
-        try await eventually("the lock is acquired") {
-            try await store.all(prefix: "job/").count == 1
-        }
+        let script = "trap 'touch \(told); exit' TERM; echo up; while true; do sleep 0.05; done"
+        let holder = try kvctl(cluster, "lock", "--ttl", "5", "job", "--", "sh", "-c", script)
+        try await eventually("the command has set its trap") { holder.output.hasSuffix("up\n") }
+        #expect(try await store.all(prefix: "job/").count == 1)
         cluster.kill9(0)
         #expect(try await holder.exitCode() == 1)
         #expect(FileManager.default.fileExists(atPath: told))
@@ -123,7 +122,7 @@ struct KvctlLockTests {
         _ = try await store.put("data/key", "1")
         let blocked = try kvctl(cluster, "lock", "data")
         try await eventually("\(blocked.errors)") { blocked.errors.contains("has no lease") }
-        let patient = try kvctl(cluster, "lock", "job", "--timeout", "1m", "--", "echo", "ran")
+        let patient = try kvctl(cluster, "lock", "job", "--timeout", "1h", "--", "echo", "ran")
         try await eventually("it waits") { try await store.all(prefix: "job/").count == 2 }
         holder.send(SIGTERM)
         #expect(try await patient.exitCode() == 0 && patient.output == "ran\n")
@@ -136,17 +135,21 @@ struct KvctlLockTests {
         let listener = try kvctl(cluster, "elect", "boss", "--listen")
         let first = try kvctl(cluster, "elect", "boss", "ann")
         try await eventually("the first leads") { first.output.hasSuffix("\nann\n") }
-        let second = try kvctl(cluster, "elect", "boss", "bob", "--", "sh", "-c", "sleep 0.3")
+        try await eventually("the listener sees it") { listener.output.contains("\nann\n") }
+        let seen = cluster.directory.appendingPathComponent("seen").path
+        let script = "until test -e \(seen); do sleep 0.05; done"
+        let second = try kvctl(cluster, "elect", "boss", "bob", "--", "sh", "-c", script)
         try await eventually("the second waits") {
             try await store.all(prefix: "boss/").count == 2
         }
         first.send(SIGTERM)
         #expect(try await first.exitCode() == 0)
-        #expect(try await second.exitCode() == 0)
         try await eventually("\(listener.output)") {
             listener.output.split(separator: "\n").filter { !$0.hasPrefix("boss/") }
                 == ["ann", "bob"]
         }
+        try #require(FileManager.default.createFile(atPath: seen, contents: nil))
+        #expect(try await second.exitCode() == 0)
         listener.send(SIGTERM)
         _ = try await listener.exitCode()
     }
@@ -199,13 +202,13 @@ struct KvctlLockTests {
         let store = try await cluster.connect()
         let client = try cluster.makeClient()
         do {
-            try await client.withLock(Array("job".utf8), ttlSeconds: 2) { hold in
+            try await client.withLock(Array("job".utf8), ttlSeconds: 8) { hold in
                 var request = LeaseRevokeRequest()
                 request.id = hold.leaseID
                 var message: [UInt8] = []
                 request.encode(into: &message)
                 _ = try await store.call(.leaseRevoke, message)
-                try await Task.sleep(for: .seconds(60))
+                try await Task.sleep(for: hangLimit)
             }
             Issue.record("the work was not cancelled")
         } catch let error as LockLostError {

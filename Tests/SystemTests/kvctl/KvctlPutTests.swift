@@ -12,9 +12,9 @@ struct KvctlPutTests {
         #expect(
             try harness.kvctl("lease", "timetolive", String(lease), "--keys").output
                 .contains("[long]"))
-        let short = try harness.kvctl("put", "short", "1", "--ttl", "2")
+        let short = try harness.kvctl("put", "short", "1", "--ttl", "4")
         #expect(short.output == "OK\n" && short.errors.contains("kvctl lease keep-alive"))
-        try await eventually("the key expires", limit: .seconds(60)) {
+        try await eventually("the key expires") {
             try harness.kvctl("get", "short").code == 1
         }
         #expect(try harness.kvctl("get", "long").code == 0)

@@ -108,10 +108,10 @@ struct KvctlUserTests {
         #expect(result.output == "ok\n", "\(result.errors)")
     }
 
-    /// Doctor checks the disk's latency.
-    @Test("doctor passes as root when authentication is enabled", .alone)
+    /// Doctor checks the disk's latency, which must not depend on the machine's other load.
+    @Test("doctor passes as root when authentication is enabled", .alone(if: doctorDisk == nil))
     func doctor() async throws {
-        let cluster = try await ProcessCluster.started(size: 1)
+        let cluster = try await ProcessCluster.started(size: 1, in: doctorDisk)
         #expect(try kvctl(cluster, ["user", "add", "root:secret"]).code == 0)
         #expect(try kvctl(cluster, ["auth", "enable"]).code == 0)
         let result = try kvctl(cluster, ["doctor", "--user", "root:secret"])

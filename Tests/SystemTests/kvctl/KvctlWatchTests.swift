@@ -97,12 +97,12 @@ struct KvctlWatchTests {
         #expect(revisions == Array(revisions[0]...last))
     }
 
-    @Test("--debounce merges a burst of changes into one run", .alone)
+    @Test("--debounce merges a burst of changes into one run")
     func debounce() async throws {
         let cluster = try await ProcessCluster.started(size: 1)
         let client = try await cluster.connect()
         let watch = try watch(
-            cluster, ["--debounce", "700ms"],
+            cluster, ["--debounce", "3s"],
             script: #"echo "$ETCD_WATCH_REVISION $(wc -l)" >> "$LOG""#)
         try await eventually("\(watch.errors)") { lines(cluster).count == 1 }
         var last: Int64 = 0
@@ -204,7 +204,7 @@ struct KvctlWatchTests {
         try await client.compact(revision: last)
         // 2. Resume it. The next revision that it needs has been compacted.
         watch.send(SIGCONT)
-        try await eventually("\(lines(cluster)) \(watch.errors)", limit: .seconds(30)) {
+        try await eventually("\(lines(cluster)) \(watch.errors)") {
             lines(cluster).last == "\(last)"
         }
         #expect(watch.errors.contains("is compacted; reading the state again"))

@@ -18,7 +18,7 @@ struct RejectedClientTests {
                 let flags: [String] = [
                     "--env", file, "--endpoints", cluster.endpoints, "--user", "alice:secret",
                 ]
-                let program: [String] = words[0] == "run" ? ["--", "sleep", "100"] : []
+                let program: [String] = words[0] == "run" ? ["--", "sleep", "600"] : []
                 return try BackgroundCommand(
                     ProcessCluster.program("kvctl"), words + flags + program, in: cluster.directory)
             }

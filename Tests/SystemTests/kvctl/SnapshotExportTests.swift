@@ -15,7 +15,7 @@ struct SnapshotExportTests {
             set -o pipefail; cd "$DIR"
             post() { curl -fsS "http://$MARTLET_ENDPOINTS/v3/$1" -d "$2"; }
             {
-                until "$KVCTL" rules set port --exact 'integer 1..9'; do ((SECONDS < 30)); done
+                until "$KVCTL" rules set port --exact 'integer 1..9'; do ((SECONDS < \(hangLimitSeconds))); done
                 "$KVCTL" put port 1 --confirm-within 10m
                 post lease/grant '{"ID":7,"TTL":600}'
                 post memory/will '{"lease":7,"txn":{"success":[{"request_put":{"key":"YQ=="}}]}}'

@@ -19,7 +19,7 @@ struct TopTests {
         KVClient(
             KVClientConfiguration(
                 endpoints: [try Endpoint("127.0.0.1:\(cluster.clientPorts[position])")],
-                commandTimeout: .seconds(60), user: KVClientUser(name: user, password: "secret")))
+                commandTimeout: hangLimit, user: KVClientUser(name: user, password: "secret")))
     }
 
     @Test("shows each user's load on its member, to root only", .needs(.etcdctl))
@@ -32,7 +32,7 @@ struct TopTests {
 
         // One endpoint is enough to find all members.
         let login: String = "--user=root:secret"
-        let patience: String = "--command-timeout=60s"
+        let patience: String = "--command-timeout=\(hangLimitSeconds)s"
         let all = try cluster.control("top", login, patience, "-w", "json", on: 0)
         #expect(all.code == 0, "\(all.errors)")
         let rows: [Object] = try Self.report(all.output, "clients")
@@ -73,7 +73,7 @@ struct TopTests {
         let result = try run(
             PythonScript.interpreter,
             [PythonScript.path("page.py"), "\(cluster.clientPorts[0])", "shows_the_load_to_root"],
-            limitSeconds: 600)
+            limitSeconds: scriptLimitSeconds)
         #expect(result.output == "ok\n", "\(result.errors)")
     }
 }
