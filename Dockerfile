@@ -1,7 +1,6 @@
 # kvserver, kvctl and kvagent on Debian. See docs/guides/kubernetes.md.
 
 FROM docker.io/library/swift:6.3-bookworm AS build
-RUN apt-get update && apt-get install -y --no-install-recommends dpkg-dev python3
 WORKDIR /src
 COPY . .
 # The context has no .git: pass --build-arg MARTLET_COMMIT="$(Scripts/commit.sh)".
@@ -23,7 +22,7 @@ RUN --mount=type=bind,from=packages,target=/packages \
 
 # A crashing member keeps its ports until its backtrace is written, so addresses stay unresolved.
 # Busy polling would count against a CPU limit.
-ENV SWIFT_BACKTRACE=enable=yes,symbolicate=off,registers=none,color=no,swift-backtrace=/usr/lib/martlet/swift-backtrace \
+ENV SWIFT_BACKTRACE=enable=yes,symbolicate=off,registers=none,color=no \
     MARTLET_IDLE_POLL=0 \
     MARTLET_DATA_DIR=/var/lib/martlet/data \
     MARTLET_LISTEN_CLIENT_URLS=http://[::]:2379 \

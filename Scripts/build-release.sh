@@ -27,12 +27,12 @@ say() { printf '%s\n' "$*"; }
 # All that the result depends on, the compiler included.
 stamp() {
     { swiftc --version 2>&1
-      find Package.swift Sources Benchmarks/Load Scripts/build-release.sh -type f -print0 | sort -z |
+      find Package.swift Sources Benchmarks/Load Scripts/{build-release.sh,staging/linker-options.txt} -type f -print0 | sort -z |
           xargs -0 sha256sum; } | sha256sum
 }
 
 compile() {
-    swift build -c release "$@" >>"$log" 2>&1 ||
+    swift build -c release --build-system native "$@" >>"$log" 2>&1 ||
         { tail -n 20 "$log" >&2; say "the build failed; the full log is in $log" >&2; exit 1; }
 }
 
@@ -82,19 +82,17 @@ toolchain=$(Scripts/toolchain.sh)
 runtime=$(find "$toolchain/lib/clang" -name "libclang_rt.profile-$(uname -m).a" | head -n 1)
 [ -n "$runtime" ] || { say "this toolchain has no libclang_rt.profile, which writes profiles; use: swift build -c release" >&2; exit 1; }
 
-# Code that the training never ran is kept apart, and relocations are packed (needs glibc 2.36): an idle member uses 1 MB less memory.
-# Nothing loads these programs as libraries, so they export nothing and the linker can drop unused code.
-# The build ID connects a crash report to the debug symbols.
+# Code that the training never ran is kept apart, so that an idle member uses less memory.
 build_guided() {
     local programs=${1:-kvserver kvctl kvagent} program
     build guided "$programs" --static-swift-stdlib -Xswiftc -use-ld=lld \
-        -Xlinker -z -Xlinker keep-text-section-prefix -Xlinker -z -Xlinker pack-relative-relocs \
-        -Xlinker --no-export-dynamic -Xlinker --build-id=sha1 \
+        -Xlinker -z -Xlinker keep-text-section-prefix \
+        $(sed -n 's/^-/-Xlinker -/p' Scripts/staging/linker-options.txt) \
         -Xswiftc -Xfrontend -Xswiftc -ir-profile-use="$work/profile"
     for program in $programs; do install "$work/guided/release/$program" "$out"; done
     # What writes a crash's backtrace is looked for beside a program that has Swift's library in itself.
     cp "$toolchain/libexec/swift/linux/swift-backtrace-static" "$out/swift-backtrace"
-    say "built $programs in $out after $((SECONDS / 60)) minutes; install swift-backtrace from there beside them"
+    say "built $programs in $out after $((SECONDS / 60)) minutes; pass that directory to the --bin of install.sh or package.sh"
 }
 
 if [ "${1-}" = --incremental ]; then

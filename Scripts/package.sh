@@ -2,9 +2,9 @@
 # Makes a Debian package: kvserver, kvctl and kvagent with units, settings, manual pages and completions.
 # Prints its path. Beside it are martlet-dbgsym, with the debug symbols, and a CycloneDX SBOM.
 #   Scripts/package.sh [--bin DIR] [--out DIR]
-# --bin DIR   take the programs that are there instead of building them (Scripts/build-release.sh: over half an hour)
+# --bin DIR   take the programs that are there instead of building them, such as those of Scripts/build-release.sh
 # --out DIR   where the package is written (default: .build-release)
-# Needs dpkg-dev and python3.
+# It reuses the build of cluster.sh, whose symbols have function names but no line numbers.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -18,14 +18,15 @@ while [ $# -gt 0 ]; do
     *) echo "package.sh: $1 isn't known; see --help" >&2; exit 64 ;;
     esac
 done
-if [ -z "$bin" ]; then
-    Scripts/build-release.sh
-    bin=.build-release
-fi
+Scripts/require-linux.sh
+Scripts/install-packages.sh dpkg-shlibdeps=dpkg-dev >&2
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 root=$work/root
+Scripts/staging/stage.sh "$root/usr" "$bin" >&2
+bin=${bin:-.build/release}
+mv "$root"/usr/share/zsh/{site-functions,vendor-completions}
 # What somebody's umask forbids is allowed in a package.
 umask 022
 mkdir -p "$root/DEBIAN" "$out"
@@ -34,21 +35,17 @@ put() { install -D -m "${3:-644}" "$1" "$root/$2"; }
 
 # Debuggers find a program's symbols by its build ID or, without one, by its path.
 symbols=$work/symbols
-mkdir -p "$root/usr/bin" "$symbols/DEBIAN"
+mkdir -p "$symbols/DEBIAN"
 for program in kvserver kvctl kvagent; do
-    id=$(readelf --notes "$bin/$program" | sed -n 's/.*Build ID: //p')
+    id=$(readelf --notes "$root/usr/bin/$program" | sed -n 's/.*Build ID: //p')
     file=$symbols/usr/lib/debug/usr/bin/$program.debug
     if [ -n "$id" ]; then file=$symbols/usr/lib/debug/.build-id/${id:0:2}/${id:2}.debug; fi
     mkdir -p "${file%/*}"
-    objcopy --only-keep-debug "$bin/$program" "$file"
-    objcopy --strip-all --add-gnu-debuglink="$file" "$bin/$program" "$root/usr/bin/$program"
+    objcopy --only-keep-debug "$root/usr/bin/$program" "$file"
+    objcopy --strip-all --add-gnu-debuglink="$file" "$root/usr/bin/$program"
     chmod 644 "$file"
     chmod 755 "$root/usr/bin/$program"
 done
-if [ -e "$bin/swift-backtrace" ]; then
-    put "$bin/swift-backtrace" usr/lib/martlet/swift-backtrace 755
-    strip "$root/usr/lib/martlet/swift-backtrace"
-fi
 put Packaging/martlet.service usr/lib/systemd/system/martlet.service
 put Packaging/martlet.yaml etc/martlet/martlet.yaml
 for unit in martlet-backup.{service,timer}; do put "Packaging/$unit" "usr/lib/systemd/system/$unit"; done
@@ -65,30 +62,11 @@ for file in alerts.yml grafana-dashboard.json; do
     put "monitoring/$file" "usr/share/doc/martlet/monitoring/$file"
 done
 
-# Made by the programs themselves, so that they say what these programs do.
-for program in kvserver kvctl kvagent; do
-    for place in bash:usr/share/bash-completion/completions/$program \
-        zsh:usr/share/zsh/vendor-completions/_$program \
-        fish:usr/share/fish/vendor_completions.d/$program.fish; do
-        "$bin/$program" --generate-completion-script "${place%%:*}" >"$work/text"
-        put "$work/text" "${place#*:}"
-    done
-done
-"$bin/kvserver" --generate-documentation man | gzip -9n >"$work/text"
-put "$work/text" usr/share/man/man8/kvserver.8.gz
-for program in kvctl kvagent; do
-    "$bin/$program" --experimental-dump-help | python3 Scripts/manual-page.py | gzip -9n >"$work/text"
-    put "$work/text" usr/share/man/man1/$program.1.gz
-done
-
 # dpkg-shlibdeps knows which packages hold the libraries, and asks for a source package's control file.
 mkdir -p "$work/debian"
 printf 'Source: martlet\n\nPackage: martlet\nArchitecture: any\n' >"$work/debian/control"
-libraries=$(cd "$work" && dpkg-shlibdeps -O --ignore-missing-info root/usr/bin/* 2>"$work/warnings") ||
+libraries=$(cd "$work" && dpkg-shlibdeps -O root/usr/bin/* root/usr/lib/martlet/* 2>"$work/warnings") ||
     { cat "$work/warnings" >&2; exit 1; }
-
-# It does not know that packed relocations need glibc 2.36.
-if [[ $(readelf -d "$bin/kvserver") == *"(RELR)"* ]]; then libraries+=", libc6 (>= 2.36)"; fi
 
 version=$("$bin/kvserver" --version | cut -d ' ' -f 2)
 architecture=$(dpkg --print-architecture)
@@ -128,7 +106,7 @@ Priority: optional
 Installed-Size: $(du -sk --exclude=DEBIAN "$symbols" | cut -f 1)
 Depends: binutils, martlet (= $version)
 Description: debug symbols for martlet
- Resolves the addresses in crash reports to functions and source lines.
+ Resolves the addresses in crash reports to functions and, for a release build, source lines.
 TEXT
 dpkg-deb --root-owner-group -Zzstd --build "$symbols" "$out/martlet-dbgsym_${version}_$architecture.deb" >/dev/null
 

@@ -60,7 +60,10 @@ def resolve(report: str) -> None:
     shell("apt-get install -y --no-install-recommends /packages/martlet-dbgsym_*.deb")
     (root / "crash.log").write_text(report)
     resolved = shell(example("troubleshooting.md", "symbolize"))
-    assert re.search(r"SelectableEventLoop\S* at \S+/SelectableEventLoop.swift:[1-9]", resolved), resolved
+    # Only the programs of build-release.sh have line tables.
+    sections = run("readelf", "--sections", *root.glob("usr/lib/debug/.build-id/*/*"))
+    line = r"\S+/SelectableEventLoop.swift:[1-9]" if ".debug_line" in sections else ""
+    assert re.search(rf"SelectableEventLoop\S* at {line}", resolved), resolved
     other_build = re.sub(r" [0-9a-f]{40} ", " " + "0" * 40 + " ", report)
     result = subprocess.run([*INSIDE, "martlet-symbolize"], input=other_build, capture_output=True, text=True)
     assert result.returncode == 1 and "from the same build" in result.stderr, result

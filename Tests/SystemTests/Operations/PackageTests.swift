@@ -22,7 +22,7 @@ struct PackageTests {
         let programs = ProcessCluster.program("kvserver").deletingLastPathComponent().path
         let made = try run(
             Self.root.appendingPathComponent("Scripts/package.sh").path,
-            ["--bin", programs, "--out", unpacked.folder.path], limitSeconds: 300)
+            ["--bin", programs, "--out", unpacked.folder.path], limitSeconds: scriptLimitSeconds)
         try #require(made.code == 0, "\(made)")
         unpacked.package = made.output.trimmingCharacters(in: .whitespacesAndNewlines)
         let extracted = try run("dpkg-deb", ["-x", unpacked.package, unpacked.path("")])
@@ -155,13 +155,14 @@ struct PackageTests {
         )
         #expect(bill.matches(of: #/pkg:github/google/boringssl@[0-9a-f]{40}/#).count == 2)
 
+        #expect(access(unpacked.path("usr/lib/martlet/swift-backtrace"), X_OK) == 0)
+
         // One import of Foundation, here or in a dependency, adds 40 MB of ICU data to a program.
         for program in ["kvserver", "kvctl", "kvagent"] {
-            let libraries: String = try run("readelf", ["-d", unpacked.path("usr/bin/" + program)])
-                .output
-            #expect(
-                libraries.contains("libc.so") && !libraries.contains("libFoundation.so"),
-                "\(program)")
+            let path: String = unpacked.path("usr/bin/" + program)
+            let libraries: String = try run("readelf", ["-d", path]).output
+            #expect(libraries.contains("libc.so") && !libraries.contains("libswift"), "\(program)")
+            #expect(try run("grep", ["-q", "icudt", path]).code == 1, "\(program)")
         }
     }
 }

@@ -1,0 +1,24 @@
+import Foundation
+import ProcessSupport
+import TestSupport
+import Testing
+
+@Suite("The scripts that build, start and install the programs", .needs(.python3), .serialized)
+struct SetupScriptTests {
+    private let scripts = Repository.url("Scripts").path
+
+    @Test("installed programs need no Swift, and can be upgraded and removed")
+    func installation() throws {
+        try PythonScript.check("setup/installation.py", [scripts, PythonScript.programs])
+    }
+
+    @Test("cluster.sh remembers the base port that it advises")
+    func ports() throws {
+        let port = try Ports.consecutive(40).lowerBound
+        try PythonScript.check(
+            "setup/cluster_ports.py", [scripts, PythonScript.programs, "\(port)"])
+    }
+
+    @Test("SwiftPM runs only if a source or a program has changed")
+    func rebuilds() throws { try PythonScript.check("setup/rebuilds.py", [scripts]) }
+}
