@@ -17,11 +17,11 @@ from . import DrillError, Skipped, Unavailable, clients, report, rolling, sites,
 from .cluster import Cluster, Server
 from .faults import FAULTS, LAYOUT
 from .gateway import RequestFailed
+from .limits import HANG_SECONDS, LIMITS
 from .runner import UNAVAILABLE, Result, Runner
 from .system import PreciseSelector
 
 BROKEN, CANNOT_RUN, USAGE, INTERRUPTED = 1, 2, 64, 130
-TIME_LIMIT_SECONDS = 290
 MAX_FAULT_SECONDS = 12
 # The function, its default number of repetitions, and its description.
 MEASUREMENTS = {
@@ -53,6 +53,9 @@ def parse() -> argparse.Namespace:
     parser.add_argument(
         "--seconds", type=float, metavar="N",
         help="how long each fault lasts (default: 6); in client drills, the time to react (default: 5)")
+    parser.add_argument(
+        "--patient", action="store_true",
+        help=f"for slow machines: allow {HANG_SECONDS:g} s for each request, recovery and client's reaction")
     parser.add_argument("--repeat", type=int, metavar="N", help="repetitions of a measurement (default: 32, 5, 20)")
     parser.add_argument("--dir", type=Path, help="results go to DIR/drills (default: .martlet)")
     parser.add_argument("--bin", type=Path, metavar="DIR", help="use the programs there (default: build them)")
@@ -66,8 +69,8 @@ def parse() -> argparse.Namespace:
     if options.client_drills and not all(name.startswith("clients") for name in options.names):
         parser.error("client drills use another cluster; run them without the other names")
     if MEASUREMENTS.keys() & options.names:
-        if len(options.names) > 1 or options.etcd or options.seconds is not None:
-            parser.error("a measurement runs alone, without other names, --etcd or --seconds")
+        if len(options.names) > 1 or options.etcd or options.patient or options.seconds is not None:
+            parser.error("a measurement runs alone, without other names, --etcd, --patient or --seconds")
     elif options.repeat is not None:
         parser.error(f"--repeat applies only to {', '.join(MEASUREMENTS)}")
     if options.seconds is not None and not 0 < options.seconds <= MAX_FAULT_SECONDS:
@@ -102,9 +105,9 @@ async def drill(server: Server, title: str, directory: Path, options: argparse.N
     cluster = Cluster(server, directory, LAYOUT)
     try:
         await asyncio.wait_for(
-            run_faults(cluster, options.names, options.seconds or 6, results, skipped), TIME_LIMIT_SECONDS)
+            run_faults(cluster, options.names, options.seconds or 6, results, skipped), LIMITS.total_seconds)
     except (asyncio.TimeoutError, DrillError) as error:
-        cause = str(error) or f"the drills did not end in {TIME_LIMIT_SECONDS} s; run fewer, or on an idle machine"
+        cause = str(error) or f"the drills did not end in {LIMITS.total_seconds} s; run fewer, or add --patient"
         if not any(result.is_broken for result in results):
             raise DrillError(cause) from error
         print(f"cluster.sh drill: {cause}", file=sys.stderr)
@@ -151,7 +154,7 @@ async def run(options: argparse.Namespace) -> int:
         try:
             held = await clients.run(
                 server, directory, options.client_drills, options.bin.absolute(), Path(etcdctl) if etcdctl else None,
-                options.seconds or clients.GOAL_SECONDS)
+                options.seconds or (HANG_SECONDS if options.patient else clients.GOAL_SECONDS))
         except (Unavailable, RequestFailed) as error:
             raise DrillError(f"the drill could not run: {error}; see the logs in {directory}") from error
     else:
@@ -165,6 +168,8 @@ def main() -> int:
     options = parse()
     if options.check_arguments:
         return 0
+    if options.patient:
+        LIMITS.make_patient()
     # Each request to a stalled member holds a connection.
     _, limit = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(limit, 65_536), limit))

@@ -12,6 +12,7 @@ from typing import Literal
 from . import DrillError, Skipped, report
 from .cluster import Cluster, Member, Placement, Server
 from .gateway import RequestFailed
+from .limits import LIMITS
 from .programs import Check, Programs
 from .syncs import SyncGate
 
@@ -19,7 +20,7 @@ GOAL_SECONDS = 5.0
 # A client that misses the limit is observed for this much longer.
 OVERTIME_SECONDS = 5.0
 POLL_SECONDS = 0.05
-# The backlog takes 24 s over the slow link, which outlasts every observation.
+# The backlog takes at least 24 s over the slow link.
 LINK_BYTES_PER_SECOND, BACKLOG_PUTS, BACKLOG_VALUE = 128 << 10, 96, "x" * (32 << 10)
 
 
@@ -60,18 +61,21 @@ class Outcome:
         return late + [name for name, is_ok in self.commands.items() if not is_ok]
 
 
-async def _inject(drill: Drill, cluster: Cluster, victim: Member, gate: SyncGate | None) -> None:
+async def _inject(drill: Drill, cluster: Cluster, victim: Member, gate: SyncGate | None, limit: float) -> None:
+    puts = BACKLOG_PUTS
     if gate:
         gate.is_hung = True
     elif drill.fault == "link":
         cluster.network.bytes_per_second[victim.name] = LINK_BYTES_PER_SECOND
+        # The backlog must outlast the observation, or a client that stays would pass.
+        puts = max(puts, int((limit + 2 * OVERTIME_SECONDS) * LINK_BYTES_PER_SECOND / len(BACKLOG_VALUE)))
     elif drill.fault == "freeze":
         victim.send(signal.SIGSTOP)
     else:
         cluster.network.partition([victim.name], cluster.names_except([victim]))
     if drill.fault in ("disk", "link"):
         # A member can apply a few entries that its disk lacks.
-        for _ in range(BACKLOG_PUTS):
+        for _ in range(puts):
             await cluster.members[0].client.put("drill/backlog", BACKLOG_VALUE)
 
 
@@ -89,15 +93,21 @@ async def _measure(drill: Drill, cluster: Cluster, ours: Path, etcdctl: Path | N
     victim = leader if drill.strikes_leader else cluster.members[-1]
     gate = SyncGate(cluster.resources) if drill.fault == "disk" else None
     victim.before_exec = gate.attach if gate else None
+    if LIMITS.is_patient and not drill.covers("etcdctl"):
+        # It would use up the whole limit, and has no part in the verdict.
+        etcdctl = None
     async with cluster.running():
         await cluster.move_leader(leader)
         programs = Programs(cluster, victim, ours, etcdctl)
         await programs.start()
         start = time.monotonic()
-        await _inject(drill, cluster, victim, gate)
+        await _inject(drill, cluster, victim, gate, limit)
         await programs.change()
         times = asyncio.gather(*(_time(check, start, limit) for check in programs.checks.values()))
         await asyncio.sleep(start + GOAL_SECONDS - time.monotonic())
+        if LIMITS.is_patient:
+            # Once the clients have left, the member has noticed its fault.
+            await times
         commands = await programs.run_commands()
         return Outcome(dict(zip(programs.checks, await times, strict=True)), commands)
 
@@ -124,7 +134,7 @@ async def run(
         raise DrillError("every selected drill was skipped; choose another")
     columns = [outcome.cells(limit) for outcome in outcomes.values()]
     rows = [["client", *(name.removeprefix("clients-") for name in outcomes)]]
-    rows += [[client, *(column[client] for column in columns)] for client in columns[0]]
+    rows += [[client, *(column.get(client, "-") for column in columns)] for client in max(columns, key=len)]
     print(f"\n{report.table(rows)}\n")
     document = {name: vars(outcome) for name, outcome in outcomes.items()}
     (directory / "results.json").write_text(json.dumps(document, indent=2) + "\n")

@@ -14,11 +14,11 @@ from typing import TypeVar
 
 from . import DrillError, Unavailable
 from .gateway import Gateway, RequestFailed
+from .limits import LIMITS
 from .network import Network
 from .system import connection_owner, reserve_port, spawn
 
 T = TypeVar("T")
-WAIT_SECONDS = 30.0
 POLL_SECONDS = 0.02
 
 
@@ -31,7 +31,7 @@ class Server:
         try:
             with spawn([str(self.program), "--version"], subprocess.PIPE) as process:
                 try:
-                    lines = process.communicate(timeout=WAIT_SECONDS)[0].decode(errors="replace").splitlines()
+                    lines = process.communicate(timeout=LIMITS.wait_seconds)[0].decode(errors="replace").splitlines()
                 finally:
                     process.kill()
             if process.returncode == 0 and lines:
@@ -82,7 +82,7 @@ class Member:
 
 async def eventually(what: str, attempt: Callable[[], Awaitable[T | None]]) -> T:
     """The first result that is not None. Failed requests are retried."""
-    deadline, cause = time.monotonic() + WAIT_SECONDS, ""
+    deadline, cause = time.monotonic() + LIMITS.wait_seconds, ""
     while time.monotonic() < deadline:
         try:
             if (result := await attempt()) is not None:
@@ -90,7 +90,7 @@ async def eventually(what: str, attempt: Callable[[], Awaitable[T | None]]) -> T
         except RequestFailed as error:
             cause = f" ({error})"
         await asyncio.sleep(POLL_SECONDS)
-    raise Unavailable(f"waited {WAIT_SECONDS:.0f} s for {what}{cause}")
+    raise Unavailable(f"waited {LIMITS.wait_seconds:.0f} s for {what}{cause}")
 
 
 class Cluster:

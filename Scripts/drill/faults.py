@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import itertools
 import shutil
 import signal
 import sys
@@ -11,7 +12,8 @@ from pathlib import Path
 from . import DrillError, Unavailable, fleet
 from .cluster import Cluster, Member, Placement
 from .disk import SmallDisk
-from .gateway import REQUEST_TIMEOUT_SECONDS, RequestFailed, encode, revision_of
+from .gateway import RequestFailed, encode, revision_of
+from .limits import LIMITS
 from .syncs import SyncGate
 from .system import spawn
 
@@ -131,7 +133,7 @@ class DiskHung(Fault):
     }
     BALLAST_INTERVAL_SECONDS = 0.03
     MAX_BALLAST_ENTRIES = 200
-    PROBES = 2
+    PROBES, PROBE_SECONDS = 2, 3
 
     async def prepare(self) -> None:
         self._gate = SyncGate(self.cluster.resources)
@@ -152,8 +154,9 @@ class DiskHung(Fault):
             await asyncio.sleep(due - time.monotonic())
 
     async def outage(self) -> str | None:
-        for member in self.cluster.members[-self.PROBES:]:
-            due = time.monotonic() + REQUEST_TIMEOUT_SECONDS
+        probes = int(LIMITS.wait_seconds / self.PROBE_SECONDS) if LIMITS.is_patient else self.PROBES
+        for member in itertools.islice(itertools.cycle(self.cluster.members[-self.PROBES:]), probes):
+            due = time.monotonic() + self.PROBE_SECONDS
             try:
                 await member.client.put("drill/ready", "")
                 return None

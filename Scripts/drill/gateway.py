@@ -6,10 +6,11 @@ import json
 from collections.abc import AsyncGenerator
 from typing import Any
 
+from .limits import LIMITS
+
 Json = dict[str, Any]
 Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
-REQUEST_TIMEOUT_SECONDS = 3.0
 MAX_IDLE_CONNECTIONS = 8
 TRANSPORT_ERRORS = (OSError, EOFError, ValueError, asyncio.TimeoutError)
 
@@ -69,9 +70,9 @@ class Gateway:
         while self._idle:
             self._idle.pop()[1].close()
 
-    async def call(self, path: str, request: Json, timeout: float = REQUEST_TIMEOUT_SECONDS) -> Json:
+    async def call(self, path: str, request: Json, timeout: float | None = None) -> Json:
         try:
-            return _message(await asyncio.wait_for(self._exchange(path, request), timeout))
+            return _message(await asyncio.wait_for(self._exchange(path, request), timeout or LIMITS.request_seconds))
         except TRANSPORT_ERRORS as error:
             raise RequestFailed(str(error) or "no response") from error
 
@@ -117,5 +118,6 @@ class Gateway:
         return decode(pairs[0].get("value", "")) if pairs else None, revision_of(response)
 
     async def contents(self, prefix: str, serializable: bool = False) -> dict[str, str]:
-        response = await self.call("kv/range", prefix_range(prefix) | {"serializable": serializable}, timeout=10)
+        request = prefix_range(prefix) | {"serializable": serializable}
+        response = await self.call("kv/range", request, LIMITS.listing_seconds)
         return {decode(pair["key"]): decode(pair.get("value", "")) for pair in response.get("kvs", [])}

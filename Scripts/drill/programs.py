@@ -9,6 +9,7 @@ from pathlib import Path
 
 from .cluster import POLL_SECONDS, Cluster, Member, eventually
 from .gateway import prefix_range
+from .limits import HANG_SECONDS, LIMITS
 from .system import reserve_port, spawn
 
 Check = Callable[[], Awaitable[bool]]
@@ -119,7 +120,7 @@ class Programs:
             "kvctl watch", self._kvctl, every, "watch", PREFIX, "--prefix", "--as=reporter", "--", "cat")
         await _until("the first report", self._has_reported)
         self.checks["kvctl watch, next write"] = self._has_reported
-        await self._queue("kvctl lock", self._kvctl, every, "lock", "--ttl=60s")
+        await self._queue("kvctl lock", self._kvctl, every, "lock", "--ttl=600s")
         self.checks["kvctl lock, next write"] = self._has_keys("kvctl lock/", 0)
         self.checks["kvagent"], _ = await self._agent("kvagent", every)
         await self._subscribe("lone kvctl run warns", self._kvctl, lone, *run, sign="keeps its values")
@@ -132,7 +133,7 @@ class Programs:
         late = {reserve_port(self._cluster.resources): port for port in self._ports[1:]}
         endpoints = _endpoints([self._ports[0], *late])
         await self._subscribe("etcdctl watch", etcdctl, endpoints, "watch", KEY, "--rev=1")
-        await self._queue("etcdctl lock", etcdctl, endpoints, "lock", "--ttl=60")
+        await self._queue("etcdctl lock", etcdctl, endpoints, "lock", "--ttl=600")
         connections: list[asyncio.StreamWriter] = []
 
         async def forward(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -157,18 +158,20 @@ class Programs:
 
     async def run_commands(self) -> dict[str, bool]:
         """Whether commands succeed that start during the fault."""
-        every = _endpoints(self._ports)
+        flags = [_endpoints(self._ports)]
+        if LIMITS.is_patient:
+            flags += [f"--{kind}-timeout={HANG_SECONDS:g}s" for kind in ("dial", "command")]
 
         async def back_up() -> bool:
             file = self._cluster.directory / "data/backup"
             return (
-                await self._run("save", self._kvctl, every, "snapshot", "save", file)
+                await self._run("save", self._kvctl, *flags, "snapshot", "save", file)
                 and await self._run("status", self._kvctl, "snapshot", "status", file, "-w", "json")
                 and int(json.loads(self._log("status").read_text())["revision"]) >= self._revision)
 
         async def put(name: str, program: Path) -> bool:
             # Several, because etcdctl chooses its member by chance.
-            runs = [self._run(f"{name} put {number}", program, every, "put", "k", "v") for number in range(12)]
+            runs = [self._run(f"{name} put {number}", program, *flags, "put", "k", "v") for number in range(12)]
             return all(await asyncio.gather(*runs))
 
         commands = {"kvctl put": put("kvctl", self._kvctl), "kvctl snapshot save": back_up()}

@@ -15,10 +15,13 @@ from drill import Skipped, Unavailable, checks, cluster, report, timeline
 from drill.disk import SmallDisk
 from drill.faults import DiskHung
 from drill.history import Event, History, Lease, Read, Write
+from drill.limits import LIMITS
 from drill.network import Network
 from drill.runner import LOST, Result
 from drill.syncs import SyncGate
 from drill.system import connection_owner, reserve_port, spawn
+from harness import HANG_SECONDS
+from harness.processes import wait_for
 
 FIRST = Write("n1", "a", "1", 0, 1, 2)
 SECOND = Write("n1", "b", "2", 2, 3, 3)
@@ -99,7 +102,7 @@ class Recovery(unittest.IsolatedAsyncioTestCase):
         scratch = cluster.Cluster(cluster.Server(Path("/bin/false"), False), self.directory, [cluster.Placement("a")])
         self.enterContext(scratch.resources)
         self.addCleanup(scratch.network.close)
-        with mock.patch.object(cluster, "WAIT_SECONDS", 0.1), self.assertRaisesRegex(Unavailable, "n1 to serve"):
+        with mock.patch.object(LIMITS, "wait_seconds", 0.1), self.assertRaisesRegex(Unavailable, "n1 to serve"):
             await scratch.serving(scratch.members)
         await scratch.start(scratch.members[0])
         with self.assertRaisesRegex(Unavailable, "n1 exited by itself"):
@@ -109,7 +112,7 @@ class Recovery(unittest.IsolatedAsyncioTestCase):
         layout = [cluster.Placement("a")] * 3
         scratch = cluster.Cluster(cluster.Server(Path("/bin/false"), False), self.directory, layout)
         self.enterContext(scratch.resources)
-        with mock.patch("drill.faults.REQUEST_TIMEOUT_SECONDS", 0):
+        with mock.patch.object(DiskHung, "PROBE_SECONDS", 0):
             self.assertIn("accept no write", await DiskHung(scratch).outage())
 
     def test_a_hung_disk_holds_syncs_until_it_returns(self):
@@ -121,9 +124,10 @@ class Recovery(unittest.IsolatedAsyncioTestCase):
         gate.is_hung = True
         child = stack.enter_context(spawn(["sync", str(self.directory)], subprocess.DEVNULL, gate.attach))
         stack.callback(child.kill)
+        self.assertTrue(wait_for(lambda: gate.held_count))
         self.assertRaises(subprocess.TimeoutExpired, child.wait, 0.5)
         gate.is_hung = False
-        self.assertEqual(child.wait(30), 0)
+        self.assertEqual(child.wait(HANG_SECONDS), 0)
 
     def test_a_full_disk_is_skipped_without_unshare(self):
         with mock.patch.dict(os.environ, PATH=str(self.directory)), contextlib.ExitStack() as stack:
