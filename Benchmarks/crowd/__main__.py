@@ -17,7 +17,7 @@ from typing import NoReturn
 
 from compare import clusters
 
-from . import fleet, growth, report, seeds, trial
+from . import fleet, growth, patience, report, seeds, trial
 from .crowds import CROWDS, Crowd
 from .generated import Generated
 
@@ -55,7 +55,8 @@ def parse() -> argparse.Namespace:
         "--growth", nargs="*", choices=[*(state.name for state in growth.STATES), growth.TOGETHER], metavar="STATE",
         help=f"the cost per request with N and 10 N of each state instead, on Martlet; `{growth.TOGETHER}` is quicker")
     parser.add_argument(
-        "--ignore-latency", action="store_true", help="with --seeds, --fleet or --growth: check no times")
+        "--ignore-latency", action="store_true",
+        help="with --seeds, --fleet or --growth: check no times, and lengthen the election timeout and TTLs")
     parser.add_argument("--system", choices=["martlet", "etcd"], help="only this system")
     parser.add_argument("--scale", type=float, default=1, metavar="N", help="N times as many clients in each crowd")
     parser.add_argument("--seconds", type=float, default=6, metavar="N", help="the duration of a crowd (default: 6)")
@@ -109,6 +110,9 @@ def make_clusters(options: argparse.Namespace, folder: Path) -> list[clusters.Cl
         make(programs, folder, options.base_port)
         for system, make in (("martlet", clusters.martlet), ("etcd", clusters.etcd))
         if options.system in (None, system)]
+    if options.ignore_latency:
+        for member in (member for cluster in made for member in cluster.members):
+            member.argv += patience.MEMBER_FLAGS
     # The crowds must never reach a server that somebody else started.
     for port in (member.client_port + offset for member in made[0].members for offset in (0, 1)):
         try:

@@ -46,6 +46,8 @@ class Crowd:
     is_martlet_only = False
     is_thorough: bool = False
     """Whether the modest client also uses larger values, and the crowd stays until that client has finished."""
+    is_timed: bool = True
+    """False with --ignore-latency."""
     token: bytes = b""
     """Root's, if the crowd needs authentication."""
     killed: str | None = None

@@ -8,6 +8,7 @@ import signal
 import subprocess
 import sys
 import time
+from collections.abc import Callable
 from dataclasses import asdict
 
 from compare.clusters import Cluster, Member
@@ -15,6 +16,7 @@ from compare.clusters import Cluster, Member
 from . import fleet_clients, protobuf, report, trial
 from .crowds import Crowd, login
 from .fleet_clients import CHANGE, CONFIGURATION, INSTANCES, PREFIX, Plan, Progress
+from .patience import SLOWDOWN
 from .protobuf import PUT, RANGE, Message, encode
 from .rpc import Connection
 
@@ -28,6 +30,7 @@ RUNS: dict[str, str] = {
 }
 RECOVERY_SECONDS, FROZEN_SECONDS, SURGE_SECONDS, SURGE_REPETITIONS = 10, 3, 15, 100
 CHANGE_SECONDS: float = 3
+POLL_SECONDS: float = 0.1
 MAX_CHANGE_SECONDS, MAX_CORES = 0.25, 0.5
 COLUMNS: list[str] = [
     "Run", "System", "Leases lost", "Slowest change", "Put p99", "Cores", "Peak RSS", "Reconnections", "Missed goals"]
@@ -39,12 +42,16 @@ class Fleet(Crowd):
     name: str = "fleet"
     usual_clients: int = 10_000
 
-    def __init__(self, cluster: Cluster, kind: str, scale: float, leases: int, seconds: float) -> None:
+    def __init__(self, cluster: Cluster, kind: str, scale: float, leases: int, seconds: float, is_timed: bool) -> None:
         super().__init__(0, scale)
         self.needs_authentication = kind == "auth"
+        self.is_timed = is_timed
+        self._slowdown: int = 1 if is_timed else SLOWDOWN
         self._cluster, self._kind, self._seconds = cluster, kind, seconds
         users: list[str] = [f"user-{number}" for number in range(10) if self.needs_authentication]
-        self._plan: Plan = Plan([member.client_port for member in cluster.members], self.clients, leases, users)
+        self._plan: Plan = Plan(
+            [member.client_port for member in cluster.members], self.clients, leases, users,
+            self._slowdown * fleet_clients.TTL_SECONDS)
         self._process: subprocess.Popen[str] | None = None
         self.lost = self.change_seconds = self.cores = math.inf
         self.reconnections: int = 0
@@ -70,7 +77,11 @@ class Fleet(Crowd):
             await asyncio.to_thread(self._read)
             await asyncio.sleep(fleet_clients.RENEWAL_SECONDS)
             await asyncio.to_thread(self._disturb)
-            await asyncio.sleep(RECOVERY_SECONDS)
+            if self.is_timed or self._kind == "surge":
+                await asyncio.sleep(RECOVERY_SECONDS)
+            else:
+                disturbed: float = time.monotonic()
+                await self._until(lambda progress: progress.renewed_at > disturbed)
         except BaseException:
             self.stop()
             raise
@@ -86,13 +97,18 @@ class Fleet(Crowd):
         print(repetitions, file=self._process.stdin, flush=True)
         return Progress(**json.loads(self._read()))
 
+    async def _until(self, condition: Callable[[Progress], bool]) -> None:
+        """The trial limits the wait."""
+        while not condition(self._ask()):
+            await asyncio.sleep(POLL_SECONDS)
+
     def _disturb(self) -> None:
         assert self._leader.process
         if self._kind == "killed":
             self._leader.end(signal.SIGKILL)  # type: ignore[no-untyped-call]
         elif self._kind == "frozen":
             self._leader.process.send_signal(signal.SIGSTOP)
-            time.sleep(FROZEN_SECONDS)
+            time.sleep(self._slowdown * FROZEN_SECONDS)
             self._leader.process.send_signal(signal.SIGCONT)
         elif self._kind == "restart":
             for member in self._cluster.members:
@@ -106,16 +122,22 @@ class Fleet(Crowd):
     async def run(self) -> None:
         start, cpu = time.monotonic(), self._cluster.cpu_seconds
         sent: dict[str, float] = {}
+
+        def has_spread(progress: Progress) -> bool:
+            return [count for count, _ in progress.changes.values()] == [self.clients] * len(sent)
+
         with contextlib.suppress(OSError), contextlib.closing(await Connection.open(self.port, self.token)) as admin:
-            while time.monotonic() < start + self._seconds:
+            while not sent or time.monotonic() < start + self._seconds:
                 number: str = f"{len(sent):08}"
                 sent[number] = time.monotonic()
                 await admin.call(PUT, protobuf.put(CONFIGURATION, CHANGE + number.encode()))
                 await asyncio.sleep(min(CHANGE_SECONDS, self._seconds))
             self.cores = (self._cluster.cpu_seconds - cpu) / (time.monotonic() - start)
+            if not self.is_timed:
+                await self._until(has_spread)
             progress: Progress = self._ask()
             self.reconnections = progress.reconnections
-            if [count for count, _ in progress.changes.values()] == [self.clients] * len(sent):
+            if has_spread(progress):
                 self.change_seconds = max(last - sent[number] for number, (_, last) in progress.changes.items())
             counted: bytes = await admin.call(RANGE, protobuf.whole_prefix(INSTANCES) + encode({9: 1}))
             self.lost = self.clients * self._plan.leases - Message(counted).number(4)
@@ -125,12 +147,12 @@ class Fleet(Crowd):
             self._process.kill()
             self._process.wait()
 
-    def missed(self, result: trial.Result, checks_latency: bool) -> list[str]:
+    def missed(self, result: trial.Result) -> list[str]:
         is_missed: dict[str, bool] = {
             "leases": self.lost > 0 and self._kind != "surge" or result.client.leases_lost > 0,
-            "change": self.change_seconds >= (MAX_CHANGE_SECONDS if checks_latency else math.inf),
-            "put p99": checks_latency and result.client.put_p99_seconds > report.MAX_PUT_SECONDS,
-            "cores": checks_latency and self.cores > MAX_CORES,
+            "change": self.change_seconds >= (MAX_CHANGE_SECONDS if self.is_timed else math.inf),
+            "put p99": self.is_timed and result.client.put_p99_seconds > report.MAX_PUT_SECONDS,
+            "cores": self.is_timed and self.cores > MAX_CORES,
             "failures": result.client.failures > 0,
             result.incident or "": bool(result.incident),
         }
@@ -148,10 +170,10 @@ def run(
         for member in cluster.members:
             member.argv += ["--bcrypt-cost", "4"]
         for kind in kinds:
-            fleet: Fleet = Fleet(cluster, kind, scale, leases, seconds)
+            fleet: Fleet = Fleet(cluster, kind, scale, leases, seconds, checks_latency)
             try:
                 result: trial.Result = trial.run(cluster, fleet.place, seconds)
-                missed: list[str] = fleet.missed(result, checks_latency)
+                missed: list[str] = fleet.missed(result)
                 cells: list[str] = [
                     f"{fleet.lost:,}", report.latency(fleet.change_seconds),
                     report.latency(result.client.put_p99_seconds), f"{fleet.cores:.2f}",

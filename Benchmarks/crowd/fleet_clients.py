@@ -45,6 +45,8 @@ class Plan:
     leases: int
     users: list[str]
     """Empty without authentication."""
+    ttl_seconds: int
+    """Leases are renewed as often as with `TTL_SECONDS`, so that the load is the same."""
 
 
 @dataclass
@@ -52,6 +54,8 @@ class Progress:
     changes: dict[str, list[float]] = field(default_factory=dict)
     """For each change: how many clients have it, and when the last of them got it."""
     reconnections: int = 0
+    renewed_at: float = 0
+    """Every client has had a renewal acknowledged since then."""
 
 
 class Client:
@@ -60,12 +64,12 @@ class Client:
         self._number: int = number
         self._leases: range = range(FIRST_LEASE + number * fleet.plan.leases, 1 << 62)[:fleet.plan.leases]
         self._renewals: bytes = b"".join(rpc.framed(encode({1: lease})) for lease in self._leases)
-        self._renewed: bytes = encode({2: self._leases[-1], 3: TTL_SECONDS})
+        self._renewed: bytes = encode({2: self._leases[-1], 3: fleet.plan.ttl_seconds})
         self._member: int = number
         self._link: socket.socket | None = None
         self._last_watched: bytes = b""
         self._change: bytes = b""
-        self._renewed_at: float | None = None
+        self.renewed_at: float | None = None
         self._due: float = 0
 
     def _connect(self) -> None:
@@ -98,18 +102,18 @@ class Client:
             self._token = Message(self._response[rpc.MESSAGE_HEADER.size:]).string(2)
             if not self._token:
                 raise rpc.CallFailed
-        if self._renewed_at is None:
+        if self.renewed_at is None:
             for lease in self._leases:
-                self._start("Lease/LeaseGrant", encode({1: TTL_SECONDS, 2: lease}))
+                self._start("Lease/LeaseGrant", encode({1: self._fleet.plan.ttl_seconds, 2: lease}))
             yield
             self._start(TXN, b"".join(
                 protobuf.then_put(INSTANCES + b"%x" % lease, b"10.0.0.1:8080", lease) for lease in self._leases))
             yield
             if not self._response:
                 raise rpc.CallFailed
-            self._renewed_at = time.monotonic()
+            self.renewed_at = time.monotonic()
             # Real clients have started at different times.
-            self._due = self._renewed_at + random.uniform(0, RENEWAL_SECONDS)
+            self._due = self.renewed_at + random.uniform(0, RENEWAL_SECONDS)
             self._fleet.registered()
         seen: int = Message(self._last_watched[5:5 + int.from_bytes(self._last_watched[1:5])]).revision
         self._watch = self._start(WATCH, encode({1: encode({1: CONFIGURATION, 3: seen and seen + 1})}), False)
@@ -121,7 +125,7 @@ class Client:
         try:
             if not self._link:
                 self._connect()
-            if self._keep_alive > 0 and self._due <= now < (self._renewed_at or 0) + TTL_SECONDS:
+            if self._keep_alive > 0 and self._due <= now < (self.renewed_at or 0) + self._fleet.plan.ttl_seconds:
                 room: int = min(self._window, self._stream_window, rpc.MAX_FRAME_BYTES) // len(self._renewals)
                 if data := self._renewals * min(room, self._fleet.repetitions):
                     self._window -= len(data)
@@ -159,8 +163,8 @@ class Client:
                     self._handle(size_and_kind & 0xFF, flags, stream, data[start:position])
             self._input = data[position:]
             if self._keep_alive > 0 and self._renewed in data:
-                self._renewed_at = time.monotonic()
-                self._due = self._renewed_at + TTL_SECONDS / 3
+                self.renewed_at = time.monotonic()
+                self._due = self.renewed_at + TTL_SECONDS / 3
             if self._output:
                 self._send()
         except OSError:
@@ -200,7 +204,8 @@ class Clients:
         self.by_descriptor: dict[int, Client] = {}
         self.progress: Progress = Progress()
         self.repetitions: int = 1
-        self._unstarted: list[Client] = [Client(self, number) for number in range(plan.clients)]
+        self._clients: list[Client] = [Client(self, number) for number in range(plan.clients)]
+        self._unstarted: list[Client] = list(self._clients)
         self._unregistered: int = plan.clients
         self._free_starts: int = REGISTERING_LEASES // plan.leases
         self._wheel: list[list[Client]] = [[] for _ in range(WHEEL_SLOTS)]
@@ -222,6 +227,7 @@ class Clients:
                     self.by_descriptor[descriptor].read()
                 elif line := sys.stdin.readline():
                     self.repetitions = int(line)
+                    self.progress.renewed_at = min(client.renewed_at or 0 for client in self._clients)
                     print(json.dumps(asdict(self.progress)), flush=True)
                 else:
                     return

@@ -59,12 +59,13 @@ class Generated(Crowd):
     is_flood: bool = True
     is_thorough: bool = True
 
-    def __init__(self, recipe: Recipe, cluster: Cluster) -> None:
+    def __init__(self, recipe: Recipe, is_timed: bool, cluster: Cluster) -> None:
         leader: Member = cluster.leader
         followers: list[Member] = [member for member in cluster.members if member is not leader]
         target: Member = leader if recipe.member == "leader" else followers[0]
         super().__init__(target.client_port, scale=1)
         self.needs_authentication = recipe.identity == "user"
+        self.is_timed = is_timed
         self._recipe: Recipe = recipe
         self._bystander: Member = followers[1]
         self._others: list[Member] = [member for member in cluster.members if member is not target]

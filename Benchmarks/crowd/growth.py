@@ -13,6 +13,7 @@ from compare.clusters import Cluster, Member
 from . import protobuf
 from .growth_table import BURST, REQUESTS, SERIAL, Session, State, Work, fresh, prepare
 from .growth_table import STATES as STATES
+from .patience import HANG_SECONDS
 from .protobuf import PUT, RANGE, Message
 from .rpc import Connection
 
@@ -22,7 +23,6 @@ MAX_RATIO: float = 2
 CONNECTIONS: int = 3_100
 # A cost is the least of its rounds, because a table that doubles or another process can only add to it.
 ROUNDS, MAX_ROUNDS = 2, 12
-TIMEOUT_SECONDS: int = 120
 COUNTER_SOURCE: Path = Path(__file__).with_name("allocated.c")
 
 
@@ -60,7 +60,7 @@ class Comparison:
 
     async def _do(self, work: Work, session: Session, count: int) -> Cost:
         before: Cost = _spent(self._cluster)
-        async with asyncio.timeout(TIMEOUT_SECONDS):
+        async with asyncio.timeout(HANG_SECONDS):
             await work(session, fresh(count))
             # Each member has then applied the writes.
             for other in self._sessions:

@@ -1,6 +1,6 @@
 """The modest client. It runs as a process of its own, so that the crowd's generator cannot delay it.
 
-Arguments: the member's port, a token, and whether to use larger values too (True or False).
+Arguments: the member's port, a token, whether to use larger values too, and whether times count (each True or False).
 It prints a line when it is warm, measures until its standard input ends, and prints its `Figures` as JSON.
 """
 
@@ -17,6 +17,7 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from . import protobuf
+from .patience import HANG_SECONDS, SLOWDOWN
 from .protobuf import PUT, RANGE, WATCH, Message, encode
 from .rpc import Connection, Stream, framed
 
@@ -51,12 +52,15 @@ class Figures:
 
 
 def p99(latencies: list[float]) -> float:
-    return sorted(latencies)[math.ceil(0.99 * len(latencies)) - 1]
+    return sorted(latencies)[math.ceil(0.99 * len(latencies)) - 1] if latencies else TIMEOUT_SECONDS
 
 
 class ModestClient:
-    def __init__(self, port: int, token: bytes) -> None:
-        self._port, self._token = port, token
+    def __init__(self, port: int, token: bytes, is_timed: bool) -> None:
+        self._port, self._token, self._is_timed = port, token, is_timed
+        self._timeout_seconds: float = TIMEOUT_SECONDS if is_timed else HANG_SECONDS
+        self._ttl_seconds: int = TTL_SECONDS if is_timed else SLOWDOWN * TTL_SECONDS
+        self._renewed_at: float = 0
         self._connections: dict[str, Connection] = {}
         self._requests: set[asyncio.Task[None]] = set()
         self._start = math.inf
@@ -79,7 +83,7 @@ class ModestClient:
 
     async def _call(self, purpose: str, method: str, request: bytes) -> Message | None:
         try:
-            async with asyncio.timeout(TIMEOUT_SECONDS):
+            async with asyncio.timeout(self._timeout_seconds):
                 return Message(await (await self._connection(purpose)).call(method, request))
         except OSError as error:
             self._fail(f"{method} of {len(request)} bytes", error)
@@ -118,7 +122,7 @@ class ModestClient:
             await self._call("documents", RANGE, protobuf.get(DOCUMENT_KEY))
             responses: asyncio.Queue[bytes] = asyncio.Queue()
             try:
-                async with asyncio.timeout(TIMEOUT_SECONDS):
+                async with asyncio.timeout(self._timeout_seconds):
                     with contextlib.closing(await Connection.open(self._port, self._token)) as connection:
                         request: bytes = framed(protobuf.watch(DOCUMENT_KEY, written.revision))
                         connection.stream(WATCH, responses.put_nowait).send(request)
@@ -153,7 +157,7 @@ class ModestClient:
                     self._lost.add(int(key.removeprefix(HELD_PREFIX)))
 
     async def _abandon(self, due: float) -> None:
-        if grant := await self._call("leases", "Lease/LeaseGrant", encode({1: TTL_SECONDS})):
+        if grant := await self._call("leases", "Lease/LeaseGrant", encode({1: self._ttl_seconds})):
             # The member's clock started earlier, so this never overstates the lateness.
             expiry, key = time.monotonic() + grant.number(3), ABANDONED_PREFIX + b"%d" % grant.number(2)
             if await self._call("leases", PUT, protobuf.put(key, b"", grant.number(2))):
@@ -167,14 +171,14 @@ class ModestClient:
                 self._renewals.send(framed(encode({1: self._held})))
         elif not self._is_granting:
             self._is_granting = True
-            grant = await self._call("leases", "Lease/LeaseGrant", encode({1: TTL_SECONDS}))
+            grant = await self._call("leases", "Lease/LeaseGrant", encode({1: self._ttl_seconds}))
             self._is_granting = False
             if grant:
                 self._held = grant.number(2)
                 await self._call("leases", PUT, protobuf.put(HELD_PREFIX + b"%d" % self._held, b"", self._held))
 
     def _renewed(self, response: bytes) -> None:
-        renewal = Message(response)
+        renewal, self._renewed_at = Message(response), time.monotonic()
         if renewal.number(3) == 0:
             self._lost.add(renewal.number(2))
 
@@ -185,6 +189,14 @@ class ModestClient:
         """Waits for the requests in flight, for their events, and for the leases that were due."""
         if self._requests:
             await asyncio.wait(self._requests)
+        if not self._is_timed:
+            try:
+                async with asyncio.timeout(HANG_SECONDS):
+                    # The longer TTL can outlast the crowd, so only a response shows that renewals get through.
+                    while self._renewed_at < end or self._acknowledged - self._watched:
+                        await asyncio.sleep(0.02)
+            except TimeoutError as error:
+                self._fail("the last renewal or event", error)
         deadline = max(end + SETTLE_SECONDS, time.monotonic() + SETTLE_SECONDS / 4)
         while time.monotonic() < deadline and (self._overdue(end) or self._acknowledged - self._watched):
             await asyncio.sleep(0.02)
@@ -221,5 +233,5 @@ class ModestClient:
 
 if __name__ == "__main__":
     gc.disable()
-    client: ModestClient = ModestClient(int(sys.argv[1]), sys.argv[2].encode())
+    client: ModestClient = ModestClient(int(sys.argv[1]), sys.argv[2].encode(), is_timed=sys.argv[4] == "True")
     print(json.dumps(asdict(asyncio.run(client.run(uses_documents=sys.argv[3] == "True")))))

@@ -46,7 +46,7 @@ def run(cluster: Cluster, seeds: Iterable[int], checks_latency: bool) -> bool:
         for member, command in zip(cluster.members, commands, strict=True):
             member.argv = command + recipe.flags
         print(f"seed {seed}: {recipe}: ", end="", flush=True)
-        result: trial.Result = trial.run(cluster, functools.partial(Generated, recipe), recipe.seconds)
+        result: trial.Result = trial.run(cluster, functools.partial(Generated, recipe, checks_latency), recipe.seconds)
         goals: list[str] = missed(recipe, result, checks_latency)
         print(
             f"read p99 {result.client.read_p99_seconds * 1000:.0f} ms, "

@@ -16,10 +16,10 @@ from compare.clusters import Cluster, Member
 
 from . import modest, protobuf
 from .crowds import Crowd, login
+from .patience import HANG_SECONDS
 from .protobuf import AUTHENTICATE, RANGE, Message, encode
 from .rpc import Connection
 
-STATUS_SECONDS, SET_UP_SECONDS = 3, 120
 # A burst may take this many times the nominal duration.
 BURST_PATIENCE = 2
 SAMPLE_SECONDS = 0.1
@@ -46,7 +46,7 @@ class Result:
 
 
 async def _call(member: Member, method: str, request: bytes = b"", token: bytes = b"") -> Message:
-    async with asyncio.timeout(STATUS_SECONDS):
+    async with asyncio.timeout(HANG_SECONDS):
         with contextlib.closing(await Connection.open(member.client_port, token)) as connection:
             return Message(await connection.call(method, request))
 
@@ -140,8 +140,9 @@ async def _outlast(crowd: Crowd, seconds: float, client: subprocess.Popen[bytes]
 async def _run_crowd(crowd: Crowd, seconds: float, client: subprocess.Popen[bytes]) -> tuple[float, bytes]:
     """Returns how long the crowd ran, but not before `seconds` have passed."""
     start = time.monotonic()
+    burst_seconds: float = BURST_PATIENCE * seconds if crowd.is_timed else seconds + HANG_SECONDS
     with contextlib.suppress(TimeoutError):
-        await asyncio.wait_for(crowd.run(), seconds if crowd.is_flood else BURST_PATIENCE * seconds)
+        await asyncio.wait_for(crowd.run(), seconds if crowd.is_flood else burst_seconds)
     duration = time.monotonic() - start
     await asyncio.sleep(seconds - duration)
     assert client.stdin
@@ -152,7 +153,7 @@ async def _run_crowd(crowd: Crowd, seconds: float, client: subprocess.Popen[byte
 
 async def _measure(cluster: Cluster, crowd: Crowd, seconds: float) -> Result:
     root = token = b""
-    async with asyncio.timeout(SET_UP_SECONDS):
+    async with asyncio.timeout(HANG_SECONDS):
         with contextlib.closing(await Connection.open(crowd.port)) as admin:
             await crowd.prepare(admin)
             if crowd.needs_authentication:
@@ -164,7 +165,9 @@ async def _measure(cluster: Cluster, crowd: Crowd, seconds: float) -> Result:
         memory = MemoryWatch(cluster.members)
         await crowd.connect()
     first_term = await _term(cluster.members, root)
-    command = [sys.executable, "-B", "-m", modest.__name__, str(crowd.port), token.decode(), str(crowd.is_thorough)]
+    command = [
+        sys.executable, "-B", "-m", modest.__name__, str(crowd.port), token.decode(), str(crowd.is_thorough),
+        str(crowd.is_timed)]
     with memory.running(), subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as client:
         try:
             assert client.stdout
