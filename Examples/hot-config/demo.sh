@@ -9,6 +9,7 @@ work=$(mktemp -d)
 cd "$work"
 cp -r "$here/config" .
 pids=()
+hang_seconds=120
 
 finish() {
     kill "${pids[@]}" 2>/dev/null || true
@@ -27,7 +28,7 @@ run() { echo "\$ ${*}" && "$@"; }
 edit() { sed -i "$1" config/application.yaml; }
 
 eventually() {
-    local deadline=$((SECONDS + 60))
+    local deadline=$((SECONDS + hang_seconds))
     until "$@"; do
         if ((SECONDS > deadline)); then
             echo "demo.sh: timed out waiting for: $*" >&2

@@ -10,6 +10,7 @@ import sys
 from pathlib import Path
 
 from containers import example, run
+from harness import HANG_SECONDS
 from harness.ports import free_ports
 from harness.processes import running, scratch_directory, wait_for
 
@@ -43,10 +44,10 @@ def install() -> int:
 
 
 def use() -> None:
-    shell("kvctl endpoint health --wait 60s && kvctl put /app/greeting hello")
+    shell(f"kvctl endpoint health --wait {HANG_SECONDS}s && kvctl put /app/greeting hello")
     with running([*INSIDE, "kvctl", "watch", "/app/", "--prefix", "--rev", "1"], "watch.log"):
         assert wait_for(lambda: "hello" in Path("watch.log").read_text())
-        lease = shell("kvctl lease grant 5").split()[1]
+        lease = shell("kvctl lease grant 10").split()[1]
         shell(f"kvctl put /app/leased value --lease {lease}")
         assert wait_for(lambda: "PUT\n/app/leased\nvalue\nDELETE\n/app/leased" in Path("watch.log").read_text())
     assert shell("kvctl get --prefix /app/").split() == ["/app/greeting", "hello"]

@@ -21,7 +21,7 @@ def single_member() -> None:
     address = network.add_host()
     container = Container(image, "single", address, {}, new_volume("single", "/var/lib/martlet"))
     container.start(image.command)
-    assert wait_for(lambda: container.execute("kvctl", "--endpoints", address, "put", "k", "v").returncode == 0, 60)
+    assert wait_for(lambda: container.execute("kvctl", "--endpoints", address, "put", "k", "v").returncode == 0)
     assert run(*container.sandbox, "id", "-u") == "10001\n"
     assert "Read-only file system" in container.execute("touch", "/tmp/file").stderr
     assert "kvagent version" in run(*container.sandbox, "kvagent", "--version")
@@ -45,13 +45,13 @@ def three_members() -> None:
     def healthy() -> bool:
         return all(container.execute(*check).returncode == 0 for container, check in checks.items())
 
-    assert len(checks) == 3 and wait_for(healthy, 60)
+    assert len(checks) == 3 and wait_for(healthy)
     for container in checks:
         run(*container.sandbox, "kvctl", "put", container.name, "before")
         assert container.stop(20) == 0
         assert container.execute(*checks[container], "--command-timeout=200ms").returncode != 0
         container.start(image.command)
-        assert wait_for(healthy, 60)
+        assert wait_for(healthy)
     for container in checks:
         assert run(*container.sandbox, "kvctl", "get", "--prefix", "n", "--keys-only").split() == list(addresses)
 

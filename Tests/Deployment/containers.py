@@ -14,6 +14,8 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+from harness import HANG_SECONDS
+
 REPOSITORY = Path(__file__).resolve().parents[2]
 GATEWAY = "10.244.0.1"
 
@@ -120,7 +122,8 @@ class Container:
             self.process = subprocess.Popen([*self.sandbox, *command], stdout=log, stderr=log)
 
     def execute(self, *command: str) -> subprocess.CompletedProcess[str]:
-        return subprocess.run([*self.sandbox, *command], capture_output=True, text=True, timeout=120, check=False)
+        return subprocess.run(
+            [*self.sandbox, *command], capture_output=True, text=True, timeout=HANG_SECONDS, check=False)
 
     def stop(self, grace_seconds: int) -> int:
         """Sends SIGTERM to PID 1 and returns its exit code."""

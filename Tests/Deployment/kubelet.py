@@ -80,7 +80,7 @@ class Cluster:
             --endpoint-reconciler-type=none --service-cluster-ip-range=10.96.0.0/16
             --disable-admission-plugins=TaintNodesByCondition --service-account-issuer=https://interop.test
             --service-account-key-file={own.path} --service-account-signing-key-file={own.key}""")
-        assert wait_for(lambda: self.request("GET", "/readyz")[0] == 200, 180), "kube-apiserver is not ready"
+        assert wait_for(lambda: self.request("GET", "/readyz")[0] == 200), "kube-apiserver is not ready"
         common = f"--kubeconfig={config} --leader-elect=false --secure-port=0"
         start("controllers", f"kube-controller-manager {common} --controllers={CONTROLLERS}")
         start("scheduler", f"kube-scheduler {common}")

@@ -237,7 +237,7 @@ def check_tls() -> None:
     def connects(port: int, *certificate: str) -> bool:
         url = f"https://martlet-1.martlet-members.martlet.svc:{port}"
         flags = ["env", "-u", "MARTLET_CERT", "-u", "MARTLET_KEY", *certificate]
-        command = [*flags, "kvctl", "--endpoints", url, "--command-timeout=2s", "get", "--prefix", "/"]
+        command = [*flags, "kvctl", "--endpoints", url, "--command-timeout=8s", "get", "--prefix", "/"]
         return cluster.containers["martlet-0"].execute(*command).returncode == 0
 
     client = ["MARTLET_CERT=/etc/martlet/client/tls.crt", "MARTLET_KEY=/etc/martlet/client/tls.key"]

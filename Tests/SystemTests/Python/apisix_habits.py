@@ -8,8 +8,10 @@ import http.client
 import json
 import sys
 
+from harness import HANG_SECONDS
+
 port = int(sys.argv[1])
-connection = http.client.HTTPConnection("127.0.0.1", port, timeout=10)
+connection = http.client.HTTPConnection("127.0.0.1", port, timeout=HANG_SECONDS)
 
 
 def code(text):
@@ -66,7 +68,7 @@ call("/kv/lease/revoke", {"ID": lease})
 assert "kvs" not in call("/kv/range", {"key": code("/apisix/data_plane/1")})
 
 # One watch from the revision that was read; each chunk is a JSON document with a line's end.
-watch = http.client.HTTPConnection("127.0.0.1", port, timeout=10)
+watch = http.client.HTTPConnection("127.0.0.1", port, timeout=HANG_SECONDS)
 create = {"key": code(routes[0]), "range_end": code(routes[1]), "start_revision": revision + 1}
 watch.request("POST", "/v3/watch", json.dumps({"create_request": create}))
 stream = watch.getresponse()

@@ -11,10 +11,10 @@ from selenium.webdriver.common.by import By
 from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.support.ui import WebDriverWait
 
+from harness import HANG_SECONDS
+
 # Selenium looks for no driver elsewhere.
 os.environ["SE_OFFLINE"] = "true"
-
-PATIENCE_SECONDS = 60
 
 
 def start(width=1280, height=800, dark=False):
@@ -66,7 +66,7 @@ class Page:
         """Waits until something holds, and gives what it gave."""
         ignored = (NoSuchElementException, StaleElementReferenceException,
                    ElementNotInteractableException)
-        wait = WebDriverWait(self.driver, PATIENCE_SECONDS, 0.05, ignored)
+        wait = WebDriverWait(self.driver, HANG_SECONDS, 0.05, ignored)
         try:
             return wait.until(lambda _: condition())
         except TimeoutException:

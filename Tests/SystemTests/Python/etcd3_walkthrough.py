@@ -9,7 +9,9 @@ import time
 
 import etcd3
 
-client = etcd3.client(host="127.0.0.1", port=int(sys.argv[1]), timeout=10)
+from harness import HANG_SECONDS
+
+client = etcd3.client(host="127.0.0.1", port=int(sys.argv[1]), timeout=HANG_SECONDS)
 
 # Keys and values.
 client.put("/python/a", "1")
@@ -49,7 +51,7 @@ watch = client.add_watch_prefix_callback("/python/watched/", on_event)
 client.put("/python/watched/x", "1")
 client.put("/python/watched/x", "2")
 client.delete("/python/watched/x")
-assert done.wait(10), seen
+assert done.wait(HANG_SECONDS), seen
 assert seen == [
     ("PutEvent", b"/python/watched/x", b"1"),
     ("PutEvent", b"/python/watched/x", b"2"),
@@ -58,25 +60,25 @@ assert seen == [
 client.cancel_watch(watch)
 
 # A lease that is kept alive, then revoked, takes its key along.
-lease = client.lease(5)
+lease = client.lease(600)
 client.put("/python/leased", "here", lease=lease)
-assert lease.refresh()[0].TTL == 5
+assert lease.refresh()[0].TTL == 600
 assert lease.keys == [b"/python/leased"], lease.keys
-assert 0 < lease.remaining_ttl <= 5
+assert 0 < lease.remaining_ttl <= 600
 lease.revoke()
 assert client.get("/python/leased")[0] is None
 
 # A lease that nobody renews expires by itself.
-lease = client.lease(2)
+lease = client.lease(4)
 client.put("/python/expiring", "soon gone", lease=lease)
-deadline = time.monotonic() + 8
+deadline = time.monotonic() + HANG_SECONDS
 while client.get("/python/expiring")[0] is not None:
     assert time.monotonic() < deadline, "the lease never expired"
     time.sleep(0.1)
 
 # A lock is built from all of the above. (A second acquire would wait, and the package's way of
 # waiting doesn't work with today's tenacity; its condition is tried directly.)
-with client.lock("python-lock", ttl=10) as lock:
+with client.lock("python-lock", ttl=600) as lock:
     assert lock.is_acquired()
     free, _ = client.transaction(
         compare=[client.transactions.create(lock.key) == 0], success=[], failure=[]

@@ -7,7 +7,9 @@ import sys
 
 import etcd3gw
 
-client = etcd3gw.client(host="127.0.0.1", port=int(sys.argv[1]), timeout=10)
+from harness import HANG_SECONDS
+
+client = etcd3gw.client(host="127.0.0.1", port=int(sys.argv[1]), timeout=HANG_SECONDS)
 assert client.api_path == "/v3/", client.api_path
 
 # Keys and values, bytes of any kind among them.
@@ -31,8 +33,8 @@ assert lease.refresh() == 60 and 0 < lease.ttl() <= 60 and lease.keys() == [b"/g
 assert lease.revoke() and client.get("/gw/leased") == [] and lease.refresh() == -1
 
 # A lock is a transaction and a lease.
-with client.lock("job", ttl=10) as lock:
-    assert lock.is_acquired() and not client.lock("job", ttl=10).acquire()
+with client.lock("job", ttl=600) as lock:
+    assert lock.is_acquired() and not client.lock("job", ttl=600).acquire()
 assert not lock.is_acquired()
 
 # A watch sees every change, in order.

@@ -7,6 +7,7 @@ import sys
 
 import grpc
 
+from harness import HANG_SECONDS
 from wire import field, split_header
 
 channel = grpc.insecure_channel("127.0.0.1:" + sys.argv[1])
@@ -14,7 +15,7 @@ channel = grpc.insecure_channel("127.0.0.1:" + sys.argv[1])
 
 def call(method, body):
     stub = channel.unary_unary(method, lambda b: b, lambda b: b)
-    return stub(body, timeout=10)
+    return stub(body, timeout=HANG_SECONDS)
 
 
 def fails(method, body, code, text):

@@ -5,9 +5,11 @@ Usage: grpcio_habits.py PORT
 """
 
 import sys
+import time
 
 import grpc
 
+from harness import HANG_SECONDS
 from wire import field, split_header
 
 channel = grpc.insecure_channel("127.0.0.1:" + sys.argv[1])
@@ -17,7 +19,7 @@ identity = lambda b: b
 
 
 def call(method, body, **options):
-    return channel.unary_unary(method, identity, identity)(body, timeout=10, **options)
+    return channel.unary_unary(method, identity, identity)(body, timeout=HANG_SECONDS, **options)
 
 
 def error(method, body, **options):
@@ -30,7 +32,7 @@ def error(method, body, **options):
 
 # A client that has said all goes on listening: generated clients are given a list of requests.
 watch = channel.stream_stream("/etcdserverpb.Watch/Watch", identity, identity)
-answers = watch(iter([field(1, field(1, b"habit"))]), timeout=10)
+answers = watch(iter([field(1, field(1, b"habit"))]), timeout=HANG_SECONDS)
 assert b"\x18\x01" in next(answers), "the watch was not created"
 call(KV + "Put", field(1, b"habit") + field(2, b"seen"))
 assert b"seen" in next(answers), "the watch missed a change"
@@ -51,7 +53,7 @@ assert code == C.UNIMPLEMENTED, (code, text)
 # Metadata as service meshes add it. More than allowed refuses the call; others go on beside it.
 put = field(1, b"k") + field(2, b"v")
 call(KV + "Put", put, metadata=[("x-mesh", "m" * 20_000)])
-standing = watch(iter([field(1, field(1, b"beside"))]), timeout=10)
+standing = watch(iter([field(1, field(1, b"beside"))]), timeout=HANG_SECONDS)
 next(standing)
 code, text = error(KV + "Put", put, metadata=[("x-mesh", "m" * 100_000)])
 assert code == C.RESOURCE_EXHAUSTED, (code, text)
@@ -73,16 +75,18 @@ assert rest[:1] == b"\x10", rest
 HEALTH = "/grpc.health.v1.Health/"
 assert call(HEALTH + "Check", b"") == field(1, 1)
 assert error(HEALTH + "Check", field(1, b"nothing")) == (C.NOT_FOUND, "unknown service")
-health = channel.unary_stream(HEALTH + "Watch", identity, identity)(b"", timeout=10)
+health = channel.unary_stream(HEALTH + "Watch", identity, identity)(b"", timeout=HANG_SECONDS)
 assert next(health) == field(1, 1)
 health.cancel()
 
 # Leases: the next to end comes first, and what is left is rounded down.
 grant = lambda lease, seconds: call("/etcdserverpb.Lease/LeaseGrant", field(1, seconds) + field(2, lease))
-for lease, seconds in ((1, 300), (2, 100), (3, 200)):
+began = time.monotonic()
+for lease, seconds in ((1, 3000), (2, 1000), (3, 2000)):
     grant(lease, seconds)
 _, leases = split_header(call("/etcdserverpb.Lease/LeaseLeases", b""))
 assert leases == b"".join(field(2, field(1, lease)) for lease in (2, 3, 1)), leases
 _, left = split_header(call("/etcdserverpb.Lease/LeaseTimeToLive", field(1, 2)))
-assert left == field(2, 2) + field(3, 99) + field(4, 100), left
+possible = range(999 - int(time.monotonic() - began), 1000)
+assert left in [field(2, 2) + field(3, seconds) + field(4, 1000) for seconds in possible], left
 print("ok")

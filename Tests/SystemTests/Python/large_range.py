@@ -8,6 +8,7 @@ import sys
 
 import grpc
 
+from harness import HANG_SECONDS
 from wire import field, split_header
 
 mode, port, keys, path = sys.argv[1], sys.argv[2], int(sys.argv[3]), sys.argv[4]
@@ -21,7 +22,7 @@ LAST = 3
 
 def call(method, body):
     return channel.unary_unary("/etcdserverpb.KV/" + method, lambda b: b, lambda b: b)(
-        body, timeout=50
+        body, timeout=HANG_SECONDS
     )
 
 

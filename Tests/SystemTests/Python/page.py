@@ -5,6 +5,7 @@ Usage: page.py PORT [BEHAVIOUR...]. Exits with 0 and prints "ok" when everything
 
 import gzip
 import json
+import re
 import sys
 import urllib.error
 
@@ -503,9 +504,13 @@ def counts_leases_down(page):
     row = page.until("the lease is there", lambda: next(
         text for text in page.texts(".leases tbody tr") if text.startswith(name)))
     assert "8 min 20 s" in row and "/leased/key" in row, row
-    later = int(row.split()[3]) - 2
+
+    def seconds_left(text):
+        minutes, seconds = re.match(r"\w+\s+(\d+) min(?: (\d+) s)?", text).groups(0)
+        return 60 * int(minutes) + int(seconds)
+    later = seconds_left(row) - 2
     page.until("it counts down", lambda: any(
-        text.startswith(name) and int(text.split()[3]) <= later for text in page.texts(".leases tbody tr")))
+        text.startswith(name) and seconds_left(text) <= later for text in page.texts(".leases tbody tr")))
     revoke_button(page, lease)
     page.click("Delete 1 key")
     page.until("it has ended", lambda: get("/leased/key") is None)

@@ -10,8 +10,9 @@ import sys
 import termios
 import time
 
+from harness import HANG_SECONDS
+
 KVCTL, ENDPOINT = sys.argv[1:]
-LIMIT_SECONDS = 20
 
 
 class Terminal:
@@ -25,7 +26,7 @@ class Terminal:
             os.execvp("sh", ["sh", "-c", command, "sh", KVCTL, "--endpoints", ENDPOINT, *arguments])
 
     def wait_for(self, text):
-        end = time.monotonic() + LIMIT_SECONDS
+        end = time.monotonic() + HANG_SECONDS
         while text not in self.seen:
             assert time.monotonic() < end, "no %r in %r" % (text, self.seen)
             if select.select([self.master], [], [], 0.1)[0]:

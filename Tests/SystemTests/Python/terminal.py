@@ -14,8 +14,9 @@ import sys
 import tempfile
 import time
 
+from harness import HANG_SECONDS
+
 KVCTL, ENDPOINT = sys.argv[1:]
-LIMIT_SECONDS = 20
 
 
 def kvctl(*arguments):
@@ -45,7 +46,7 @@ class Terminal:
         return bool(piece)
 
     def wait_for(self, text):
-        end = time.monotonic() + LIMIT_SECONDS
+        end = time.monotonic() + HANG_SECONDS
         while text not in self.seen:
             assert time.monotonic() < end, "no %r in %r" % (text, self.seen)
             self.read(0.1)
@@ -55,7 +56,7 @@ class Terminal:
 
     def end(self):
         """The exit code as a shell tells it; the rest of the output is in `seen`."""
-        end = time.monotonic() + LIMIT_SECONDS
+        end = time.monotonic() + HANG_SECONDS
         while True:
             self.read(0.05)
             pid, status = os.waitpid(self.pid, os.WNOHANG)
@@ -121,16 +122,16 @@ assert terminal.seen.startswith("\x1b[?1049h"), terminal.seen
 assert terminal.seen.endswith("\x1b[?7h\x1b[?25h\x1b[?1049l"), terminal.seen
 
 # A lease that is renewed.
-lease = kvctl("lease", "grant", "60").split()[1]
+lease = kvctl("lease", "grant", "600").split()[1]
 terminal = Terminal("lease", "keep-alive", lease)
-terminal.wait_for("keepalived with TTL(60)")
+terminal.wait_for("keepalived with TTL(600)")
 terminal.type("\x03")
 assert terminal.end() == INTERRUPTED, terminal.seen
 assert lease in kvctl("lease", "list")
 kvctl("lease", "revoke", lease)
 
 # A lease held for a command: the command decides how it ends, then the lease is revoked.
-terminal = Terminal("lease", "run", "--ttl", "10", "--put", "svc/a=1", "--", "sh", "-c", COUNTING)
+terminal = Terminal("lease", "run", "--ttl", "600", "--put", "svc/a=1", "--", "sh", "-c", COUNTING)
 terminal.wait_for("ready")
 assert kvctl("get", "svc/a") == "svc/a\n1\n"
 terminal.type("\x03")

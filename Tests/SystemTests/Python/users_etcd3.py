@@ -36,9 +36,9 @@ assert code(lambda: client.transaction(
     success=[client.transactions.put("/alice/a", "2")],
     failure=[client.transactions.get("/bob/a")])) == denied
 
-lease = client.lease(30)
+lease = client.lease(600)
 client.put("/alice/leased", "x", lease)
-assert lease.remaining_ttl > 0 and [r.TTL for r in lease.refresh()] == [30]
+assert lease.remaining_ttl > 0 and [r.TTL for r in lease.refresh()] == [600]
 lease.revoke()
 assert client.get("/alice/leased")[0] is None
 

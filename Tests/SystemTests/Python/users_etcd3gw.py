@@ -9,13 +9,15 @@ import sys
 import etcd3gw
 import requests
 
+from harness import HANG_SECONDS
+
 port = int(sys.argv[1])
-client = etcd3gw.client(host="127.0.0.1", port=port, timeout=10)
+client = etcd3gw.client(host="127.0.0.1", port=port, timeout=HANG_SECONDS)
 url = f"http://127.0.0.1:{port}/v3/"
 
 
 def post(path, body, **headers):
-    answer = requests.post(url + path, json=body, headers=headers, timeout=10)
+    answer = requests.post(url + path, json=body, headers=headers, timeout=HANG_SECONDS)
     return answer.status_code, answer.json()
 
 

@@ -9,11 +9,13 @@ import urllib.request
 
 import websocket
 
+from harness import HANG_SECONDS
+
 server = f"127.0.0.1:{sys.argv[1]}"
 
 
 def connect(path, **options):
-    return websocket.create_connection(f"ws://{server}{path}", timeout=10, **options)
+    return websocket.create_connection(f"ws://{server}{path}", timeout=HANG_SECONDS, **options)
 
 
 def post(path, body):

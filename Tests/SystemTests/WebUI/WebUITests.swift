@@ -76,7 +76,7 @@ struct WebUIKeyPageTests {
 private func webCluster(size: Int = 3) async throws -> ProcessCluster {
     let cluster = try await ProcessCluster.started(
         size: size, extraArguments: ["--zone=east-1", "--leader-priority=0", "--bcrypt-cost=4"])
-    try await eventually("cluster version 6, which a purge needs", limit: .seconds(60)) {
+    try await eventually("cluster version 6, which a purge needs") {
         try cluster.control("history", "purge", "nothing").code == 0
     }
     return cluster
@@ -88,6 +88,6 @@ private func expectOK(
     let result = try run(
         PythonScript.interpreter,
         [PythonScript.path(script), "\(cluster.clientPorts[0])"] + behaviours,
-        environment: PythonScript.environment, limitSeconds: 600)
+        environment: PythonScript.environment, limitSeconds: scriptLimitSeconds)
     #expect(result.output == "ok\n", "\(result.errors)")
 }

@@ -11,6 +11,8 @@ client_urls=("" http://10.0.0.1:2379 http://10.0.0.2:2379 http://10.0.0.3:2379 h
 peer_urls=("" http://10.0.0.1:2380 http://10.0.0.2:2380 http://10.0.0.3:2380 http://10.0.0.4:2380 http://10.0.0.5:2380)
 declare -A pids=()
 round=0
+# The limit of every wait, which only catches a hang.
+hang_seconds=120
 exec 3>&1
 
 finish() {
@@ -73,7 +75,7 @@ stop() {
 }
 
 eventually() {
-    local deadline=$((SECONDS + 60))
+    local deadline=$((SECONDS + hang_seconds))
     until "$@" >logs/eventually 2>&1; do
         ((SECONDS < deadline)) || return 1
         sleep 0.05
@@ -83,6 +85,7 @@ eventually() {
 printed() { grep -qF -- "$2" "logs/$1"; }
 prints() { [[ $("${@:2}" 2>&1) == *"$1"* ]]; }
 has_value() { [ "$(kvctl get "$1" --raw "${@:3}")" = "$2" ]; }
+healthy() { kvctl "$@" endpoint health --wait "${hang_seconds}s"; }
 fails() { ! "$@"; }
 member_id() { kvctl member list | sed -n "s/, started, $1, .*//p"; }
 
@@ -102,13 +105,13 @@ member() {
 serving() {
     local n urls=""
     for n; do urls+=${urls:+,}${client_urls[n]}; done
-    eventually kvctl --endpoints "$urls" endpoint health --wait 20s
+    eventually healthy --endpoints "$urls"
     eventually fails prints '"isLearner":true' kvctl --endpoints "$urls" endpoint status -w json
 }
 
 single_member() {
     member "$1" --initial-cluster-wait=false
-    kvctl --endpoints "${client_urls[$1]}" endpoint health --wait 60s
+    healthy --endpoints "${client_urls[$1]}"
 }
 
 # Stands for a member at the default address, which the sandbox maps to another port.

@@ -30,7 +30,7 @@ start_members() {
             sed -e "$1" -e '/^client-transport-security:/a\  client-cert-auth: true' >n$n.yaml
         start n$n kvserver --config-file n$n.yaml
     done
-    kvctl endpoint health --wait 60s
+    healthy
 }
 
 scenario() {
@@ -41,7 +41,7 @@ scenario() {
     for address in 10.0.0.1:2380 10.0.0.2:2380 10.0.0.3:2380; do
         eventually grep_member n$((++n))
         example peer-urls "s/ID/$(cut -d , -f 1 logs/eventually)/; s/10.0.0.1:2380/$address/"
-        kvctl endpoint health --wait 60s
+        healthy
     done
     stop n1 n2 n3
     export MARTLET_ENDPOINTS=${MARTLET_ENDPOINTS//http/https}

@@ -6,6 +6,7 @@ Usage: bad_input.py SCENARIO PROGRAMS
 import re
 import subprocess
 
+from harness import HANG_SECONDS
 from harness.martlet import Martlet, run_scenario
 from harness.ports import HOST
 from harness.processes import wait_for
@@ -17,7 +18,7 @@ def keys(martlet: Martlet, prefix: str) -> list[str]:
 
 def invalid(martlet: Martlet) -> None:
     flags = "--consul-api", "--consul-kv-prefix", ""
-    result = subprocess.run(martlet.agent_command("a", *flags), capture_output=True, timeout=60, check=False)
+    result = subprocess.run(martlet.agent_command("a", *flags), capture_output=True, timeout=HANG_SECONDS, check=False)
     assert result.returncode != 0 and b"--consul-kv-prefix is empty" in result.stderr, result
 
     api = martlet.start_agent("a", "--consul-api")

@@ -10,6 +10,7 @@ import resource
 import socket
 import time
 
+from harness import HANG_SECONDS
 from harness.api import Api
 from harness.martlet import Martlet, run_scenario
 from harness.ports import HOST, free_ports
@@ -17,6 +18,7 @@ from harness.processes import wait_for
 
 # Each core's event loop holds a few descriptors.
 LIMIT: int = 200 + 8 * (os.cpu_count() or 1)
+SCHEDULE: dict[str, str] = {"interval": "1s", "timeout": f"{HANG_SECONDS}s"}
 QUERY: bytes = b"id\1\0\0\1\0\0\0\0\0\0\6consul\0\0\6\0\1"
 
 
@@ -32,7 +34,7 @@ def define(martlet: Martlet, name: str, document: object) -> None:
 
 
 def connect(stack: contextlib.ExitStack, port: int, request: bytes = b"") -> socket.socket:
-    link = stack.enter_context(socket.create_connection((HOST, port), 30))
+    link = stack.enter_context(socket.create_connection((HOST, port), HANG_SECONDS))
     link.sendall(request)
     return link
 
@@ -60,9 +62,9 @@ def hard_limit(martlet: Martlet) -> None:
     dns, proxy = free_ports(2)
     port = martlet.members["store"].port
     define(martlet, "services/all.json", {"services": [
-        {"name": "web", "port": port, "check": {"http": f"{martlet.endpoint}/health", "interval": "1s"}},
-        {"name": "script", "port": port, "check": {"args": ["true"], "interval": "1s"}},
-        {"name": "ttl", "port": port, "check": {"ttl": "30s"}},
+        {"name": "web", "port": port, "check": {"http": f"{martlet.endpoint}/health", **SCHEDULE}},
+        {"name": "script", "port": port, "check": {"args": ["true"], **SCHEDULE}},
+        {"name": "ttl", "port": port, "check": {"ttl": "10m"}},
     ]})
     define(martlet, "ports/web.json", {"service": "web", "listen": proxy})
     api = start(martlet, "-n", "--dns", f"{HOST}:{dns}")
@@ -98,7 +100,7 @@ def new_checks(martlet: Martlet) -> None:
     with contextlib.ExitStack() as stack:
         block(stack, api, LIMIT)
         assert api.get("/services").status == 429
-        check = {"args": ["sleep", "2"], "interval": "1s", "timeout": "30s"}
+        check = {"args": ["sleep", "2"], **SCHEDULE}
         define(martlet, "services/slow.json", {"services": [{"name": n, "port": 1, "check": check} for n in names]})
         assert wait_for(lambda: in_service(martlet) == names)
     log = martlet.log("a")

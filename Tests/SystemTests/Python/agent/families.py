@@ -10,6 +10,7 @@ import socket
 import subprocess
 import sys
 
+from harness import HANG_SECONDS
 from harness.martlet import Martlet, authority, is_healthy
 from harness.ports import free_ports
 from harness.processes import wait_for
@@ -30,12 +31,12 @@ def check_dns(host, port, own):
     record_type = 1 if address.version == 4 else 28
     query = b"\0\1\0\0\0\1" + bytes(6) + b"\5store\7service\6consul\0"
     query += bytes([0, record_type, 0, 1])
-    with socket.create_connection((host, port), timeout=5) as tcp:
+    with socket.create_connection((host, port), timeout=HANG_SECONDS) as tcp:
         tcp.sendall(len(query).to_bytes(2, "big") + query)
         stream = tcp.makefile("rb")
         assert address.packed in stream.read(int.from_bytes(stream.read(2), "big"))
         with socket.socket(tcp.family, socket.SOCK_DGRAM) as udp:
-            udp.settimeout(5)
+            udp.settimeout(HANG_SECONDS)
             udp.sendto(query, tcp.getpeername())
             assert address.packed in udp.recv(4096)
 

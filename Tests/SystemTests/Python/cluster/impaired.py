@@ -11,6 +11,7 @@ import subprocess
 from pathlib import Path
 
 from drill.syncs import SyncGate
+from harness import HANG_SECONDS
 from harness.martlet import Martlet, run_scenario
 from harness.ports import HOST, free_ports
 from harness.processes import wait_for
@@ -35,8 +36,11 @@ class Cluster(Martlet):
         self.callback(child.kill)
         self.processes[name] = child
 
+    def connect(self, member):
+        return http.client.HTTPConnection(HOST, self.members[member].port, timeout=HANG_SECONDS)
+
     def send(self, member, path, **body):
-        connection = http.client.HTTPConnection(HOST, self.members[member].port, timeout=30)
+        connection = self.connect(member)
         self.callback(connection.close)
         connection.request("POST", f"/v3/{path}", json.dumps(body))
         return connection
@@ -46,7 +50,7 @@ class Cluster(Martlet):
             return json.loads(connection.getresponse().readline())
 
     def get(self, member, path):
-        with contextlib.closing(http.client.HTTPConnection(HOST, self.members[member].port, timeout=30)) as connection:
+        with contextlib.closing(self.connect(member)) as connection:
             connection.request("GET", path)
             return connection.getresponse().read().decode()
 
@@ -133,7 +137,7 @@ def repeated_renewals(cluster):
     leases = [cluster.call(leader, "lease/grant", TTL=600)["ID"] for _ in range(2)]
     for follower in followers:
         cluster.processes[follower].send_signal(signal.SIGSTOP)
-    streams = [http.client.HTTPConnection(HOST, cluster.members[leader].port, timeout=30) for _ in range(30)]
+    streams = [cluster.connect(leader) for _ in range(30)]
     for stream in streams:
         stream.request("POST", "/v3/lease/keepalive", "".join(json.dumps({"ID": lease}) for lease in leases) * 500)
 
@@ -229,7 +233,7 @@ def accents(cluster):
             str(cluster.call(member, "memory/checkvalues", kvs=[pair]))
             for pair in ({"key": encoded(f"martlet/{key}/a"), "value": encoded(value)} for key, value in values)]
         for path, headers in ("/version", {"Origin": text.encode()}), ("/version?" + "%CC%81%CC%96" * pairs, {}):
-            with contextlib.closing(http.client.HTTPConnection(HOST, cluster.members[member].port)) as connection:
+            with contextlib.closing(cluster.connect(member)) as connection:
                 connection.request("GET", path, headers=headers)
                 responses.append(connection.getresponse().read().decode())
         assert all(("combining marks" in response) == (pairs > 50) for response in responses), responses

@@ -12,13 +12,15 @@ import subprocess
 import sys
 from pathlib import Path
 
+from harness import HANG_SECONDS
+
 
 def b64(text):
     return base64.b64encode(text.encode()).decode()
 
 
 def state(port):
-    connection, headers = http.client.HTTPConnection("127.0.0.1", port, timeout=10), {}
+    connection, headers = http.client.HTTPConnection("127.0.0.1", port, timeout=HANG_SECONDS), {}
 
     def call(path, **body):
         connection.request("POST", "/v3/" + path, json.dumps(body).encode(), headers)

@@ -18,6 +18,7 @@ import time
 import consul as py_consul
 
 from consul_api.servers import consul
+from harness import HANG_SECONDS
 from harness.api import Api
 from harness.martlet import Martlet
 from harness.ports import HOST, free_ports
@@ -41,7 +42,7 @@ class Setup:
     def cli(self, command, *words, address=None, text=None):
         environment = {**os.environ, "CONSUL_HTTP_ADDR": address or self.address, "CHECKPOINT_DISABLE": "1"}
         result = subprocess.run([f"{self.tools}/consul", *command.split(), *words], env=environment, input=text,
-                                capture_output=True, text=True, timeout=60)
+                                capture_output=True, text=True, timeout=HANG_SECONDS)
         assert result.returncode == 0, result
         return result.stdout
 
@@ -66,7 +67,7 @@ def cli(setup):
     run = setup.cli
     run("services register -name=cli -port=80 -tag=v1 -meta a=b")
     run("services register", setup.write("db.json", json.dumps(
-        {"service": {"name": "db", "port": 5432, "check": {"ttl": "1m", "status": "passing"}}})))
+        {"service": {"name": "db", "port": 5432, "check": {"ttl": "10m", "status": "passing"}}})))
     assert run("catalog services").split() == run("catalog services -node=n1").split() == ["cli", "db"]
     assert run("catalog services -tags").split() == ["cli", "v1", "db"]
     assert run("catalog datacenters") == "dc1\n"
@@ -106,7 +107,7 @@ def python_client(setup):
     client = py_consul.Consul(HOST, setup.api.port)
     port = setup.backend("py")
     assert client.agent.service.register("py", service_id="py-1", port=port, tags=["a"], meta={"k": "v"},
-                                         check=py_consul.Check.ttl("1m"),
+                                         check=py_consul.Check.ttl("10m"),
                                          extra_checks=[py_consul.Check.tcp(HOST, port, "500ms", deregister="10s")])
     index, passing = client.health.service("py", passing=True)
     assert passing == [] and client.agent.check.ttl_pass("service:py-1:1", notes="fine")
@@ -137,9 +138,9 @@ def prometheus(setup):
 
     backend = setup.backend("")
     setup.api.register(Name="scraped", Port=backend, Tags=["m"])
-    assert wait_for(lambda: targets() == [(f"{HOST}:{backend}", "scraped")], 60), targets()
+    assert wait_for(lambda: targets() == [(f"{HOST}:{backend}", "scraped")]), targets()
     setup.api.put("agent/service/deregister/scraped")
-    assert wait_for(lambda: targets() == [], 60)
+    assert wait_for(lambda: targets() == [])
     setup.martlet.stop("prometheus")
 
 
@@ -155,7 +156,7 @@ def traefik(setup):
             "traefik.enable=true", "traefik.http.routers.r.rule=PathPrefix(`/`)"])
 
     def reaches(*names):
-        return wait_for(lambda: {Api(port).get("/").body for _ in range(6)} == set(names), 60)
+        return wait_for(lambda: {Api(port).get("/").body for _ in range(6)} == set(names))
 
     assert reaches(b"a", b"b")
     setup.martlet.kvctl("service", "drain", "routed", "a")
@@ -192,7 +193,9 @@ backend many
 
     assert wait_for(lambda: len(servers()) == 40), len(servers())
     held = servers()
-    assert not wait_for(lambda: servers() != held, 5), "servers flap"
+    for _ in range(100):
+        time.sleep(0.05)
+        assert servers() == held, "servers flap"
     setup.martlet.kvctl("service", "drain", "many", "many-7")
     assert wait_for(lambda: len(servers()) == 39)
 
@@ -231,7 +234,7 @@ def drain(setup):
     print((home / "upstream.conf").read_text())
     seen.clear()
     draining = setup.api.pool.submit(setup.martlet.kvctl, "service", "drain", "shop", "shop-1", "-m", "upgrade")
-    deadline = time.monotonic() + 30
+    deadline = time.monotonic() + HANG_SECONDS
     while not reaches("shop-2"):
         assert time.monotonic() < deadline
     print("$ kvctl service drain shop shop-1 -m upgrade\n" + draining.result().stdout)

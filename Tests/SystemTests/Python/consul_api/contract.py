@@ -112,7 +112,7 @@ def node_checks(api):
     assert ids(api, "health/service/app?passing") == ["app"] and api.get("health/checks/app").json == []
     waiting = api.block("health/service/app", api.get("health/service/app").index)
     api.put("agent/check/fail/disk?note=full")
-    [entry] = waiting.result(30).json
+    [entry] = waiting.result().json
     assert {c["CheckID"]: pick(c, "Status", "ServiceID") for c in entry["Checks"]} == {
         **alive, "disk": ("critical", "")}
     assert ids(api, "health/service/app?passing") == []
@@ -289,7 +289,7 @@ def blocking(api):
         waiting = api.block(path, first.index)
         assert api.block(path, first.index, "200ms").result().index == first.index and not waiting.done(), path
         change()
-        changed = waiting.result(30)
+        changed = waiting.result()
         assert changed.index > first.index and changed.body != first.body, path
 
         # Other keys and repeated heartbeats leave the index alone.
@@ -298,7 +298,7 @@ def blocking(api):
         assert api.get(path).index == changed.index, path
         waiting = api.block(path, changed.index)
         undo()
-        undone = waiting.result(30)
+        undone = waiting.result()
         assert undone.index > changed.index and content(path, undone) == content(path, first), path
         assert api.block(path, 1 << 62, "200ms").result().index == undone.index, path
 

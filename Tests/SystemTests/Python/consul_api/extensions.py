@@ -7,6 +7,7 @@ import base64
 import json
 import subprocess
 
+from harness import HANG_SECONDS
 from harness.api import Api
 from harness.martlet import Martlet, run_scenario
 from harness.processes import wait_for
@@ -52,7 +53,7 @@ def sharing(martlet):
         waiting = [api.block(path, index) for api in (a, b)]
         assert b.block(path, index, "200ms").result().index == index
         martlet.kvctl("del", key)
-        for response in (future.result(30) for future in waiting):
+        for response in (future.result() for future in waiting):
             assert response.index > index and b'"x"' not in response.body and b"app/x" not in response.body
 
     a.put("kv/app/y?flags=7", "1")
@@ -146,7 +147,8 @@ def access(martlet):
     token = martlet.directory / "token"
     token.write_text("\ufeffsecret\r\n")
     for flags in ["--user", "a:b"], ["--http", "0.0.0.0:1", "--consul-token-file", token]:
-        result = subprocess.run(martlet.agent_command("a", "--consul-api", *flags), capture_output=True, timeout=60)
+        result = subprocess.run(
+            martlet.agent_command("a", "--consul-api", *flags), capture_output=True, timeout=HANG_SECONDS)
         assert result.returncode != 0 and b"--consul-kv-prefix" in result.stderr, result
     martlet.kvctl("put", "other", "1")
     for command in ["user add root:r", "user grant-role root root", "user add agent:p", "role add agent",
@@ -165,7 +167,7 @@ def access(martlet):
     api.put("kv/app/a?token=secret", "0")
     waiting = api.block("kv/app/a?token=secret", api.get("kv/app/a?token=secret").index)
     api.put("kv/app/a?flags=1&token=secret", "1")
-    assert waiting.result(30).json == api.get("kv/?recurse&token=secret").json
+    assert waiting.result().json == api.get("kv/?recurse&token=secret").json
     assert api.get("kv/other?token=secret").status == api.get("kv/o?keys&token=secret").status == 403
 
 
@@ -208,7 +210,7 @@ def outages(martlet):
     martlet.restore(backup)
     waiting = a.block("health/service/web", cached.index)
     martlet.start_store()
-    restored = waiting.result(45)
+    restored = waiting.result()
     assert restored.index > 10**9 and restored.json == known.json
     assert wait_for(lambda: "late" in a.get("catalog/services").json)
     martlet.start_agent("b", "--consul-api")

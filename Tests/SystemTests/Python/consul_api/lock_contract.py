@@ -78,7 +78,7 @@ def sessions(api):
     assert api.block("session/list", listed.index, "200ms").result().index == listed.index and not waiting.done()
     for entry in created * 2:
         assert api.put("session/destroy/" + entry["ID"]) == b"true"
-    assert waiting.result(30).index > listed.index and api.get("session/list").json == []
+    assert waiting.result().index > listed.index and api.get("session/list").json == []
 
 
 def locks(api):
@@ -106,7 +106,7 @@ def locks(api):
     waiting = api.block("kv/lock?consistent", index)
     destroyed = time.monotonic()
     api.put("session/destroy/" + one)
-    ended = waiting.result(30)
+    ended = waiting.result()
     assert state(ended.json[0]) == (b"f", 7, 1, None) and ended.json[0]["ModifyIndex"] == ended.index > index
     assert api.put(f"kv/lock?cas={index}", "g") == api.put(f"kv/lock?acquire={one}") == b"false"
     assert failures(api, operation("lock", "lock", Session=two)) == [(0, 'failed to lock key "lock" due to lock delay')]
@@ -116,7 +116,7 @@ def locks(api):
 
     waiting = api.block("kv/?keys", api.get("kv/?keys").index)
     api.put("session/destroy/" + two)
-    assert waiting.result(30).status == 200 and api.get("kv/?keys").json == []
+    assert waiting.result().status == 200 and api.get("kv/?keys").json == []
     assert api.put(f"kv/lock?acquire={create(api)}") == b"true"
 
 
@@ -129,7 +129,7 @@ def checks(api):
         assert api.put(f"kv/{end}?acquire={session}") == b"true"
         waiting = api.block(f"kv/{end}", api.get(f"kv/{end}").index)
         api.put("agent/" + end)
-        assert "Session" not in waiting.result(30).json[0] and api.get("session/info/" + session).json == []
+        assert "Session" not in waiting.result().json[0] and api.get("session/info/" + session).json == []
         response = api.call("PUT", "session/create", fields)
         text = "Check 'service:web' is in critical state" if "fail" in end else "Missing check 'service:web' reg"
         assert response.status == 500 and text in response.body.decode(), response

@@ -13,6 +13,7 @@ import time
 
 import psycopg
 
+from harness import HANG_SECONDS
 from harness.api import Api
 from harness.ports import HOST, free_ports
 from harness.processes import wait_for
@@ -75,7 +76,7 @@ def consul_lock(setup):
     with setup.leader_killed("job/.lock"):
         assert writers() == ["0"] and setup.cluster.processes["lock0"].poll() is None
     setup.cluster.cut()
-    assert wait_for(lambda: "1" in writers(), 90)
+    assert wait_for(lambda: "1" in writers())
     setup.cluster.heal()
     assert wait_for(lambda: setup.apis[0].call("PUT", "session/create").status == 200)
     lock(2, agent=0)
@@ -83,7 +84,7 @@ def consul_lock(setup):
     assert wait_for(lambda: "2" in writers())
     for name in "lock0", "lock1", "lock2":
         setup.cluster.processes[name].terminate()
-        setup.cluster.processes[name].wait(60)
+        setup.cluster.processes[name].wait(HANG_SECONDS)
     assert writers() == ["0", "1", "2"], writers()
 
 
@@ -97,7 +98,7 @@ def consul_semaphore(setup):
             f"while echo {name} >>{turns}; do sleep 0.1; done"))
 
     def runs(name):
-        return wait_for(lambda: name in turns.read_text().split(), 90)
+        return wait_for(lambda: name in turns.read_text().split())
 
     steady = lock("steady", 1)
     assert runs("steady")
@@ -109,15 +110,15 @@ def consul_semaphore(setup):
         setup.cluster.cut()
         assert runs(new)
         setup.cluster.heal()
-        former.wait(60)
+        former.wait(HANG_SECONDS)
         successor.terminate()
-        successor.wait(60)
+        successor.wait(HANG_SECONDS)
         lines = turns.read_text().split()
         assert old not in lines[lines.index(new):] and steady.poll() is None
         assert wait_for(lambda: setup.apis[0].call("PUT", "session/create").status == 200)
         assert wait_for(lambda: setup.apis[0].get("session/list").status == 200)
     steady.terminate()
-    steady.wait(60)
+    steady.wait(HANG_SECONDS)
 
 
 def vault(setup):
@@ -131,12 +132,12 @@ def vault(setup):
             "api_addr": f"http://{HOST}:{port}", "cluster_addr": f"https://{HOST}:{cluster_port}"})
         setup.cluster.start(f"vault{number}", setup.isolated("vault", "server", f"-config={settings}"))
         servers.append(Api(port))
-        assert wait_for(lambda: servers[-1].get("sys/seal-status").status == 200, 60)
+        assert wait_for(lambda: servers[-1].get("sys/seal-status").status == 200)
     secrets = json.loads(servers[0].put("sys/init", {"secret_shares": 1, "secret_threshold": 1}))
     # Vault's health route gives 200 on the active server, and 429 on a standby.
     for server, status in zip(servers, (200, 429), strict=True):
         server.put("sys/unseal", {"key": secrets["keys"][0]})
-        assert wait_for(lambda server=server, status=status: server.get("sys/health").status == status, 60)
+        assert wait_for(lambda server=server, status=status: server.get("sys/health").status == status)
 
     def call(server, method, path, body=None):
         return servers[server].call(method, path, body, {"X-Vault-Token": secrets["root_token"]})
@@ -147,7 +148,7 @@ def vault(setup):
         assert wait_for(lambda: call(1, "PUT", "secret/after", {"value": "2"}).status == 204)
         assert [server.get("sys/health").status for server in servers] == [200, 429]
     setup.cluster.kill("vault0")
-    assert wait_for(lambda: servers[1].get("sys/health").status == 200, 120)
+    assert wait_for(lambda: servers[1].get("sys/health").status == 200)
     assert setup.holder("vault/core/lock") == "n1"
     assert [call(1, "GET", f"secret/{name}").json["data"]["value"] for name in ("before", "after")] == ["1", "2"]
     assert call(1, "DELETE", "secret/before").status == 204
@@ -165,7 +166,7 @@ def opentofu(setup):
         return setup.isolated("tofu", f"-chdir={setup.directory}/tofu{number}", *words, "-no-color")
 
     def run(number, *words):
-        return subprocess.run(tofu(number, *words), capture_output=True, text=True, timeout=120)
+        return subprocess.run(tofu(number, *words), capture_output=True, text=True, timeout=HANG_SECONDS)
 
     for number, address in enumerate(setup.addresses):
         setup.write(f"tofu{number}/main.tf.json", {
@@ -175,12 +176,12 @@ def opentofu(setup):
         assert (result := run(number, "init", "-input=false")).returncode == 0, result
     setup.cluster.start("apply", tofu(0, "apply", "-auto-approve"))
     setup.cluster.callback(proceed.touch)
-    assert wait_for(started.exists, 60)
+    assert wait_for(started.exists)
     with setup.leader_killed("tofu/state/.lock"):
         refused = run(1, "apply", "-auto-approve")
         assert refused.returncode == 1 and "Error acquiring the state lock" in refused.stderr, refused
         proceed.touch()
-        assert setup.cluster.processes["apply"].wait(60) == 0
+        assert setup.cluster.processes["apply"].wait(HANG_SECONDS) == 0
     assert run(1, "output", "-json").stdout.count('"applied"') == 1
     assert (result := run(1, "plan", "-detailed-exitcode")).returncode == 0, result
     assert not setup.holder("tofu/state/.lock")
@@ -202,7 +203,7 @@ def patroni(setup):
 
     def stop_postgres(number):
         command = setup.isolated("pg_ctl", "stop", "-m", "immediate", "-D", setup.directory / f"p{number}")
-        subprocess.run([*unprivileged, *command], capture_output=True, timeout=60)
+        subprocess.run([*unprivileged, *command], capture_output=True, timeout=HANG_SECONDS)
 
     for number, address in enumerate(setup.addresses):
         rest, port = free_ports(2)
@@ -220,7 +221,7 @@ def patroni(setup):
                 "authentication": {"superuser": {"username": "postgres"}, "replication": {"username": "replicator"}}}})
         setup.cluster.callback(stop_postgres, number)
         setup.cluster.start(f"p{number}", [*unprivileged, *setup.isolated(sys.executable, "-m", "patroni", settings)])
-        assert wait_for(lambda number=number: query(number, "select 1"), 120)
+        assert wait_for(lambda number=number: query(number, "select 1"))
         assert wait_for(lambda: setup.holder("service/pg/leader") == "n0")
 
     assert query(0, "create table t as select 1 as n")
@@ -230,16 +231,16 @@ def patroni(setup):
 
     # The primary loses the store, and must demote itself before its replica is promoted.
     setup.cluster.cut()
-    assert wait_for(lambda: is_primary(1), 120) and not is_primary(0)
+    assert wait_for(lambda: is_primary(1)) and not is_primary(0)
     setup.cluster.heal()
     assert query(1, "insert into t values (3)")
-    assert wait_for(lambda: query(0, "select count(*) from t") == [(3,)], 120)
+    assert wait_for(lambda: query(0, "select count(*) from t") == [(3,)])
 
     setup.cluster.kill("p1")
     stop_postgres(1)
-    assert wait_for(lambda: is_primary(0), 120) and setup.holder("service/pg/leader") == "n0"
+    assert wait_for(lambda: is_primary(0)) and setup.holder("service/pg/leader") == "n0"
     assert wait_for(lambda: [entry["Node"]["Node"] for entry in setup.apis[1].get(
-        "health/service/pg?tag=primary&passing").json] == ["n0"], 60)
+        "health/service/pg?tag=primary&passing").json] == ["n0"])
     setup.cluster.stop("p0")
 
 

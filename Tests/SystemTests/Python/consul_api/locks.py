@@ -13,6 +13,7 @@ import sys
 import time
 
 from consul_api.lock_contract import create, create_when_known, failures, operation, results, txn
+from harness import HANG_SECONDS
 from harness.api import Api
 from harness.martlet import Martlet, run_scenario
 from harness.processes import wait_for
@@ -22,7 +23,7 @@ from harness.relays import Cluster
 def hold(api, key, session, retries=5):
     """Acts as Vault's lock does, and returns when the holder gave up. A key that ends in a slash is a semaphore."""
     path, index, failed = f"kv/{key}?consistent" + "&recurse" * key.endswith("/"), 0, 0
-    with contextlib.suppress(OSError, http.client.HTTPException):
+    with contextlib.suppress(ConnectionError, http.client.HTTPException):
         while True:
             response = api.get(f"{path}&index={index}")
             if response.status == 500 and failed < retries:
@@ -40,7 +41,7 @@ def contend(api, key, session):
     def attempt():
         sent = time.monotonic()
         return api.call("PUT", f"kv/{key}?acquire={session}").body == b"true" and sent
-    return wait_for(attempt, 60)
+    return wait_for(attempt)
 
 
 def fenced_write(api, key, session):
@@ -77,24 +78,26 @@ def faults(cluster):
     cut = time.monotonic()
     cluster.processes["frozen"].send_signal(signal.SIGSTOP)
     cluster.kill("killed")
-    # The bounds are 5 s and 15 s. The rest is allowed for a busy machine.
-    assert losses["first error"].result(60) < cut + 9
+    # ConsulLockTests checks the time of the first error, on a simulated clock.
+    first_error = losses["first error"].result(HANG_SECONDS)
     for path in "kv/other", "kv/cut?index=1", "session/list":
         assert b"no contact with the store's leader" in apis["cut"].get(path).body, path
     for name in "cut", "slot", "killed":
-        assert losses[name].result(60) < cut + 20 < gains[name].result(60), name
+        # A successor starts after the holder has given up, and after the grace period.
+        assert max(losses[name].result(HANG_SECONDS), cut + 20) < gains[name].result(HANG_SECONDS), name
+    assert first_error < losses["cut"].result()
     # A frozen agent cannot notify its client, whose writes are fenced instead.
-    assert gains["frozen"].result(60)
+    assert gains["frozen"].result(HANG_SECONDS)
     late_write = pool.submit(fenced_write, apis["frozen"], "frozen", held["frozen"])
     cluster.processes["frozen"].send_signal(signal.SIGCONT)
     cluster.heal()
-    assert losses["frozen"].result(30) and late_write.result(30) in (409, 500)
+    assert losses["frozen"].result(HANG_SECONDS) and late_write.result() in (409, 500)
     for name in "cut", "frozen":
         assert wait_for(lambda name=name: fenced_write(apis[name], name, held[name]) == 409)
         assert apis[name].call("PUT", "session/renew/" + held[name]).status == 404
     assert {entry["ID"] for entry in rival.get("session/list").json} == {session, survivor}
     # The sweep deletes what no Consul client reads.
-    assert wait_for(lambda: unread not in cluster.kvctl("get", "--prefix", "martlet/consul/").stdout, 60)
+    assert wait_for(lambda: unread not in cluster.kvctl("get", "--prefix", "martlet/consul/").stdout)
     assert not cluster.kvctl("get", "unread", check=False).stdout
     without_leader(cluster, rival, [name for name in cluster.members if name != leader])
 
@@ -107,7 +110,7 @@ def without_leader(cluster, api, members):
     assert api.get("kv/data").index == current.index
     cluster.kill(members[0])
     lost = time.monotonic()
-    assert waiting.result(30).status == 500
+    assert waiting.result().status == 500
     sent = time.monotonic()
     stale = api.get("kv/data?stale")
     assert stale.json == current.json and stale.headers["X-Consul-KnownLeader"] == "false"
@@ -117,7 +120,7 @@ def without_leader(cluster, api, members):
         "cut", "data", "frozen", "killed", "slots/1"]
     cluster.start_member(members[0])
     assert wait_for(lambda: api.call("PUT", "kv/data", "new").status == 200)
-    assert patient.result(30).json == api.get("kv/data").json
+    assert patient.result().json == api.get("kv/data").json
 
 
 def restarts(martlet):
@@ -163,7 +166,7 @@ def restarts(martlet):
     martlet.restore(backup)
     martlet.start_store()
     for path, index in indexes.items():
-        restored = a.block(path, index).result(30)
+        restored = a.block(path, index).result()
         assert restored.json[0]["Value"] == "Z29vZA==" and restored.index != index, path
 
 
@@ -180,12 +183,12 @@ def watches(martlet):
     for number in range(4):
         writer.put(f"kv/large/{number}", bytes(500_000))
     writer.put("kv/k/0", "x")
-    assert waiting[0].result(30).status == 200 and received() - before < 400_000
+    assert waiting[0].result().status == 200 and received() - before < 400_000
     keys = [f"kv/k/{number}" for number in range(1, 160)]
     waiting = [idle.block(key, idle.get(key).index) for key in keys]
     for key, response in zip(keys, waiting, strict=True):
         writer.put(key, "x")
-        assert response.result(30).status == 200, key
+        assert response.result().status == 200, key
 
 
 def ends(martlet):
@@ -214,7 +217,7 @@ def ends(martlet):
 
     # The agent's lease ends although it has contact, as after an outage that is just too long.
     martlet.kvctl("lease", "revoke", (martlet.directory / "a/state/lease").read_text().strip())
-    assert "Session" not in holder.result(30).json[0]
+    assert "Session" not in holder.result().json[0]
     assert a.get("kv/app/?recurse&consistent").status == 500
     for api, path in (a, "kv/app/?recurse"), (b, "kv/app/?recurse&consistent"), (b, "kv/app/1"):
         assert api.get(path).json[0]["Session"] == session
@@ -246,7 +249,7 @@ def access(martlet):
     assert api.get("kv/app/a").json[0]["Flags"] == 1 and api.call("DELETE", "kv/?recurse").json
     assert api.call("PUT", "session/create").status == 403
     grant(*(f"martlet/consul/{name}/" for name in ("sessions", "agents", "locks/app", "delays/app")))
-    session = create(api, TTL="10s")
+    session = create(api, TTL="10m")
     assert api.put(f"kv/app/a?acquire={session}") == b"true" and api.put("session/renew/" + session)
     assert api.call("PUT", f"kv/other?acquire={session}").status == 403
     for verb in "set", "get", "get-tree", "delete", "delete-tree", "lock", "check-not-exists":

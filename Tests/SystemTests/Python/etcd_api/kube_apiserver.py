@@ -12,6 +12,7 @@ import sys
 from pathlib import Path
 from urllib.parse import quote
 
+from harness import HANG_SECONDS
 from harness.martlet import Martlet
 from harness.pki import ca, leaf
 from harness.ports import free_ports
@@ -30,7 +31,7 @@ class Endpoint:
 
     def open(self, path, body=None, method=None):
         connection = http.client.HTTPSConnection(
-            "127.0.0.1", self.port, context=self.tls, timeout=60
+            "127.0.0.1", self.port, context=self.tls, timeout=HANG_SECONDS
         )
         content = None if body is None else json.dumps(body)
         connection.request(method or ("POST" if content else "GET"), path, content, self.headers)
@@ -67,7 +68,7 @@ def start_apiserver(martlet, root, client, members, *extra):
         --service-account-key-file={own.path} --service-account-signing-key-file={own.key}"""
     process = martlet.start(f"api{port}", [APISERVER, *flags.split(), *extra])
     api = Endpoint(port, ssl.create_default_context(cafile=root.path), token)
-    ready = wait_for(lambda: process.poll() is not None or api.open("/readyz").status == 200, 180)
+    ready = wait_for(lambda: process.poll() is not None or api.open("/readyz").status == 200)
     assert ready and process.poll() is None, "kube-apiserver did not become ready"
     return api
 

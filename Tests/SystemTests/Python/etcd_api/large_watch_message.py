@@ -11,6 +11,8 @@ import urllib.request
 
 import websocket
 
+HANG_SECONDS = 120
+
 port = int(sys.argv[1])
 KEYS = [f"large/{number}".ljust(500_000, "x") for number in range(8)]
 
@@ -28,7 +30,7 @@ CREATE = json.dumps({"create_request": EVERYTHING})
 
 
 def open_http(version):
-    connection = socket.create_connection(("127.0.0.1", port), 30)
+    connection = socket.create_connection(("127.0.0.1", port), HANG_SECONDS)
     head = f"POST /v3/watch HTTP/{version}\r\nhost: test\r\ncontent-length: {len(CREATE)}\r\n\r\n"
     connection.sendall((head + CREATE).encode())
     response = connection.makefile("rb")
@@ -47,7 +49,7 @@ def read_chunk(response):
 for key in KEYS:
     post("/v3/kv/put", {"key": encoded(key)})
 chunked, unchunked = open_http("1.1"), open_http("1.0")
-web_socket = websocket.create_connection(f"ws://127.0.0.1:{port}/v3/watch", timeout=30, suppress_origin=True)
+web_socket = websocket.create_connection(f"ws://127.0.0.1:{port}/v3/watch", timeout=HANG_SECONDS, suppress_origin=True)
 web_socket.send(CREATE)
 readers = [lambda: read_chunk(chunked), unchunked.readline, web_socket.recv]
 for read in readers:

@@ -19,6 +19,7 @@ import time
 import urllib.error
 import urllib.request
 
+from harness import HANG_SECONDS
 from harness.martlet import Martlet
 
 PROGRAMS, ETCD = map(os.path.abspath, sys.argv[1:3])
@@ -113,7 +114,7 @@ def serving(program, directory, *flags):
     yield
     # etcd ends by the signal, so its exit code is not 0.
     martlet.processes["store"].terminate()
-    martlet.processes["store"].wait(120)
+    martlet.processes["store"].wait(HANG_SECONDS)
 
 
 def etcd(directory):

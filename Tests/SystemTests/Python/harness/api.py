@@ -6,6 +6,7 @@ import http.client
 import json
 import typing
 
+from harness import HANG_SECONDS
 from harness.ports import HOST
 
 
@@ -34,7 +35,7 @@ class Api:
     def call(self, method, path, body=None, headers=None):
         if isinstance(body, dict):
             body = json.dumps(body)
-        with contextlib.closing(http.client.HTTPConnection(HOST, self.port, timeout=60)) as connection:
+        with contextlib.closing(http.client.HTTPConnection(HOST, self.port, timeout=HANG_SECONDS)) as connection:
             connection.request(method, path if path[0] == "/" else "/v1/" + path, body, headers or {})
             response = connection.getresponse()
             return Response(response.status, response.headers, response.read())
@@ -50,6 +51,6 @@ class Api:
     def register(self, **service):
         self.put("agent/service/register", service)
 
-    def block(self, path, index, wait="50s"):
-        """A future for the response to a blocking query."""
+    def block(self, path, index, wait=f"{2 * HANG_SECONDS}s"):
+        """A future for the response to a blocking query. By default, it fails unless a change ends the query."""
         return self.pool.submit(self.get, f"{path}{'&' if '?' in path else '?'}index={index}&wait={wait}")

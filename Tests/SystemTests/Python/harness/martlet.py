@@ -7,9 +7,13 @@ import subprocess
 import sys
 from pathlib import Path
 
+from harness import HANG_SECONDS
 from harness.api import Api
 from harness.ports import HOST, free_ports
 from harness.processes import running, scratch_directory, wait_for
+
+# Four times the defaults, for slow machines.
+KVCTL_TIMEOUTS = "--dial-timeout=8s", "--command-timeout=20s"
 
 
 def authority(host, port):
@@ -17,9 +21,9 @@ def authority(host, port):
 
 
 def is_healthy(host, port, tls=None):
-    options = {"timeout": 5, "context": tls} if tls else {"timeout": 5}
+    options = {"context": tls} if tls else {}
     kind = http.client.HTTPSConnection if tls else http.client.HTTPConnection
-    with contextlib.closing(kind(host, port, **options)) as connection:
+    with contextlib.closing(kind(host, port, timeout=HANG_SECONDS, **options)) as connection:
         connection.request("GET", "/health")
         return connection.getresponse().status == 200
 
@@ -51,7 +55,7 @@ class Martlet(contextlib.ExitStack):
 
     def stop(self, name):
         self.processes[name].terminate()
-        assert self.processes[name].wait(60) == 0, name
+        assert self.processes[name].wait(HANG_SECONDS) == 0, name
 
     def kill(self, name):
         self.processes[name].kill()
@@ -61,8 +65,8 @@ class Martlet(contextlib.ExitStack):
         return (self.directory / f"{name}.log").read_text()
 
     def kvctl(self, *arguments, check=True):
-        command = [self.programs / "kvctl", "--endpoints", self.endpoint, *arguments]
-        result = subprocess.run(command, capture_output=True, text=True, timeout=60)
+        command = [self.programs / "kvctl", "--endpoints", self.endpoint, *KVCTL_TIMEOUTS, *arguments]
+        result = subprocess.run(command, capture_output=True, text=True, timeout=HANG_SECONDS)
         assert result.returncode == 0 or not check, result
         return result
 
@@ -85,7 +89,7 @@ class Martlet(contextlib.ExitStack):
     def await_health(self, tls=None):
         for name, member in self.members.items():
             process = self.processes[name]
-            settled = wait_for(lambda p=process, m=member: p.poll() is not None or is_healthy(m.host, m.port, tls), 120)
+            settled = wait_for(lambda p=process, m=member: p.poll() is not None or is_healthy(m.host, m.port, tls))
             assert settled and process.poll() is None, f"{name} is not healthy"
 
     def start_store(self, *flags, program="kvserver"):
@@ -115,7 +119,7 @@ class Martlet(contextlib.ExitStack):
         """Waits until the agent knows the services or, without `healthy`, until it responds."""
         self.start(node, [*launcher, *self.agent_command(node, *flags, **options)])
         api = self.api(node)
-        assert wait_for(lambda: api.get("/services").status == 200 or not healthy, 60), f"{node} does not start"
+        assert wait_for(lambda: api.get("/services").status == 200 or not healthy), f"{node} does not start"
         return api
 
 

@@ -6,10 +6,12 @@ import tempfile
 import time
 from pathlib import Path
 
+from harness import HANG_SECONDS
 
-def wait_for(condition, seconds=30):
-    """Returns the first true result, or None after the time limit. Connection errors are retried."""
-    deadline = time.monotonic() + seconds
+
+def wait_for(condition):
+    """Returns the first true result, or None after the hang limit. Connection errors are retried."""
+    deadline = time.monotonic() + HANG_SECONDS
     while time.monotonic() < deadline:
         with contextlib.suppress(OSError):
             if result := condition():

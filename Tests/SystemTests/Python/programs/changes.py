@@ -6,6 +6,7 @@ Usage: changes.py SCENARIO PROGRAMS
 import json
 from pathlib import Path
 
+from harness import HANG_SECONDS
 from harness.martlet import Martlet, run_scenario
 from harness.processes import wait_for
 
@@ -66,7 +67,7 @@ def turns(martlet: Martlet) -> None:
         echo $V >>starts
         [ $V != bad -o -e repaired ] || exit 3
         if [ $V = hang ]; then trap '' TERM; touch hung; else echo $$ >$MARTLET_INSTANCE.pid; fi
-        exec sleep 300"""
+        exec sleep 1200"""
 
     def instance(name: str) -> None:
         start(martlet, name, *"run app/ --app shop --max-unavailable 2 --min-uptime 0 --drain 0 --grace 1h".split(),
@@ -74,7 +75,7 @@ def turns(martlet: Martlet) -> None:
               "--", "sh", "-c", program)
         assert wait_for(lambda: name in martlet.kvctl("rollout", "status", "--app", "shop", check=False).stdout)
 
-    def expect(code: int, starts: str, timeout: str = "50s") -> dict:
+    def expect(code: int, starts: str, timeout: str = f"{HANG_SECONDS}s") -> dict:
         result = martlet.kvctl(*"rollout status --app shop --wait -w json --timeout".split(), timeout, check=False)
         assert result.returncode == code, result
         assert wait_for(lambda: Path("starts").read_text().split() == starts.split()), Path("starts").read_text()
@@ -111,7 +112,7 @@ def turns(martlet: Martlet) -> None:
     assert [each["revision"] for each in expect(0, "2 2 2 2")["instances"]] == [revision] * 4 and registered() == 4
     for name in ("web1", "web2", "web3", "web4"):
         martlet.processes[name].terminate()
-        assert martlet.processes[name].wait(60) == 143
+        assert martlet.processes[name].wait(HANG_SECONDS) == 143
     assert "no instance" in martlet.kvctl("rollout", "status", "--app", "shop", check=False).stderr
 
 

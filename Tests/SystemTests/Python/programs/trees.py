@@ -11,6 +11,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+from harness import HANG_SECONDS
 from harness.martlet import Martlet, run_scenario
 from harness.processes import wait_for
 
@@ -61,7 +62,8 @@ def like_env(martlet: Martlet) -> None:
     def observe(command: list[str]) -> tuple[int, bytes]:
         with open("worker") as file:
             result = subprocess.run(
-                command, input=b"input", capture_output=True, pass_fds=[file.fileno()], preexec_fn=prepare, timeout=60)
+                command, input=b"input", capture_output=True, pass_fds=[file.fileno()], preexec_fn=prepare,
+                timeout=HANG_SECONDS)
         return result.returncode if result.returncode >= 0 else 128 - result.returncode, result.stdout
 
     ours = wrappers(martlet)
@@ -69,7 +71,7 @@ def like_env(martlet: Martlet) -> None:
         "cat; ulimit -Sn; ulimit -Hn; umask; ls /proc/self/fd; kill -PIPE $$; exit 7", "kill -USR1 $$", "kill $$"]
     for command in [["./missing"], ["/dev/null"], *(["sh", "-c", script] for script in scripts)]:
         expected = observe(["env", *command])
-        for wrapper in [["timeout", "60"], *ours.values()]:
+        for wrapper in [["timeout", str(HANG_SECONDS)], *ours.values()]:
             assert (seen := observe(wrapper + command)) == expected, (wrapper, command, seen, expected)
     launcher = ["sh", "-c", 'LISTEN_PID=$$ WATCHDOG_PID=$$ SYSTEMD_EXEC_PID=1 exec "$@"', "sh"]
     for wrapper in [["env"], *ours.values()]:
@@ -87,11 +89,11 @@ def trees(martlet: Martlet) -> None:
             process = martlet.start(name, [*wrapper, "sh", "-c", script])
             worker = take("worker.pid")
             process.terminate()
-            assert process.wait(60) in ((0, 143) if shape == "direct" else (143,)), (name, shape)
+            assert process.wait(HANG_SECONDS) in ((0, 143) if shape == "direct" else (143,)), (name, shape)
             assert is_gone(worker) and take("got") == "TERM", (name, shape)
     # More children than one read of /proc returns.
     crowd = "for i in $(seq 800); do sleep 200 & done; kill -9 $$"
-    assert martlet.start("crowd", [*ours["lock"], "sh", "-c", crowd]).wait(100) == 137
+    assert martlet.start("crowd", [*ours["lock"], "sh", "-c", crowd]).wait(HANG_SECONDS) == 137
     # The registration ends with the command, and the lock with the tree.
     Path("worker").write_text(WORKER.replace("; exit", ""))
     for name, key, count in (("lease", "svc", "0"), ("lock", "job/", "1")):
@@ -102,7 +104,7 @@ def trees(martlet: Martlet) -> None:
         assert wait_for(lambda k=key, c=count: martlet.kvctl("get", "--prefix", k, "--count-only").stdout.strip() == c)
         assert process.poll() is None and not Path("got").exists()
         os.kill(int(worker), signal.SIGKILL)
-        assert process.wait(60) == 143
+        assert process.wait(HANG_SECONDS) == 143
 
 
 def terminals(martlet: Martlet) -> None:
@@ -113,7 +115,7 @@ def terminals(martlet: Martlet) -> None:
         if sys.argv[1] == "group" and os.getpid() != os.getsid(0):
             os.setpgrp()
         pathlib.Path("up").write_text("up")
-        time.sleep(60)"""
+        time.sleep(200)"""
     for wrapper in [["env"], *wrappers(martlet).values()]:
         for action, number in (("interrupt", signal.SIGINT), ("group", signal.SIGINT), ("close", signal.SIGHUP)):
             pid, terminal = pty.fork()
@@ -137,7 +139,7 @@ def killed(martlet: Martlet) -> None:
     process = martlet.start("lock", [*ours["lock"], "sh", "-c", start + SHAPES["nested"]])
     worker = take("worker.pid")
     os.kill(int(take("guard.pid")), signal.SIGKILL)
-    assert process.wait(60) == 137 and is_gone(worker)
+    assert process.wait(HANG_SECONDS) == 137 and is_gone(worker)
 
     process = martlet.start("lock", [*ours["lock"], "sh", "-c", start + SHAPES["direct"]])
     worker = take("worker.pid")
@@ -160,7 +162,7 @@ def restarts(martlet: Martlet) -> None:
         assert is_gone(former) and take("got") == "TERM" and Path("live/v").read_text() == (value or "1")
     assert martlet.log("run").count("with exec") == 1
     process.terminate()
-    process.wait(60)
+    process.wait(HANG_SECONDS)
 
     # Under nohup, a script neither dies of HUP nor can trap it, but a server can.
     server = """if True:
@@ -175,16 +177,16 @@ def restarts(martlet: Martlet) -> None:
         martlet.kvctl("put", "app/v", outcome)
         assert take("seen") == outcome
         process.terminate()
-        process.wait(60)
+        process.wait(HANG_SECONDS)
 
 
 def first_process(martlet: Martlet) -> None:
     """The guard adopts the command's orphans, so the orphan here comes from before kvctl's start."""
     launcher = [
-        "unshare", "--pid", "--kill-child", "--mount-proc", "sh", "-c", '(sleep 100 & echo $! >orphan); exec "$@"']
+        "unshare", "--pid", "--kill-child", "--mount-proc", "sh", "-c", '(sleep 200 & echo $! >orphan); exec "$@"']
     script = "kill $(cat orphan); while [ -e /proc/$(cat orphan) ]; do sleep 0.05; done; exit 7"
     for name, wrapper in wrappers(martlet).items():
-        assert martlet.start(name, [*launcher, "sh", *wrapper, "sh", "-c", script]).wait(60) == 7
+        assert martlet.start(name, [*launcher, "sh", *wrapper, "sh", "-c", script]).wait(HANG_SECONDS) == 7
 
 
 if __name__ == "__main__":

@@ -16,6 +16,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
+from harness import HANG_SECONDS
 from harness.martlet import Martlet, run_scenario
 from harness.pki import Certificate, bundle, ca, leaf
 from harness.ports import HOST, free_ports
@@ -25,12 +26,10 @@ PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 SETTINGS = b"\0\0\0\4\0\0\0\0\0"
 PING, PONG = (b"\0\0\x08\6" + flags + b"\0\0\0\0alive!!!" for flags in (b"\0", b"\1"))
 HEADERS = b"GET /health HTTP/1.1\r\nx-slow: "
-# The deadline is 20 s.
-PATIENCE_SECONDS = 35
 
 
 def connect(port: int, tls: Certificate | None = None, uses_tls: bool = False) -> socket.socket:
-    link = socket.create_connection((HOST, port), 30)
+    link = socket.create_connection((HOST, port), HANG_SECONDS)
     if not tls and not uses_tls:
         return link
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -40,9 +39,9 @@ def connect(port: int, tls: Certificate | None = None, uses_tls: bool = False) -
     return context.wrap_socket(link)
 
 
-def is_closed_in_time(link: socket.socket, start: bytes, trickle: bytes) -> bool:
+def gets_closed(link: socket.socket, start: bytes, trickle: bytes) -> bool:
     """Sends `start`, and then `trickle` every second."""
-    deadline = time.monotonic() + PATIENCE_SECONDS
+    deadline = time.monotonic() + HANG_SECONDS
     with link:
         link.settimeout(1)
         link.sendall(start)
@@ -75,7 +74,8 @@ def deadlines(martlet: Martlet) -> None:
     agent = martlet.start_agent("a", "--dns", f"{HOST}:{dns}").port
     client, peer = martlet.members["store"].port, martlet.members["store"].peer_port
 
-    # Connections that are in order stay, however little they do.
+    # Connections that are in order stay, however little they do. They are the oldest, so no idle timeout can be what
+    # closes the others.
     idle = [connect(client), connect(secure, uses_tls=True)]
     for link in idle:
         link.sendall(PREFACE + SETTINGS)
@@ -104,7 +104,7 @@ def deadlines(martlet: Martlet) -> None:
     cases["DNS: one byte"] = connect(dns), b"\1", b""
     cases["DNS: slow query"] = connect(dns), b"\1\0", b"x"
     with concurrent.futures.ThreadPoolExecutor(len(cases)) as pool:
-        results = {name: pool.submit(is_closed_in_time, *case) for name, case in cases.items()}
+        results = {name: pool.submit(gets_closed, *case) for name, case in cases.items()}
     assert not (still_open := [name for name, closed in results.items() if not closed.result()]), still_open
 
     for link in idle:

@@ -19,6 +19,7 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
+from harness import HANG_SECONDS
 from harness.martlet import Martlet
 from harness.pki import DAY, EXPIRED, FUTURE, KEYS, bundle, ca, install, leaf, openssl
 from harness.ports import free_ports
@@ -189,7 +190,7 @@ def get(port, tls, session=None):
     """Returns the TLS session if /version is served."""
     with (
         contextlib.suppress(OSError),
-        socket.create_connection(("127.0.0.1", port), 10) as plain,
+        socket.create_connection(("127.0.0.1", port), HANG_SECONDS) as plain,
         tls.wrap_socket(plain, session=session) as secure,
     ):
         secure.sendall(b"GET /version HTTP/1.0\r\n\r\n")
@@ -234,7 +235,7 @@ def check_clients(root, rows):
                 title = f"client, {version.name}: {row.title}"
                 expect(title, get(ports.client, tls), not row.error, row.etcd)
             if row.error and not IS_ETCD:
-                logged = wait_for(lambda row=row, start=start: row.error in log()[start:], 5)
+                logged = wait_for(lambda row=row, start=start: row.error in log()[start:])
                 expect(f"{row.title}: {row.error!r} in {log()[start:]!r}", logged)
         if not IS_ETCD:
             # etcd rejects every handshake while its certificate and key mismatch.
@@ -295,7 +296,7 @@ def check_servers(root, rows):
         for row in rows:
             present(row.chain)
             # etcdctl retries a rejected certificate until its timeout.
-            timeout = "1s" if IS_ETCD and (row.error or row.etcd is False) else "10s"
+            timeout = "1s" if IS_ETCD and (row.error or row.etcd is False) else f"{HANG_SECONDS}s"
             result = call(ports.client, row.anchors, f"--command-timeout {timeout} get a", row.host)
             title = f"server: {row.title} ({result.stderr.strip()})"
             expect(title, result.returncode == 0, not row.error, row.etcd)
@@ -315,7 +316,7 @@ def check_servers(root, rows):
 
 def check_protocols(root, ports):
     def curl(port, path, *arguments):
-        command = ["curl", "-s", "-m", "10", "--noproxy", "*", "--cacert", root.path, "-o", "body"]
+        command = ["curl", "-s", "-m", str(HANG_SECONDS), "--noproxy", "*", "--cacert", root.path, "-o", "body"]
         command += ["-w", "%{http_version} %{http_code}", f"https://127.0.0.1:{port}{path}"]
         return subprocess.run([*command, *arguments], capture_output=True, check=False).stdout
 
