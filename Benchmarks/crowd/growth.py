@@ -23,6 +23,10 @@ MAX_RATIO: float = 2
 CONNECTIONS: int = 3_100
 # A cost is the least of its rounds, because a table that doubles or another process can only add to it.
 ROUNDS, MAX_ROUNDS = 2, 12
+# A lease request costs 2.3 times as much at a follower as at the leader, so a slow sync or a pause must not move the
+# leadership. Nor may a token expire. Rare heartbeats add less to a slow round.
+MEMBER_FLAGS: list[str] = [
+    "--bcrypt-cost=4", "--election-timeout=30000", "--heartbeat-interval=3000", "--auth-token-ttl=3600"]
 COUNTER_SOURCE: Path = Path(__file__).with_name("allocated.c")
 
 
@@ -78,25 +82,36 @@ class Comparison:
         await self._do(history.add, self._sessions[0], history.count * (total if history in states else 1))
 
     async def _measure(self, costs: dict[tuple[str, str], Cost]) -> None:
+        # A further round at 10 N can only lower a ratio, which refines the table but changes no verdict.
+        least: int = ROUNDS if self._is_timed or costs is self.small else 1
         for name, work in REQUESTS.items():
             for place, session in zip(("leader", "follower"), self._sessions, strict=False):
                 rounds: list[Cost] = []
-                while len(rounds) < ROUNDS or (
+                while len(rounds) < least or (
                         len(rounds) < MAX_ROUNDS and costs is self.large and self.ratio((name, place)) > MAX_RATIO):
                     rounds.append(await self._do(work, session, BURST if name in SERIAL else session.pending or BURST))
                     costs[name, place] = Cost(*map(min, zip(*rounds, strict=True)))
 
+    async def _term(self) -> int | None:
+        """None unless the first member leads."""
+        status: Message = Message(await self._sessions[0].links[0].call("Maintenance/Status", b""))
+        return status.number(6) if status.child(1).number(2) == status.number(4) else None
+
     async def run(self, states: list[State]) -> None:
         with contextlib.closing(await Connection.open(self._members[0].client_port)) as admin:
             token: bytes = await prepare(admin)
+        issued_tokens: list[bytes] = []
         try:
             for member in self._members:
                 links: list[Connection] = [await Connection.open(member.client_port, token) for _ in range(10)]
-                self._sessions.append(Session(member.client_port, token, links))
+                self._sessions.append(Session(member.client_port, token, links, issued_tokens))
+            term: int | None = await self._term()
             await self._grow(states, 1, 1)
             await self._measure(self.small)
             await self._grow(states, 9, 10)
             await self._measure(self.large)
+            if term is None or term != await self._term():
+                raise OSError("the leader changed during the measurement, so the costs cannot be compared")
         finally:
             for session in self._sessions:
                 for link in session.links + session.kept:
@@ -108,7 +123,7 @@ def run(cluster: Cluster, names: list[str], is_timed: bool) -> bool:
     library: Path = cluster.folder.with_name("allocated.so")
     subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-o", library, COUNTER_SOURCE], check=True)
     for member in cluster.members:
-        member.argv += ["--bcrypt-cost", "4"]
+        member.argv += MEMBER_FLAGS
         member.environment |= {"LD_PRELOAD": str(library), "ALLOCATED_FILE": str(library.with_name(member.name))}
         _counter(member).write_bytes(bytes(8))
     print("| State | Request | At | CPU at N | at 10 N | Allocated at N | at 10 N | Ratio |")

@@ -4,13 +4,15 @@ import asyncio
 import base64
 import itertools
 import json
+import socket
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 
 from . import protobuf
-from .crowds import PUTS_PER_TRANSACTION, login
+from .crowds import CONNECTS_AT_ONCE, PUTS_PER_TRANSACTION, login
+from .patience import HANG_SECONDS
 from .protobuf import AUTHENTICATE, PUT, RANGE, TXN, WATCH, Message, encode
-from .rpc import CallFailed, Connection, Stream, framed
+from .rpc import CallFailed, Connection, Stream, framed, new_socket
 
 LEASE: int = 1
 BURST: int = 200
@@ -22,8 +24,11 @@ _numbers: "itertools.count[int]" = itertools.count(1_000_000)
 class Session:
     """Root's connections to one member."""
 
-    def __init__(self, port: int, token: bytes, links: list[Connection]) -> None:
+    def __init__(self, port: int, token: bytes, links: list[Connection], issued_tokens: list[bytes]) -> None:
         self.port, self.token, self.links = port, token, links
+        self.issued_tokens: list[bytes] = issued_tokens
+        """Shared by the sessions of a cluster."""
+        self.used_tokens: int = 0
         self.pending: int = 0
         """The number of requests that are pending together, if not `BURST`."""
         self.resumed_from: int = 0
@@ -32,16 +37,11 @@ class Session:
     async def send(self, method: str, requests: Sequence[bytes], tokens: Sequence[bytes] = ()) -> list[bytes]:
         """Sends as many requests at once as the connections take, and returns the responses."""
         responses: list[bytes] = []
-        streams: list[Stream] = []
-        for first, link in zip(range(0, len(requests), STREAMS), itertools.cycle(self.links)):
-            with link.batch():
-                for index in range(len(requests))[first:first + STREAMS]:
-                    link.token = tokens[index] if tokens else self.token
-                    streams.append(link.stream(method, responses.append))
-                    streams[-1].send(framed(requests[index]), is_last=True)
-            link.token = self.token
-            while streams and (link is self.links[-1] or first + STREAMS >= len(requests)):
-                await streams.pop().ended
+        parts: list[slice] = [slice(first, first + STREAMS) for first in range(0, len(requests), STREAMS)]
+        for first in range(0, len(parts), len(self.links)):
+            responses += itertools.chain(*await asyncio.gather(*(
+                link.burst(method, requests[part], tokens[part])
+                for link, part in zip(self.links, parts[first:], strict=False))))
         if len(responses) < len(requests):
             raise CallFailed(f"{len(requests) - len(responses)} of {len(requests)} {method} requests failed")
         return responses
@@ -99,42 +99,68 @@ async def _resume(session: Session, numbers: list[int]) -> None:
 
 
 USERS: list[bytes] = [b"user-%d" % number for number in range(BURST)]
+LOGINS: list[bytes] = list(map(login, USERS))
+_LOCAL_GET: bytes = protobuf.get(b"absent") + encode({7: 1})
+
+
+async def _log_in(session: Session) -> list[bytes]:
+    """A user's tokens of one millisecond are equal, so this logs in every user once."""
+    return [Message(response).string(2) for response in await session.send(AUTHENTICATE, LOGINS)]
 
 
 async def _new_tokens(session: Session, numbers: list[int]) -> None:
-    """A user's tokens of one millisecond are equal, so each round logs in every user once."""
     for _ in numbers[::len(USERS)]:
-        responses: list[bytes] = await session.send(AUTHENTICATE, list(map(login, USERS)))
-        await session.send(RANGE, [protobuf.get(b"one")] * len(USERS), [Message(r).string(2) for r in responses])
+        await session.send(RANGE, [protobuf.get(b"one")] * len(USERS), await _log_in(session))
+
+
+async def _cached_tokens(session: Session, numbers: list[int]) -> None:
+    """A member caches a token at its first use, whichever member has issued it."""
+    first, session.used_tokens = session.used_tokens, session.used_tokens + len(numbers)
+    while len(session.issued_tokens) < session.used_tokens:
+        session.issued_tokens += await _log_in(session)
+    await session.send(RANGE, [_LOCAL_GET] * len(numbers), session.issued_tokens[first:])
 
 
 async def _connections(session: Session, numbers: list[int]) -> None:
-    for number in numbers:
-        session.kept.append(await Connection.open(session.port, session.token, source=_address(number)))
-        await session.kept[-1].call("Maintenance/Status", b"")
+    async def connect(number: int) -> None:
+        link: Connection = await Connection.open(session.port, session.token, source=_address(number))
+        session.kept.append(link)
+        await link.call("Maintenance/Status", b"")
+
+    for first in range(0, len(numbers), CONNECTS_AT_ONCE):
+        await asyncio.gather(*map(connect, numbers[first:first + CONNECTS_AT_ONCE]))
 
 
 def _address(number: int) -> str:
     return f"127.1.{number // 250 % 250}.{1 + number % 250}"
 
 
-def _http(head: bytes, fields: dict[str, object]) -> Work:
-    """One request on each new connection, each from another address."""
-    async def work(session: Session, numbers: list[int]) -> None:
-        body: bytes = json.dumps(fields).encode()
-        for number in numbers:
-            reader, writer = await asyncio.open_connection("127.0.0.1", session.port, local_addr=(_address(number), 0))
-            writer.write(head + b"\r\nHost: growth\r\nAuthorization: " + session.token)
-            if head.startswith(b"POST"):
-                writer.write(b"\r\nContent-Length: %d\r\n\r\n" % len(body) + body)
-            else:
-                writer.write(b"\r\n\r\n")
-                await reader.readuntil(b"\r\n\r\n")
-                writer.write(bytes([0x81, 0x80 | len(body), 0, 0, 0, 0]) + body)
-            await reader.readuntil(b'"revision"')
-            writer.transport.abort()
+def _ask(link: socket.socket, request: bytes, wanted: bytes) -> None:
+    link.sendall(request)
+    received: bytes = b""
+    while wanted not in received:
+        if not (piece := link.recv(4_096)):
+            raise CallFailed(f"the connection ended after {received!r}")
+        received += piece
 
-    return work
+
+def _http(head: bytes, fields: dict[str, object]) -> Work:
+    """One request on each new connection, each from another address. Bare sockets cost far less than asyncio's."""
+    def work(session: Session, numbers: list[int]) -> None:
+        body: bytes = json.dumps(fields).encode()
+        start: bytes = head + b"\r\nHost: growth\r\nAuthorization: " + session.token
+        for number in numbers:
+            with new_socket() as link:
+                link.settimeout(HANG_SECONDS)
+                link.bind((_address(number), 0))
+                link.connect(("127.0.0.1", session.port))
+                if head.startswith(b"POST"):
+                    _ask(link, start + b"\r\nContent-Length: %d\r\n\r\n" % len(body) + body, b'"revision"')
+                else:
+                    _ask(link, start + b"\r\n\r\n", b"\r\n\r\n")
+                    _ask(link, bytes([0x81, 0x80 | len(body), 0, 0, 0, 0]) + body, b'"revision"')
+
+    return lambda session, numbers: asyncio.to_thread(work, session, numbers)
 
 
 _Step = tuple[str, Callable[[int], bytes]]
@@ -193,14 +219,14 @@ STATES: list[State] = [
     State("users", 500, _calls(_ADD_USER, _ADD_ROLE)),
     State("watches", 2_000, _watch, is_local=True),
     State("connections", 150, _connections, is_local=True),
-    State("tokens", 7_000, _new_tokens, is_local=True),
+    State("tokens", 7_000, _cached_tokens, is_local=True),
     State("pending", 400, _pending, is_local=True),
 ]
 
 
 async def prepare(admin: Connection) -> bytes:
     """Writes what the requests need, enables authentication, and returns root's token."""
-    session: Session = Session(0, b"", [admin])
+    session: Session = Session(0, b"", [admin], [])
     await _calls(_GRANT)(session, [LEASE])
     await admin.call(PUT, protobuf.put(b"one", b"v" * 100))
     await _keys(lambda n: b"key/%d" % n)(session, fresh(20))

@@ -4,9 +4,12 @@ from collections.abc import Iterator
 
 PUT, RANGE, TXN = "KV/Put", "KV/Range", "KV/Txn"
 WATCH, AUTHENTICATE = "Watch/Watch", "Auth/Authenticate"
+_ONE_BYTE: list[bytes] = [bytes([number]) for number in range(0x80)]
 
 
 def _varint(number: int) -> bytes:
+    if number < 0x80:
+        return _ONE_BYTE[number]
     encoded = bytearray()
     while number >= 0x80:
         number, low = divmod(number, 0x80)
@@ -17,10 +20,11 @@ def _varint(number: int) -> bytes:
 
 def encode(fields: dict[int, int | bytes]) -> bytes:
     """A message from its field numbers. Joining messages repeats their fields."""
-    return b"".join(
-        _varint(number * 8) + _varint(value) if isinstance(value, int)
-        else _varint(number * 8 + 2) + _varint(len(value)) + value
-        for number, value in fields.items())
+    message: bytes = b""
+    for number, value in fields.items():
+        message += (_varint(number * 8) + _varint(value) if isinstance(value, int)
+                    else _varint(number * 8 + 2) + _varint(len(value)) + value)
+    return message
 
 
 class Message:

@@ -5,12 +5,11 @@ the bulk of each message without copying it. Callers stay below 1,000 streams pe
 """
 
 import asyncio
-import contextlib
 import functools
 import socket
 import struct
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Sequence
 from typing import cast
 
 DATA, HEADERS, RST_STREAM, SETTINGS, PING, GOAWAY, WINDOW_UPDATE = 0, 1, 3, 4, 6, 7, 8
@@ -38,22 +37,26 @@ def _window_update(stream: int, size: int) -> bytes:
     return frame(WINDOW_UPDATE, 0, stream, size.to_bytes(4))
 
 
-@functools.lru_cache(1_000)
-def header_block(method: str, token: bytes) -> bytes:
-    """HPACK literals without indexing."""
-    def literal(text: bytes) -> bytes:
-        if len(text) >= 127:
-            raise ValueError(f"a header of {len(text)} bytes needs a longer length prefix")
-        return bytes([len(text)]) + text
+def _literal(name: bytes, value: bytes) -> bytes:
+    """An HPACK field without indexing."""
+    if len(value) >= 127:
+        raise ValueError(f"a header of {len(value)} bytes needs a longer length prefix")
+    return b"\0%c%s%c%s" % (len(name), name, len(value), value)
 
+
+@functools.cache
+def _method_headers(method: str) -> bytes:
     path: str = method if method.startswith("/") else f"/etcdserverpb.{method}"
     fields = [
         (b":method", b"POST"), (b":scheme", b"http"), (b":path", path.encode()),
         (b":authority", b"127.0.0.1"), (b"content-type", b"application/grpc"), (b"te", b"trailers"),
     ]
-    if token:
-        fields.append((b"token", token))
-    return b"".join(b"\0" + literal(name) + literal(value) for name, value in fields)
+    return b"".join(_literal(name, value) for name, value in fields)
+
+
+@functools.lru_cache(1_000)
+def header_block(method: str, token: bytes) -> bytes:
+    return _method_headers(method) + (_literal(b"token", token) if token else b"")
 
 
 def framed(message: bytes) -> bytes:
@@ -148,7 +151,10 @@ class Connection(asyncio.BufferedProtocol):
         self._streams: dict[int, Stream] = {}
         self._blocked: dict[int, Stream] = {}
         self._next_number = 1
-        self._is_batching: bool = False
+        # What each open call of a burst has received, and what the ended ones did.
+        self._burst_calls: dict[int, bytes] = {}
+        self._burst_bodies: list[bytes] = []
+        self._has_input: asyncio.Event = asyncio.Event()
         self._partial_frame = b""
         self._frames: list[bytes] = []
 
@@ -195,20 +201,38 @@ class Connection(asyncio.BufferedProtocol):
             self._frames.append(frame(RST_STREAM, 0, stream.number, CANCEL.to_bytes(4)))
             self.flush()
 
-    @contextlib.contextmanager
-    def batch(self) -> Iterator[None]:
-        """What is sent meanwhile leaves in one write."""
-        self._is_batching = True
-        yield
-        self._is_batching = False
+    async def burst(self, method: str, requests: Sequence[bytes], tokens: Sequence[bytes] = ()) -> list[bytes]:
+        """Makes unary calls in one write, flow control permitting, and returns the responses of those that succeed.
+
+        A `Stream` for each would cost more than the call costs the member. Each request must fit into a frame, and
+        each response into `WINDOW_BYTES`. A connection has one burst at a time.
+        """
+        self._burst_bodies = []
+        for index, request in enumerate(requests):
+            size: int = MESSAGE_HEADER.size + len(request)
+            while self._send_window < size:
+                await self._exchange()
+            self._send_window -= size
+            token: bytes = tokens[index] if tokens else self.token
+            self._frames.append(opening(self._next_number, method, request, True, token))
+            self._burst_calls[self._next_number] = b""
+            self._next_number += 2
+        while self._burst_calls:
+            await self._exchange()
+        return [body[MESSAGE_HEADER.size:] for body in self._burst_bodies if body]
+
+    async def _exchange(self) -> None:
+        """Sends what is queued, and waits for any input."""
+        if self.is_closed:
+            raise CallFailed("the connection is closed")
         self.flush()
+        self._has_input.clear()
+        await self._has_input.wait()
 
     def flush(self, ready: Stream | None = None) -> None:
         """Sends what flow control allows, oldest stream first."""
         if ready:
             self._blocked[ready.number] = ready
-        if self._is_batching:
-            return
         for stream in list(self._blocked.values()):
             while stream.output and (room := min(MAX_FRAME_BYTES, stream.send_window, self._send_window)) > 0:
                 data = stream.output.popleft()
@@ -239,6 +263,7 @@ class Connection(asyncio.BufferedProtocol):
 
     def connection_lost(self, error: Exception | None) -> None:
         self.is_closed = True
+        self._has_input.set()
         for stream in list(self._streams.values()):
             self._end(stream)
 
@@ -256,9 +281,17 @@ class Connection(asyncio.BufferedProtocol):
             position = start + (size_and_kind >> 8)
             self._handle(size_and_kind & 0xFF, flags, number, _BUFFER[start:position])
         self._partial_frame = bytes(_BUFFER[position:end])
+        self._has_input.set()
         self.flush()
 
     def _handle(self, kind: int, flags: int, number: int, payload: memoryview) -> None:
+        if number in self._burst_calls:
+            if kind == DATA:
+                self._acknowledge(None, len(payload))
+                self._burst_calls[number] += payload
+            elif kind == RST_STREAM or kind == HEADERS and flags & END_STREAM:
+                self._burst_bodies.append(self._burst_calls.pop(number))
+            return
         stream = self._streams.get(number)
         if kind == DATA:
             self._acknowledge(stream, len(payload))
