@@ -63,7 +63,8 @@ class Cluster(Martlet):
 
     def started(self, *flags):
         """Returns the members, the leader first."""
-        self.start_store(*flags)
+        # Four times the default, so that the roles last on a slow machine.
+        self.start_store("--election-timeout", "4000", *flags)
         self.put("a")
         leader = self.status("a")["leader"]
         return sorted(self.members, key=lambda member: self.status(member)["header"]["member_id"] != leader)
@@ -133,7 +134,7 @@ def hung_disk_with_login(cluster):
 
 
 def repeated_renewals(cluster):
-    leader, *followers = cluster.started("--election-timeout", "5000")
+    leader, *followers = cluster.started("--election-timeout", "20000")
     leases = [cluster.call(leader, "lease/grant", TTL=600)["ID"] for _ in range(2)]
     for follower in followers:
         cluster.processes[follower].send_signal(signal.SIGSTOP)
@@ -155,7 +156,7 @@ def repeated_renewals(cluster):
 
 
 def abandoned(cluster):
-    leader, follower, _ = cluster.started("--election-timeout", "3000")
+    leader, follower, _ = cluster.started()
     lease = cluster.call(follower, "lease/grant", TTL=600)["ID"]
     won = cluster.call(follower, "election/campaign", name=encoded("chief"), lease=lease)
     cluster.processes[leader].send_signal(signal.SIGSTOP)
