@@ -1,5 +1,6 @@
 """Debian's Chromium without a window, as the tests of the page use it."""
 
+import itertools
 import os
 import shutil
 
@@ -16,6 +17,12 @@ from harness import HANG_SECONDS
 # Selenium looks for no driver elsewhere.
 os.environ["SE_OFFLINE"] = "true"
 
+LOADS = itertools.count()
+# One script, because each of WebDriver's questions about an element takes a round trip.
+LABELLED = r"""return [...document.querySelectorAll(arguments[0])].find((e) =>
+    e.checkVisibility({ opacityProperty: true, visibilityProperty: true })
+    && e.innerText.trim().split('\n')[0] === arguments[1])"""
+
 
 def start(width=1280, height=800, dark=False):
     options = webdriver.ChromeOptions()
@@ -26,6 +33,12 @@ def start(width=1280, height=800, dark=False):
         "--disable-background-networking", "--disable-component-update", "--disable-sync",
         "--no-first-run", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
         f"--window-size={width},{height}", "--lang=en-US",
+        # Half of a page load's work is otherwise a new process, the browser's own toolbar, and
+        # requests that pass through another process and a cache on disk.
+        "--kiosk", "--incognito", "--disable-extensions", "--disable-site-isolation-trials",
+        "--enable-features=NetworkServiceInProcess2",
+        "--disable-features=BackForwardCache,ProactivelySwapBrowsingInstance,RenderDocument,"
+        "SpareRendererForSitePerProcess,WebUIOmniboxPopup,WebUIOmniboxAimPopup",
     ):
         options.add_argument(argument)
     options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
@@ -47,8 +60,8 @@ class Page:
         self.url = f"http://127.0.0.1:{port}/ui/"
 
     def open(self, address=""):
-        self.driver.get("about:blank")
-        self.driver.get(self.url + address)
+        # With another query, the browser loads the page anew instead of only following the address.
+        self.driver.get(f"{self.url}?{next(LOADS)}{address}")
 
     def all(self, selector):
         return self.driver.find_elements(By.CSS_SELECTOR, selector)
@@ -91,11 +104,10 @@ class Page:
     def click(self, label, within="body"):
         """Clicks the button or link with this text."""
         def found():
-            for candidate in self.all(f"{within} button, {within} a"):
-                if candidate.is_displayed() and candidate.text.split("\n")[0] == label:
-                    candidate.click()
-                    return True
-            return False
+            target = self.driver.execute_script(LABELLED, f"{within} button, {within} a", label)
+            if target:
+                target.click()
+            return target
         self.until(f"there is {label!r} to click", found)
 
     def write(self, text):

@@ -672,6 +672,7 @@ def says_when_the_member_is_unreachable(page):
     page.shows("#trouble", "is unreachable")
     connect(True)
     page.until("all is well again", lambda: not page.text("#trouble"))
+    page.driver.execute_cdp_cmd("Network.disable", {})
 
 
 def finds_its_way_among_100_000_keys(page):

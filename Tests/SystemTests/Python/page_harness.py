@@ -15,10 +15,6 @@ import browser
 port = int(sys.argv[1])
 # The headers of every call, such as a token.
 default_headers: dict[str, str] = {}
-CANDIDATES = r"""
-    const bare = (text) => text.replace(/\s/g, '');
-    return [...document.querySelectorAll(arguments[0])].filter((e) => bare(e.textContent).includes(bare(arguments[1])));
-"""
 
 
 def request(path: str, body: dict | None = None, headers: dict[str, str] | None = None):
@@ -56,24 +52,12 @@ def writes(**values: str | None) -> dict:
         else {"request_put": {"key": b64(key), "value": b64(value)}} for key, value in values.items()]}
 
 
-class Page(browser.Page):
-    def click(self, label: str, within: str = "body") -> None:
-        """Asks WebDriver only about elements that contain the label, because each question takes a round trip."""
-        def found() -> bool:
-            for candidate in self.driver.execute_script(CANDIDATES, f"{within} button, {within} a", label):
-                if candidate.is_displayed() and candidate.text.split("\n")[0] == label:
-                    candidate.click()
-                    return True
-            return False
-        self.until(f"there is {label!r} to click", found)
-
-
 def run(defaults: list[Callable[[browser.Page], None]], by_name: dict) -> None:
     """Runs the behaviours named on the command line, or else the defaults."""
     driver = browser.start()
     try:
         for behaviour in [by_name[name] for name in sys.argv[2:]] or defaults:
-            page = Page(driver, port)
+            page = browser.Page(driver, port)
             behaviour(page)
             # What the browser says of calls that failed, and of other members, is no fault of the page.
             faults = [text for text in page.complaints()

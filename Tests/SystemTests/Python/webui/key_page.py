@@ -57,7 +57,8 @@ def add_users() -> None:
 
 
 def open_as(page: Page, user: str, address: str) -> None:
-    page.driver.get(page.url + "icon.svg")
+    if not page.driver.current_url.startswith(page.url):
+        page.driver.get(page.url + "icon.svg")
     page.driver.execute_script(
         "sessionStorage['martlet-token'] = arguments[0]; sessionStorage['martlet-user'] = arguments[1]",
         tokens[user], user)
