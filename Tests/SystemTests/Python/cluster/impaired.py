@@ -22,6 +22,8 @@ def encoded(text):
 
 
 KEY = encoded("key")
+# These scenarios wait out up to ten election timeouts.
+HUNG_DISK_FLAGS = "--election-timeout", "2000"
 
 
 class Cluster(Martlet):
@@ -73,7 +75,7 @@ class Cluster(Martlet):
 def hung_disk(cluster):
     disks = {member: SyncGate(cluster) for member in cluster.members}
     cluster.options = {member: {"preexec_fn": disk.attach} for member, disk in disks.items()}
-    leader, sick, _ = cluster.started()
+    leader, sick, _ = cluster.started(*HUNG_DISK_FLAGS)
     name = encoded("lock")
     holder, waiter = (cluster.call(leader, "lease/grant", TTL=600)["ID"] for _ in range(2))
     held = cluster.call(leader, "lock/lock", name=name, lease=holder)
@@ -108,7 +110,7 @@ def hung_disk(cluster):
 def hung_disk_with_login(cluster):
     disks = {member: SyncGate(cluster) for member in cluster.members}
     cluster.options = {member: {"preexec_fn": disk.attach} for member, disk in disks.items()}
-    leader, sick, other = cluster.started()
+    leader, sick, other = cluster.started(*HUNG_DISK_FLAGS)
     cluster.call(leader, "auth/user/add", name="root", password="secret")
     cluster.call(leader, "auth/user/grant", user="root", role="root")
     cluster.call(leader, "auth/enable")
