@@ -1,6 +1,7 @@
 """Debian's Chromium without a window, as the tests of the page use it."""
 
 import itertools
+import json
 import os
 import shutil
 
@@ -18,10 +19,51 @@ from harness import HANG_SECONDS
 os.environ["SE_OFFLINE"] = "true"
 
 LOADS = itertools.count()
-# One script, because each of WebDriver's questions about an element takes a round trip.
-LABELLED = r"""return [...document.querySelectorAll(arguments[0])].find((e) =>
-    e.checkVisibility({ opacityProperty: true, visibilityProperty: true })
-    && e.innerText.trim().split('\n')[0] === arguments[1])"""
+TEXTS = "(selector) => Array.from(document.querySelectorAll(selector), (e) => e.innerText)"
+# Gives up after a second, so that the caller keeps the deadline.
+AWAIT_TEXT = r"""async (selector, text) => {
+    for (let turn = 0; turn < 50; turn++) {
+        if ((%s)(selector).join('\n').includes(text)) return true;
+        await new Promise((resolve) => setTimeout(resolve, 20));
+    }
+}""" % TEXTS
+# Goes by way of another view, so that nothing remains that a test could take for a new result.
+NAVIGATE = """async (address) => {
+    if (document.querySelector('dialog') || !document.querySelector('#view > *')) return false;
+    const detour = ['#/rules', '#/leases', '#/live'].find((view) =>
+        !address.startsWith(view) && !location.hash.startsWith(view));
+    for (const hash of [detour, address]) {
+        location.hash = hash;
+        await new Promise((resolve) => addEventListener('hashchange', ({ newURL }) =>
+            newURL === location.href && resolve()));
+    }
+    document.getElementById('notice').textContent = '';
+    return true;
+}"""
+# Returns the point at which the mouse reaches an element. WebDriver's own click sends the browser
+# several large scripts for that. If the page moves the element meanwhile, nothing else is clicked.
+AIM = r"""(selector, label) => {
+    const target = [...document.querySelectorAll(selector)].find((e) => !e.disabled
+        && e.checkVisibility({ opacityProperty: true, visibilityProperty: true })
+        && e.innerText.trim().split('\n')[0] === label);
+    if (!target) return null;
+    for (const block of ['nearest', 'center']) {
+        target.scrollIntoView({ block });
+        const box = target.getClientRects()[0];
+        const x = box.x + box.width / 2, y = box.y + box.height / 2;
+        if (!target.contains(document.elementFromPoint(x, y))) continue;
+        window.aim = new AbortController();
+        addEventListener('click', (event) => {
+            aim.hasHit = target.contains(event.target);
+            if (aim.hasHit) return;
+            event.preventDefault();
+            event.stopPropagation();
+        }, { capture: true, once: true, signal: aim.signal });
+        return { x, y };
+    }
+}"""
+# A dialog's `close` event comes with the next frame.
+HAS_HIT = "async () => { await new Promise(requestAnimationFrame); aim.abort(); return aim.hasHit; }"
 
 
 def start(width=1280, height=800, dark=False):
@@ -58,19 +100,32 @@ class Page:
     def __init__(self, driver, port):
         self.driver = driver
         self.url = f"http://127.0.0.1:{port}/ui/"
+        self.is_loaded = False
 
     def open(self, address=""):
+        """Opens a view anew. Only the first call must load the page, which takes 50 requests."""
+        if not (self.is_loaded and self.evaluate(NAVIGATE, address)):
+            self.load(address)
+
+    def load(self, address=""):
+        self.is_loaded = True
         # With another query, the browser loads the page anew instead of only following the address.
         self.driver.get(f"{self.url}?{next(LOADS)}{address}")
 
     def all(self, selector):
         return self.driver.find_elements(By.CSS_SELECTOR, selector)
 
+    def evaluate(self, function, *arguments):
+        """Calls a function on JSON values, without the costly wrapper of `execute_script`."""
+        response = self.driver.execute_cdp_cmd("Runtime.evaluate", {
+            "expression": f"({function})(...{json.dumps(arguments)})", "returnByValue": True,
+            "awaitPromise": True})
+        assert "exceptionDetails" not in response, response
+        return response["result"].get("value")
+
     def texts(self, selector):
         """What each of these shows, read at once: the page may be building them anew."""
-        return self.driver.execute_script(
-            "return Array.from(document.querySelectorAll(arguments[0]), (e) => e.innerText)",
-            selector)
+        return self.evaluate(TEXTS, selector)
 
     def text(self, selector):
         return "\n".join(self.texts(selector))
@@ -88,7 +143,7 @@ class Page:
             raise AssertionError(f"in vain: {what}. The page shows:\n{shown}\n{said}") from None
 
     def shows(self, selector, text):
-        self.until(f"{selector} shows {text!r}", lambda: text in self.text(selector))
+        self.until(f"{selector} shows {text!r}", lambda: self.evaluate(AWAIT_TEXT, selector, text))
 
     def press(self, *keys):
         """Presses keys, wherever the focus is."""
@@ -104,10 +159,11 @@ class Page:
     def click(self, label, within="body"):
         """Clicks the button or link with this text."""
         def found():
-            target = self.driver.execute_script(LABELLED, f"{within} button, {within} a", label)
-            if target:
-                target.click()
-            return target
+            if point := self.evaluate(AIM, f"{within} button, {within} a", label):
+                for kind in "mousePressed", "mouseReleased":
+                    self.driver.execute_cdp_cmd("Input.dispatchMouseEvent", {
+                        "type": kind, "button": "left", "clickCount": 1, **point})
+            return point and self.evaluate(HAS_HIT)
         self.until(f"there is {label!r} to click", found)
 
     def write(self, text):

@@ -3,6 +3,7 @@
 Usage: page.py PORT [BEHAVIOUR...]. Exits with 0 and prints "ok" when everything held.
 """
 
+import concurrent.futures
 import gzip
 import json
 import re
@@ -87,9 +88,7 @@ def reaches_every_key(page):
         page.click(name, within=".entries")
         page.shows(".value", f"odd {number}")
         # And by the address, which can be kept and sent.
-        address = page.driver.current_url
-        page.driver.get("about:blank")
-        page.driver.get(address)
+        page.load("#" + page.driver.current_url.partition("#")[2])
         page.shows(".value", f"odd {number}")
 
 
@@ -676,10 +675,15 @@ def says_when_the_member_is_unreachable(page):
 
 
 def finds_its_way_among_100_000_keys(page):
-    for start in range(0, 100_000, 100):
+    def write(start):
         call("kv/txn", {"success": [
             {"request_put": {"key": b64(f"/many/{start // 10_000}/{number:06}"), "value": "eA=="}}
             for number in range(start, start + 100)]}, reason="bulk")
+    # Concurrent writes share their syncs. Only the order of the last two is shown.
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        list(pool.map(write, range(0, 99_800, 100)))
+    write(99_800)
+    write(99_900)
     page.open("#/keys?in=/many/")
     page.until("ten folders", lambda: len(page.texts(".entries a")) == 10)
     assert page.texts(".entries a")[0] == "0/\n10,000"
@@ -736,7 +740,7 @@ def asks_who_you_are(page):
     page.shows("#user", "alice")
     page.click("All keys")
     page.until("only her prefix is listed", lambda: page.texts(".entries .name") == ["/alice/"])
-    page.open("#/keys?key=/alice/page")
+    page.load("#/keys?key=/alice/page")
     page.click("Edit")
     page.write("2")
     page.shows(".applied-rule", "You may not read the validation rules")
@@ -747,7 +751,7 @@ def asks_who_you_are(page):
             ("cluster", "leader"), ("leases", "/alice/leased"), ("live", "Watching the keys that you may read."),
             ("changes", "alice\tchanged\t/alice/page"), ("rules", "read permission for the validation rules"),
             ("services", "read permission for all of /services/"), ("keys?in=/bob/", "read permission for /bob/")]:
-        page.open(f"#/{address}")
+        page.load(f"#/{address}")
         page.shows("#view", expected)
         assert "permission denied" not in page.text("#view") and "hidden" not in page.text("#view"), address
     page.click("Log out")
@@ -772,7 +776,7 @@ def shows_the_load_to_root(page: browser.Page) -> None:
     page.click("Log out")
     log_in("alice")
     page.shows("#user", "alice")
-    page.open("#/cluster")
+    page.load("#/cluster")
     page.shows(".load", "Only users with the root role")
     assert not page.all(".load table")
 

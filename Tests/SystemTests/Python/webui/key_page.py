@@ -57,6 +57,7 @@ def add_users() -> None:
 
 
 def open_as(page: Page, user: str, address: str) -> None:
+    """A behaviour keeps its user, because only its first `open` loads the page."""
     if not page.driver.current_url.startswith(page.url):
         page.driver.get(page.url + "icon.svg")
     page.driver.execute_script(
@@ -360,7 +361,7 @@ def bounds_the_values_that_it_reads(page: Page) -> None:
     page.click("Load more values")
     page.until("more values are shown", lambda: len([text for text in page.texts(".entries .preview") if text]) > shown)
 
-    page.open("#/keys?in=/large/&find=needle")
+    page.load("#/keys?in=/large/&find=needle")
     page.shows(".foot", "0 keys found so far. Stopped after")
     assert 20_000_000 < received() < 36_000_000, received()
     page.click("Continue")
