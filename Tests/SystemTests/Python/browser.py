@@ -157,7 +157,7 @@ class Page:
             Keys.CONTROL).perform()
 
     def click(self, label, within="body"):
-        """Clicks the button or link with this text."""
+        """Clicks the button or link with this text, which must not load another page."""
         def found():
             if point := self.evaluate(AIM, f"{within} button, {within} a", label):
                 for kind in "mousePressed", "mouseReleased":

@@ -723,6 +723,13 @@ def says_that_it_is_read_only(page):
     page.shows("#trouble", "Read-only: there is no leader")
 
 
+def log_out(page):
+    """The page reloads, which only WebDriver's own commands wait for."""
+    page.shows("#user button", "Log out")
+    page.all("#user button")[0].click()
+    page.until("it asks for a login", lambda: page.all("dialog [name=password]"))
+
+
 def asks_who_you_are(page):
     """Only where users count: alice, whose password is secret, has /alice/."""
     page.open()
@@ -754,7 +761,7 @@ def asks_who_you_are(page):
         page.load(f"#/{address}")
         page.shows("#view", expected)
         assert "permission denied" not in page.text("#view") and "hidden" not in page.text("#view"), address
-    page.click("Log out")
+    log_out(page)
     page.shows("dialog", "Log in to Martlet")
     assert not page.text("#view") and page.driver.execute_script("return sessionStorage.length") == 0
 
@@ -773,7 +780,7 @@ def shows_the_load_to_root(page: browser.Page) -> None:
     page.shows(".load tbody", "n0\t127.0.0.1\t<b>bold\t0\t0\t0 B\t0 B")
     page.shows(".load tbody", "\troot\t")
     assert not page.all(".load b")
-    page.click("Log out")
+    log_out(page)
     log_in("alice")
     page.shows("#user", "alice")
     page.load("#/cluster")
