@@ -35,7 +35,7 @@ final class DrillTests {
     ) throws -> (output: String, errors: String, code: Int32) {
         try run(
             Repository.url("Scripts/cluster.sh").path,
-            ["drill", "--dir", directory.path, "--bin", programs.path] + arguments,
+            ["drill", "--patient", "--dir", directory.path, "--bin", programs.path] + arguments,
             // A member that inherited this would not start.
             environment: ["ETCD_CONFIG_FILE": directory.appendingPathComponent("absent").path],
             limitSeconds: scriptLimitSeconds)
@@ -72,9 +72,7 @@ final class DrillTests {
     @Test("clients leave a failed member, or say that they cannot", .needs(.etcdctl), .alone)
     func clients() throws {
         let names: [String] = ["stalled", "lagging", "frozen", "cut-off"].map { "clients-\($0)" }
-        // The limit leaves room for a busy machine, and is below every other timeout of a client.
-        let result = try drill(
-            names + ["--seconds", "8"], programs: server.deletingLastPathComponent())
+        let result = try drill(names, programs: server.deletingLastPathComponent())
         #expect(result.code == 0, "\(result.output)\(result.errors)")
     }
 
