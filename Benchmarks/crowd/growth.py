@@ -74,8 +74,10 @@ class Comparison:
     async def _grow(self, states: list[State], added: int, total: int) -> None:
         history: State = next(state for state in STATES if state.name == "history")
         for state in states:
-            for session in self._sessions[:0 if state is history else 2 if state.is_local else 1]:
-                await self._do(state.add, session, added * state.count)
+            sessions: list[Session] = self._sessions[:0 if state is history else 2 if state.is_local else 1]
+            # Tokens take longest. In steps, they stay far from the hang limit on a slow machine.
+            for count in [state.count] * added if state.name == "tokens" else [added * state.count]:
+                await asyncio.gather(*(self._do(state.add, session, count) for session in sessions))
         revision: int = Message(await self._sessions[0].links[0].call(PUT, protobuf.put(b"key/", b""))).revision
         for session in self._sessions:
             session.resumed_from = revision
@@ -100,7 +102,7 @@ class Comparison:
     async def run(self, states: list[State]) -> None:
         with contextlib.closing(await Connection.open(self._members[0].client_port)) as admin:
             token: bytes = await prepare(admin)
-        issued_tokens: list[bytes] = []
+        issued_tokens: dict[bytes, None] = {}
         try:
             for member in self._members:
                 links: list[Connection] = [await Connection.open(member.client_port, token) for _ in range(10)]

@@ -24,10 +24,10 @@ _numbers: "itertools.count[int]" = itertools.count(1_000_000)
 class Session:
     """Root's connections to one member."""
 
-    def __init__(self, port: int, token: bytes, links: list[Connection], issued_tokens: list[bytes]) -> None:
+    def __init__(self, port: int, token: bytes, links: list[Connection], issued_tokens: dict[bytes, None]) -> None:
         self.port, self.token, self.links = port, token, links
-        self.issued_tokens: list[bytes] = issued_tokens
-        """Shared by the sessions of a cluster."""
+        self.issued_tokens: dict[bytes, None] = issued_tokens
+        """An ordered set, which the sessions of a cluster share."""
         self.used_tokens: int = 0
         self.pending: int = 0
         """The number of requests that are pending together, if not `BURST`."""
@@ -117,8 +117,8 @@ async def _cached_tokens(session: Session, numbers: list[int]) -> None:
     """A member caches a token at its first use, whichever member has issued it."""
     first, session.used_tokens = session.used_tokens, session.used_tokens + len(numbers)
     while len(session.issued_tokens) < session.used_tokens:
-        session.issued_tokens += await _log_in(session)
-    await session.send(RANGE, [_LOCAL_GET] * len(numbers), session.issued_tokens[first:])
+        session.issued_tokens.update(dict.fromkeys(await _log_in(session)))
+    await session.send(RANGE, [_LOCAL_GET] * len(numbers), list(session.issued_tokens)[first:])
 
 
 async def _connections(session: Session, numbers: list[int]) -> None:
@@ -226,7 +226,7 @@ STATES: list[State] = [
 
 async def prepare(admin: Connection) -> bytes:
     """Writes what the requests need, enables authentication, and returns root's token."""
-    session: Session = Session(0, b"", [admin], [])
+    session: Session = Session(0, b"", [admin], {})
     await _calls(_GRANT)(session, [LEASE])
     await admin.call(PUT, protobuf.put(b"one", b"v" * 100))
     await _keys(lambda n: b"key/%d" % n)(session, fresh(20))

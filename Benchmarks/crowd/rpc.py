@@ -78,8 +78,10 @@ def new_socket() -> socket.socket:
 
 def opening(number: int, method: str, request: bytes, is_last: bool, token: bytes = b"") -> bytes:
     """The frames that start a stream with one small message."""
-    return (frame(HEADERS, END_HEADERS, number, header_block(method, token))
-            + frame(DATA, END_STREAM if is_last else 0, number, framed(request)))
+    headers, size = header_block(method, token), MESSAGE_HEADER.size + len(request)
+    return b"".join((
+        FRAME_HEADER.pack(len(headers) << 8 | HEADERS, END_HEADERS, number), headers,
+        FRAME_HEADER.pack(size << 8 | DATA, END_STREAM if is_last else 0, number), framed(request)))
 
 
 def outcome(received: bytes, number: int) -> bool | None:
