@@ -65,6 +65,7 @@ progress() {
             case $line in
             \[*\]\ Compiling\ *) phase="compiling" ;;
             \[*\]\ Linking\ *) phase="linking ${line##* }" ;;
+            waiting\ for\ *) phase=$line ;;
             Building\ for\ *)
                 phase="compiling"
                 if ((total == 0)); then mapfile -t objects < <(objects_of "${programs[@]}"); estimate; total=$remaining; fi
