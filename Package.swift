@@ -122,6 +122,7 @@ let package = Package(
         library(
             "Sources/Store/Replica",
             ["Bounds", "ByteCoding", "DurableLog", "EtcdWire", "KVCore", "RaftCore"]),
+        library("Sources/Store/Locks", ["EtcdWire", "Replica"]),
 
         library(
             "Sources/Network/SocketTransport", ["CEpoll", "HeapModule", "IPAddresses", "NIOCore"]),
@@ -147,7 +148,7 @@ let package = Package(
                 "Certificates", "Crypto", "CryptoExtras", "DataDirectory", "DurableLog",
                 "EtcdBackup", "EtcdJSON", "EtcdWire", "FileAccess", "HTTP1Client", "HTTP2",
                 "IPAddresses",
-                "JSONCoding", "KVCore", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix",
+                "JSONCoding", "KVCore", "Locks", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix",
                 "NIOWebSocket", "PrefixMap", "RaftCore", "Release", "Replica", "SecureTransport",
                 "ServiceProcess", "Settings", "SocketTransport", "TextDecoding", "Validation",
                 "YAMLParsing",
@@ -327,7 +328,7 @@ let package = Package(
         tests(
             "Tests/Store/ReplicaTests",
             [
-                "DurableLog", "EtcdMessages", "EtcdWire", "KVCore", "RaftCore", "Replica",
+                "DurableLog", "EtcdMessages", "EtcdWire", "KVCore", "Locks", "RaftCore", "Replica",
                 "TestSupport",
             ]),
         tests(

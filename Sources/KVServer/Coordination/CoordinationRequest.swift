@@ -1,5 +1,6 @@
 import EtcdWire
 import HTTP2
+import Locks
 import NIOCore
 import RaftCore
 import Replica
@@ -15,7 +16,7 @@ final class CoordinationRequest {
     private let store: StoreAccess
     private let timeoutMicroseconds: Microseconds?
     private var deadline: Scheduled<Void>?
-    private var waiter: LockWaiter?
+    private var waiter: LockWaiterShell?
     private var observer: LeaderObserver?
     private var hasBegun = false
     private var isFinished = false
@@ -78,10 +79,10 @@ final class CoordinationRequest {
 
     private func acquire(_ request: QueueRequest) {
         let queue = LockQueue(name: request.name)
-        let place = LockWaiter(in: queue, lease: request.lease, value: request.value, store) {
-            [unowned self] in
+        let state = LockWaiter(in: queue, lease: request.lease, value: request.value)
+        let place = LockWaiterShell(state, store) { [unowned self] in
             switch $0 {
-            case .success(let outcome): acquired(request, outcome)
+            case .success(let grant): acquired(grant.leader, grant.outcome)
             case .failure(let failure): fail(failure)
             }
         }
@@ -89,16 +90,9 @@ final class CoordinationRequest {
         place.start()
     }
 
-    private func acquired(_ request: QueueRequest, _ outcome: DecodedTxnResponse) {
-        guard let waiter else { preconditionFailure("a waiting request must have a waiter") }
-        self.waiter = nil
+    private func acquired(_ leader: LeaderKey, _ outcome: DecodedTxnResponse) {
         respond(outcome) { message in
-            if method == .lock { return WireWriter.appendBytes(2, waiter.key[...], to: &message) }
-            var leader = LeaderKey()
-            leader.name = request.name
-            leader.key = waiter.key[...]
-            leader.revision = waiter.createRevision
-            leader.lease = waiter.lease
+            if method == .lock { return WireWriter.appendBytes(2, leader.key, to: &message) }
             let open = WireWriter.beginMessage(2, to: &message)
             leader.encode(into: &message)
             WireWriter.endMessage(open, to: &message)

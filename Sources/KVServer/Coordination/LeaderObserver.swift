@@ -1,4 +1,5 @@
 import EtcdWire
+import Locks
 import NIOCore
 import Replica
 

@@ -1,5 +1,6 @@
 import EtcdWire
 import KVCore
+import Locks
 import RaftCore
 import Replica
 
@@ -31,9 +32,10 @@ final class StoreAccess {
         if conditions: [Compare] = [], _ operations: [RequestOperation],
         _ take: @escaping Completion<DecodedTxnResponse>
     ) {
-        var request = TxnRequest()
-        request.compare = conditions
-        request.success = operations
+        transact(TxnRequest(if: conditions, then: operations), take)
+    }
+
+    func transact(_ request: TxnRequest, _ take: @escaping Completion<DecodedTxnResponse>) {
         var message: [UInt8] = []
         request.encode(into: &message)
         call(.txn, message) { (response) throws(WireError) in

@@ -3,10 +3,12 @@ import EtcdWire
 /// The queue of a lock or election. Its keys have the form `NAME/LEASE`, with the lease in
 /// hexadecimal, and the oldest key is at the front. Clients that implement locks themselves, like
 /// etcd's Go client, share the same queue.
-struct LockQueue {
+package struct LockQueue {
     let name: ArraySlice<UInt8>
 
-    func key(of lease: Int64) -> [UInt8] {
+    package init(name: ArraySlice<UInt8>) { self.name = name }
+
+    package func key(of lease: Int64) -> [UInt8] {
         name + [Self.separator]
             + Array(String(UInt64(bitPattern: lease), radix: 16).utf8)
     }
@@ -19,7 +21,7 @@ struct LockQueue {
     /// Comparisons that always hold, but are denied if the caller cannot see the whole queue. A
     /// range omits staged values that the caller may not read, so two callers could both be at the
     /// front.
-    var visibilityChecks: [Compare] {
+    package var visibilityChecks: [Compare] {
         guard start.starts(with: ReservedKeys.start) else { return [] }
         var check: Compare = Compare()
         (check.key, check.rangeEnd) = (start, end)
@@ -27,8 +29,17 @@ struct LockQueue {
         return [check]
     }
 
+    /// A comparison that holds if the key created at `revision` has no predecessor.
+    func hasNoKey(createdBefore revision: Int64) -> Compare {
+        var check = Compare()
+        (check.key, check.rangeEnd) = (start, end)
+        (check.target, check.result) = (.create, .greater)
+        check.operand = .createRevision(revision - 1)
+        return check
+    }
+
     /// A range request for the key at the front.
-    var front: RangeRequest { edge(.ascend) }
+    package var front: RangeRequest { edge(.ascend) }
 
     /// Returns a range request for the last key created before `revision`.
     func predecessor(ofKeyCreatedAt revision: Int64) -> RangeRequest {
@@ -49,7 +60,7 @@ struct LockQueue {
     }
 
     /// A watch for new waiters and for changes of their values.
-    var arrivals: WatchCreateRequest {
+    package var arrivals: WatchCreateRequest {
         var request = WatchCreateRequest()
         request.key = start
         request.rangeEnd = end
@@ -60,16 +71,26 @@ struct LockQueue {
 
 extension WatchCreateRequest {
     /// Creates a watch on a single key.
-    init(key: ArraySlice<UInt8>, filters: WatchFilters = []) {
+    package init(key: ArraySlice<UInt8>, filters: WatchFilters = []) {
         self.init()
         self.key = key
         self.filters = filters
     }
 }
 
+extension TxnRequest {
+    package init(
+        if conditions: [Compare], then success: [RequestOperation],
+        else failure: [RequestOperation] = []
+    ) {
+        self.init()
+        (self.compare, self.success, self.failure) = (conditions, success, failure)
+    }
+}
+
 extension RangeRequest {
     /// Creates a request for a single key.
-    init(key: ArraySlice<UInt8>) {
+    package init(key: ArraySlice<UInt8>) {
         self.init()
         self.key = key
     }
