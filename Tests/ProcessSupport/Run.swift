@@ -1,6 +1,7 @@
 import Foundation
+import Testing
 
-/// Runs a program to completion. It is killed after `limitSeconds`, so that a test cannot hang.
+/// Runs a program to completion. After `limitSeconds` it is killed, and the test fails.
 package func run(
     _ program: String, _ arguments: [String], environment: [String: String] = [:],
     input: String? = nil, limitSeconds: Int = hangLimitSeconds
@@ -26,11 +27,14 @@ package func run(
     }
     let identifier = process.processIdentifier
     let reaper = DispatchWorkItem { kill(identifier, SIGKILL) }
-    DispatchQueue.global().asyncAfter(deadline: .now() + .seconds(limitSeconds), execute: reaper)
+    let deadline: DispatchTime = .now() + .seconds(limitSeconds)
+    DispatchQueue.global().asyncAfter(deadline: deadline, execute: reaper)
     defer { reaper.cancel() }
     let outputData = output.fileHandleForReading.readDataToEndOfFile()
     let errorData = errors.fileHandleForReading.readDataToEndOfFile()
     process.waitUntilExit()
+    // Otherwise a hang would pass for the failure that a test expects.
+    if .now() >= deadline { Issue.record("\(program) has hung: \(arguments)") }
     return (
         String(decoding: outputData, as: UTF8.self), String(decoding: errorData, as: UTF8.self),
         process.terminationStatus

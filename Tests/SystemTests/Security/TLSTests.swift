@@ -188,7 +188,8 @@ struct TLSTests {
                 "--client-cert-allowed-hostname=app.example",
             ])
         try await choosy.wait(own.flags)
-        #expect(try choosy.etcdctl(foreign.flags + ["put", "a", "1"]).code != 0)
+        let put = Self.rejectionTimeouts + foreign.flags + ["put", "a", "1"]
+        #expect(try choosy.etcdctl(put).code != 0)
         try await choosy.expectLog("none of the names that --client-cert-allowed-hostname allows")
     }
 

@@ -48,7 +48,7 @@ def installs_everything():
         libraries = run("ldd", prefix / "bin" / name)
         assert "libc.so" in libraries and "swift" not in libraries, libraries
         assert "(RELR)" not in run("readelf", "-d", prefix / "bin" / name)
-        assert name in run(prefix / "bin" / name, "--version")
+        assert run(prefix / "bin" / name, "--version") == run(programs / name, "--version")
         assert ".SH NAME" in run("zcat", prefix / f"share/man/man{section}/{name}.{section}.gz")
         for place in "bash-completion/completions/{}", "zsh/site-functions/_{}", "fish/vendor_completions.d/{}.fish":
             assert name in (prefix / "share" / place.format(name)).read_text()
