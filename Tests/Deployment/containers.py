@@ -21,7 +21,8 @@ GATEWAY = "10.244.0.1"
 
 
 def run(*command: object, **options: object) -> str:
-    result = subprocess.run(list(map(str, command)), capture_output=True, text=True, timeout=300, **options)
+    result = subprocess.run(
+        list(map(str, command)), capture_output=True, text=True, timeout=10 * HANG_SECONDS, **options)
     assert result.returncode == 0, f"{command} exited with {result.returncode}:\n{result.stdout}{result.stderr}"
     return result.stdout
 

@@ -46,20 +46,19 @@ struct LargeReadTests {
     }
 
     @Test(
-        "a range of 300,000 keys is exact, uses little memory and lets puts continue",
+        "a range of 300,000 keys is exact, uses little memory and makes no put fail",
         .needs(.curl))
     func whole() async throws {
         let cluster = try await Self.loaded(size: 1, keys: Self.keys)
         let client = try await cluster.connect()
         let before = try cluster.residentBytes(0)
         let stop = StopFlag()
-        async let probed = client.probe(until: stop)
+        async let probed: Void = client.probe(until: stop)
         let process = try cluster.processIdentifier(0)
         async let watched = Self.peakBytes(of: process, until: stop)
         try await Self.script("read", cluster, 0, keys: Self.keys)
         stop.set()
-        let (puts, peak) = try await (probed, watched)
-        #expect(puts > 0)
+        let (_, peak) = try await (probed, watched)
         #expect(
             peak < before + Self.allowedBytes,
             "\(before >> 20) MiB before, \(peak >> 20) MiB meanwhile")

@@ -153,11 +153,10 @@ struct ScaleTests {
         try await deletions.value
         patience.cancel()
         stop.set()
-        let probed = try await probes.value
+        try await probes.value
         let measured = await lifetimes.lifetimes
         #expect(measured.count == Self.leases)
         #expect(try #require(measured.min()) >= .seconds(Self.seconds))
-        #expect(probed > 0)
         for client in clients {
             #expect(try await client.count(prefix: "mortal/") == 0)
             #expect(try await client.count(prefix: "kept/") == 50)

@@ -94,11 +94,9 @@ struct KillTests {
         let cluster = try await ProcessCluster.started(
             size: 3, extraArguments: [ProcessCluster.slowElections])
         let leader = try await cluster.leader()
-        let term = try await cluster.connect(leader).status().raftTerm
+        defer { withExtendedLifetime(cluster) {} }
         try await expectNoLoss(at: [cluster.clientPorts[(leader + 1) % 3]]) { _ in
-            #expect(cluster.terminate(leader) == 0)
+            try await cluster.stopGracefully(leader)
         }
-        // Without a transfer, the next term would begin only after the leader's exit.
-        #expect(cluster.log(leader).contains("term=\(term + 1)"), "\(cluster.log(leader))")
     }
 }

@@ -62,12 +62,14 @@ struct ChangeHistoryTests {
         _ = try await client.put("config/a", "20")
         // The argument has whole seconds, so keep it clear of both changes.
         try await Task.sleep(for: .seconds(2))
-        let between: String = Date().ISO8601Format()
+        let between = Date()
         try await Task.sleep(for: .seconds(2))
         _ = try await client.put("config/a", "99999")
         #expect(
-            try harness.kvctl("diff", "config", "--from", between).output.hasPrefix("~ config/a\n"))
-        let back = try harness.kvctl("rollback", "config", "--to", between)
+            try harness.kvctl("diff", "config", "--from", between.ISO8601Format()).output.hasPrefix(
+                "~ config/a\n"))
+        let age = Int(Date().timeIntervalSince(between).rounded(.up))
+        let back = try harness.kvctl("rollback", "config", "--to", "\(age)s")
         #expect(back.code == 0, "\(back.errors)")
         #expect(try harness.kvctl("get", "config/a", "--raw").output == "20")
     }

@@ -31,6 +31,17 @@ extension ProcessCluster {
         return try #require(leader)
     }
 
+    /// Stops a member with SIGTERM, and expects a leader to transfer its leadership first.
+    func stopGracefully(_ position: Int) async throws {
+        let client = try await connect(position)
+        let status = try await client.status()
+        await client.connection.close()
+        #expect(terminate(position) == 0)
+        guard status.leader == status.header.memberID else { return }
+        // Without a transfer, the next term would begin only after the leader's exit.
+        #expect(log(position).contains("term=\(status.raftTerm + 1)"), "\(log(position))")
+    }
+
     /// Runs kvctl against one member, or against all.
     @discardableResult
     func control(

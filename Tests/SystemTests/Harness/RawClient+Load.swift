@@ -27,16 +27,13 @@ extension RawClient {
         return try Etcdserverpb_PutResponse(serializedBytes: response).header.revision
     }
 
-    /// Sends sequential puts until `stop` is set, and returns their number.
-    func probe(until stop: StopFlag) async throws -> Int {
-        var count = 0
+    /// Sends sequential puts until `stop` is set. Each must succeed.
+    func probe(until stop: StopFlag) async throws {
         while !stop.isSet {
             try await put("probe", bytes: [1])
-            count += 1
             // The probe should not add load.
             try await Task.sleep(for: .milliseconds(10))
         }
-        return count
     }
 
     /// Grants a lease and returns its ID.

@@ -135,10 +135,11 @@ struct TLSClusterTests {
     }
 
     @Test(
-        "a cluster migrates from plaintext to TLS member by member without losing a write",
+        "a cluster migrates from plaintext to TLS member by member without losing a write or its leader",
         .needs(.curl, .openssl))
     func migration() async throws {
-        let cluster = try await ProcessCluster.started(size: 3)
+        let cluster = try await ProcessCluster.started(
+            size: 3, extraArguments: [ProcessCluster.slowElections])
         let load = AcknowledgedLoad()
         await load.start(on: cluster.clientPorts)
         try await load.wait(for: 50)
@@ -146,7 +147,7 @@ struct TLSClusterTests {
         let ca = try TestCA()
         let security = try (0..<3).map { flags(ca, try ca.issue("n\($0)")) }
         for position in 0..<3 {
-            #expect(cluster.terminate(position) == 0)
+            try await cluster.stopGracefully(position)
             try cluster.start(position, cluster.arguments(position) + security[position])
             try await cluster.waitUntilServing()
         }
@@ -159,7 +160,7 @@ struct TLSClusterTests {
             try await cluster.waitUntilServing()
         }
         for position in 0..<3 {
-            #expect(cluster.terminate(position) == 0)
+            try await cluster.stopGracefully(position)
             try cluster.start(position, secured(cluster, position) + security[position])
             try await cluster.waitUntilServing()
         }
