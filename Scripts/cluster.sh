@@ -307,7 +307,7 @@ leader() {
         running_pid "$n" >/dev/null || continue
         if [ "$(status_field "$n" role)" = leader ]; then echo "$n"; return; fi
     done
-    die "the cluster has no leader; see: Scripts/cluster.sh status"
+    die "the cluster has no leader; see: Scripts/cluster.sh status$options"
 }
 
 pick() {
@@ -444,9 +444,9 @@ restore_cluster() {
     local source=$1 n
     [ -n "$source" ] || die "restore needs a snapshot or a stopped member's data directory"
     for n in $(seq 1 "$max_nodes"); do
-        ! running_pid "$n" >/dev/null || die "member $n is running; first run: Scripts/cluster.sh down"
+        ! running_pid "$n" >/dev/null || die "member $n is running; first run: Scripts/cluster.sh down$options"
         [ ! -e "$dir/n$n" ] ||
-            die "$dir/n$n has data; first run: Scripts/cluster.sh clean, or choose another --dir"
+            die "$dir/n$n has data; first run: Scripts/cluster.sh clean$options, or choose another --dir"
     done
     # shellcheck disable=SC2046
     claim_ports $(seq 1 "$size")
@@ -586,6 +586,10 @@ if [ -n "$base_port" ] && ! [[ $base_port =~ ^[1-9][0-9]{0,4}$ && $base_port -le
     die "--base-port must be a number from 1 to 65534"
 fi
 case $command in down | clean) ;; *) recall_ports ;; esac
+# For the commands that this script suggests.
+options=""
+[ "$dir" = "$root/.martlet" ] || printf -v options ' --dir %q' "$dir"
+[ -z "$bin" ] || printf -v options '%s --bin %q' "$options" "$bin"
 # For kvctl, which this script asks.
 if [ "$(scheme)" = https ]; then export MARTLET_CACERT="$dir/tls/ca.pem"; fi
 
@@ -601,9 +605,6 @@ show_use() {
     show_status
     say ""
     say "Paste this to use it:"
-    local options=""
-    [ "$dir" = "$root/.martlet" ] || options=" --dir $dir"
-    [ -z "$bin" ] || options="$options --bin $bin"
     say "  eval \"\$($root/Scripts/cluster.sh env$options)\""
     say "  kvctl put greeting hello"
     say "  kvctl get greeting"
@@ -634,12 +635,12 @@ status) show_status ;;
 kill)
     n=$(pick_process "$argument")
     signal_node "$n" KILL
-    say "$(name "$n") killed; restart it with: Scripts/cluster.sh start $n"
+    say "$(name "$n") killed; restart it with: Scripts/cluster.sh start $n$options"
     ;;
 stop)
     n=$(pick_process "$argument")
     signal_node "$n" TERM
-    say "$(name "$n") stopped; restart it with: Scripts/cluster.sh start $n"
+    say "$(name "$n") stopped; restart it with: Scripts/cluster.sh start $n$options"
     ;;
 start)
     n=$(pick_process "$argument")
@@ -689,9 +690,9 @@ TEXT
     ;;
 clean)
     for n in $(seq 1 "$max_nodes"); do
-        ! running_pid "$n" >/dev/null || die "member $n is running; first run: Scripts/cluster.sh down"
+        ! running_pid "$n" >/dev/null || die "member $n is running; first run: Scripts/cluster.sh down$options"
     done
-    ! running_pid agent >/dev/null || die "the agent is running; first run: Scripts/cluster.sh down"
+    ! running_pid agent >/dev/null || die "the agent is running; first run: Scripts/cluster.sh down$options"
     # The definitions in agent/config are the user's own files.
     rm -rf "$dir/agent/state" "$(log_file agent)" "$(pid_file agent)"
     count=$(nodes | wc -l)

@@ -20,7 +20,8 @@ while (($#)); do
     --prefix | --bin)
         [[ ${2-} == [!-]* ]] || die "$1 needs a directory" 64
         # The shell leaves the tilde in --prefix=~/dir.
-        printf -v "${1#--}" %s "$(realpath -ms "${2/#\~\//$HOME/}")"
+        directory=$2/
+        printf -v "${1#--}" %s "$(realpath -ms "${directory/#\~\//$HOME/}")"
         shift 2
         ;;
     --uninstall) uninstall=yes; shift ;;
@@ -33,17 +34,18 @@ done
 record=lib/martlet/installed-files
 [ $uninstall = no ] || [ -f "$prefix/$record" ] || die "it has installed nothing in $prefix; name the place with --prefix"
 
-existing=$prefix
-until [ -e "$existing" ]; do existing=$(dirname "$existing"); done
-[ -d "$existing" ] || die "$existing is not a directory; choose another --prefix"
 sudo=()
-if [ ! -w "$existing" ]; then
+for existing in "$prefix"/{bin,lib/martlet,share/{man/man{1,8},bash-completion,zsh,fish}}; do
+    until [ -e "$existing" ]; do existing=$(dirname "$existing"); done
+    [ -d "$existing" ] || die "$existing is not a directory; choose another --prefix"
+    [ ! -w "$existing" ] || continue
     command -v sudo >/dev/null || die "you may not write to $existing; run as root, or choose another --prefix"
     echo "you may not write to $existing, so sudo will change the files"
     sudo=(sudo)
-fi
+    break
+done
 
-remove() { while IFS= read -r file; do "${sudo[@]}" rm -f "$prefix/$file"; done; }
+remove() { while IFS= read -r file; do "${sudo[@]}" rm -f "$prefix/$file"{,.new}; done; }
 
 if [ $uninstall = yes ]; then
     remove <"$prefix/$record"
@@ -62,7 +64,7 @@ trap 'rm -rf "$staged"' EXIT
 "$scripts/staging/stage.sh" "$staged" "$bin"
 umask 022
 mapfile -t files < <(find "$staged" ! -type d -printf '%P\n' | sort)
-printf '%s\n' "${files[@]}" >"$staged/$record"
+{ printf '%s\n' "${files[@]}"; [ ! -e "$prefix/$record" ] || cat "$prefix/$record"; } | sort -u >"$staged/$record"
 
 # The record goes first, so that an interrupted installation can be removed. Renaming replaces a
 # running program safely.

@@ -17,6 +17,10 @@ fi
 for program in "${programs[@]}"; do
     [ -x "$bin/$program" ] || die "$bin has no $program; omit --bin to build all programs with the Swift toolchain"
 done
+releases=$(for program in "${programs[@]}"; do
+    "$bin/$program" --version | sed -nE '1s/[^0-9]*([0-9.]+).*/\1/p'
+done | sort -u)
+[[ $releases != *$'\n'* ]] || die "$bin has programs of different releases; omit --bin to build them"
 
 umask 022
 mkdir -p "$prefix"/{bin,lib/martlet} \
@@ -29,6 +33,9 @@ for program in "${programs[@]}"; do
         python3 "$scripts/staging/relink.py" "$bin/$program" "$staged"
         ! needs_swift "$staged" || die "this toolchain cannot link the Swift runtime into $program; use one from swift.org"
     else
+        # The path is in the function that linker-options.txt selects.
+        grep -qF ../lib/martlet "$bin/$program" ||
+            die "$bin/$program would not find its backtracer; omit --bin, or run Scripts/build-release.sh again"
         install "$bin/$program" "$staged"
     fi
     "$staged" --generate-completion-script bash >"$prefix/share/bash-completion/completions/$program"
@@ -43,6 +50,7 @@ for program in kvctl kvagent; do
 done
 
 backtracer=$bin/swift-backtrace
+[[ -e $backtracer || $bin != */bin ]] || backtracer=$bin/../lib/martlet/swift-backtrace
 if [ ! -e "$backtracer" ] && command -v swiftc >/dev/null; then
     backtracer=$("$scripts/toolchain.sh")/libexec/swift/linux/swift-backtrace-static
 fi

@@ -38,6 +38,11 @@ def refuses_incomplete_programs():
         shutil.copy(programs / name, "copies")
     if "libswiftCore" in run("readelf", "-d", "copies/kvserver"):
         assert "needs the Swift runtime" in install("--bin", "copies", code=1)
+    shutil.copy("/bin/true", "copies/kvserver")
+    assert "different releases" in install("--bin", "copies", code=1)
+    for name in NAMES:
+        shutil.copy("/bin/true", f"copies/{name}")
+    assert "would not find its backtracer" in install("--bin", "copies", code=1)
     assert "needs a directory" in install("--prefix", "", code=64)
     assert files() == {"bin/other"}
 
