@@ -4,7 +4,8 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-PATH=$(Scripts/toolchain.sh)/bin:$PATH
+toolchain=$(Scripts/toolchain.sh)
+PATH=$toolchain/bin:$PATH
 build=$PWD/.build/release
 out=.build/docc
 target=$(swiftc -print-target-info | python3 -c 'import json, sys; print(json.load(sys.stdin)["target"]["triple"])')
@@ -16,6 +17,11 @@ for map in "$build"/*.build/module.modulemap "$PWD"/Sources/Support/C/*/module.m
 done
 while IFS= read -r directory; do flags+=(-Xcc "-I$directory"); done < <(
     find "$PWD/.build/checkouts" -type d -name include -path '*/Sources/*')
+
+# DocC copies its template with the files' owner, which fails if the toolchain is another user's.
+export DOCC_HTML_DIR=$PWD/$out/template
+mkdir -p "$out"
+cp -RT --no-preserve=mode "$toolchain/share/docc/render" "$DOCC_HTML_DIR"
 
 status=0
 for module in KVClient KVConfiguration KVDiscovery KVRollouts; do
