@@ -81,10 +81,13 @@ struct ClonedMemberTests {
         try await waitUntilStartIsRecorded(cluster)
         let clone = try startClone(try copyDirectory(of: cluster), of: cluster)
         let reason = "a copy of its data directory is running"
-        try await eventually("n0 rejects one of the two") { cluster.log(0).contains(reason) }
+        try await eventually("both peers reject one of the two") {
+            (0...1).allSatisfy { cluster.log($0).contains(reason) } || !clone.isRunning
+        }
         try await checkServing(cluster)
         let lines = cluster.log(0).split(separator: "\n").count { $0.contains(reason) }
         #expect(lines < 20, "the log is flooded")
-        #expect(clone.isRunning)
+        // The original's periodic report can make the copy stale before the clone has connected.
+        #expect(clone.isRunning || clone.errors.contains("is an older copy"), "\(clone.errors)")
     }
 }
