@@ -9,7 +9,4 @@ case " $* " in
 *" --load-only "* | *" --kvserver"*) ;;
 *) Scripts/build-release.sh ;;
 esac
-mkdir -p .build-release
-echo "building kvload"
-log=.build-release/kvload.log
-Scripts/swiftpm.sh build release --product kvload >"$log" 2>&1 || { tail -20 "$log"; exit 1; }
+Scripts/build.sh kvload
