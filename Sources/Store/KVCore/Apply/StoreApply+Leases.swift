@@ -82,6 +82,7 @@ extension Store {
         finishRevision()
         if let lease = leases[id] { combine(lease, as: .leaseRevoke) }
         leases[id] = nil
+        permissionCache.forgetKeyWriter(of: id)
         activity.revokedLeases += 1
     }
 

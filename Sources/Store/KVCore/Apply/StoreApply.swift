@@ -284,7 +284,10 @@ extension Store {
         if let old, old.lease != 0, old.lease != version.lease {
             leasedKeys.remove(positionOf: old)
         }
-        if version.lease != 0 { leasedKeys.upsert(version) }
+        if version.lease != 0 {
+            leasedKeys.upsert(version)
+            permissionCache.forgetKeyWriter(of: version.lease)
+        }
         let previous = request.prevKV ? old.map(KeyVersion.init) : nil
         record(version, replacing: replaced)
         return PutOutcome(previous: previous, revision: revision)

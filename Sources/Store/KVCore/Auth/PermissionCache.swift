@@ -1,13 +1,31 @@
 import EtcdWire
 
 /// The `EffectivePermissions` of the users that have made a request since users or roles last
-/// changed. It belongs to one store, and no result depends on it.
+/// changed, and the leases that they have renewed. It belongs to one store, and no result depends on
+/// it.
 final class PermissionCache {
     /// The state that `byUser` was derived from.
     @exclusivity(unchecked) private var state: Boxed<AuthState>?
     @exclusivity(unchecked) private var byUser: [EffectivePermissions?] = []
     /// The indices of the non-nil elements of `byUser`.
     private var filled: [Int] = []
+    /// By `LeaseShard` and lease, permissions that allow writing all of the lease's keys. After a
+    /// change of users or roles, they are no longer identical to any in `byUser`.
+    @exclusivity(unchecked) private var keyWriters: [[Int64: EffectivePermissions]] = []
+
+    func keyWriter(of lease: Int64) -> EffectivePermissions? {
+        keyWriters.isEmpty ? nil : keyWriters[LeaseShard.of(lease)][lease]
+    }
+
+    func setKeyWriter(_ permissions: EffectivePermissions, of lease: Int64) {
+        if keyWriters.isEmpty { keyWriters = Array(repeating: [:], count: LeaseShard.count) }
+        keyWriters[LeaseShard.of(lease)][lease] = permissions
+    }
+
+    /// Must be called when a lease gains a key, and when it ends.
+    func forgetKeyWriter(of lease: Int64) {
+        if !keyWriters.isEmpty { keyWriters[LeaseShard.of(lease)][lease] = nil }
+    }
 
     /// Clears the cache in time proportional to the number of cached users, not of all users.
     func removeAll() {

@@ -83,9 +83,16 @@ extension Store {
     /// everything that its last will writes.
     public func checkRenewal(of lease: Int64, by principal: Principal?) throws(EtcdError) {
         guard isAuthEnabled, let permissions = try self.permissions(of: principal) else { return }
+        let hasWill: Bool = extensionState.wills[lease] != nil
+        if !hasWill, permissionCache.keyWriter(of: lease) === permissions { return }
         try permissions.check(.write, lease: lease, in: leasedKeys.reader)
         try check(permissions, will: lease)
         try checkIndirect(lease: lease, permissions)
+        // The permissions for a rollout's key depend on other keys.
+        let hasRolloutKey: Bool = (try? checkRolloutKeys(ofLease: lease) { _ in false }) == nil
+        if !hasRolloutKey, leases[lease] != nil {
+            permissionCache.setKeyWriter(permissions, of: lease)
+        }
     }
 
     /// Fails unless the user is root or the user being queried.
