@@ -5,9 +5,6 @@ import Replica
 
 /// Executes the effects of a `LockWaiter`. It outlives its request until the clean-up is done.
 final class LockWaiterShell {
-    /// The delay before retrying after a transient failure.
-    private static let retryDelay: TimeAmount = .seconds(1)
-
     private var waiter: LockWaiter
     private let store: StoreAccess
     private let respond: StoreAccess.Completion<LockWaiter.Grant>
@@ -36,14 +33,17 @@ final class LockWaiterShell {
                 store.grantLease(seconds: seconds) { [self] in execute(waiter.leaseGranted($0)) }
             case .revokeLease(let lease): store.revokeLease(lease)
             case .transact(let step, let request):
-                store.transact(request) { [self] in execute(waiter.transacted(step, $0)) }
+                store.transact(request, isCleanUp: step == .leave) { [self] in
+                    execute(waiter.transacted(step, $0))
+                }
             case .watch(let keys, let revision):
                 changeWatch = store.watchOnce(keys, after: revision) { [self] in
                     changeWatch = nil
                     execute(waiter.watchFired($0))
                 }
-            case .retryLater(let step):
-                store.replica.loop.after(Self.retryDelay) { [self] in execute(waiter.retry(step)) }
+            case .retryLater(let step, let seconds):
+                store.replica.loop.after(.seconds(seconds)) { [self] in execute(waiter.retry(step))
+                }
             case .respond(let result): respond(result)
             }
         }

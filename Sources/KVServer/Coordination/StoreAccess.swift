@@ -35,10 +35,13 @@ final class StoreAccess {
         transact(TxnRequest(if: conditions, then: operations), take)
     }
 
-    func transact(_ request: TxnRequest, _ take: @escaping Completion<DecodedTxnResponse>) {
+    func transact(
+        _ request: TxnRequest, isCleanUp: Bool = false,
+        _ take: @escaping Completion<DecodedTxnResponse>
+    ) {
         var message: [UInt8] = []
         request.encode(into: &message)
-        call(.txn, message) { (response) throws(WireError) in
+        call(.txn, message, isCleanUp: isCleanUp) { (response) throws(WireError) in
             try DecodedTxnResponse(decoding: response[...])
         } take: {
             take($0)
@@ -71,11 +74,12 @@ final class StoreAccess {
         var message: [UInt8] = []
         request.encode(into: &message)
         replica.call(
-            .leaseRevoke, message, by: principal, from: origin, for: ResponseCallback { _ in })
+            .leaseRevoke, message, by: principal, from: origin, isCleanUp: true,
+            for: ResponseCallback { _ in })
     }
 
     private func call<Value>(
-        _ kind: ClientRequest.Kind, _ message: [UInt8],
+        _ kind: ClientRequest.Kind, _ message: [UInt8], isCleanUp: Bool = false,
         read: @escaping ([UInt8]) throws(WireError) -> Value, take: @escaping Completion<Value>
     ) {
         let callback = ResponseCallback { result in
@@ -90,7 +94,8 @@ final class StoreAccess {
             }
         }
         request = replica.call(
-            kind, message, by: principal, account: account, from: origin, for: callback)
+            kind, message, by: principal, account: account, from: origin, isCleanUp: isCleanUp,
+            for: callback)
     }
 
     /// Calls back once when any of the ranges changes after `revision`, or with the failure if they

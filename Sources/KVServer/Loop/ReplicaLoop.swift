@@ -229,7 +229,7 @@ final class ReplicaLoop: @unchecked Sendable {
     func call(
         _ kind: ClientRequest.Kind, _ body: [UInt8], by principal: Principal? = nil,
         account: ClientAccount? = nil, from origin: @autoclosure () -> [UInt8] = [],
-        note: [UInt8] = [],
+        note: [UInt8] = [], isCleanUp: Bool = false,
         timeoutMicroseconds: Microseconds? = nil, for caller: any ReplicaCaller, tag: UInt64 = 0
     ) -> RequestID {
         let shown =
@@ -246,7 +246,7 @@ final class ReplicaLoop: @unchecked Sendable {
             id: id, kind: kind, body: body, principal: principal,
             extras: !wantsOrigin ? [] : note.isEmpty ? origin() : note + origin(),
             timeoutMicroseconds: timeoutMicroseconds)
-        request.client = account?.id ?? 0
+        (request.client, request.isCleanUp) = (account?.id ?? 0, isCleanUp)
         if collectsRenewals, case .leaseKeepAlive = kind {
             collect(request)
         } else {

@@ -22,13 +22,14 @@ package struct LockWaiter {
     package enum Effect {
         /// Answered by `leaseGranted`.
         case grantLease(seconds: Int64)
+        /// A `ClientRequest.isCleanUp`.
         case revokeLease(Int64)
-        /// Answered by `transacted`.
+        /// Answered by `transacted`. The step `leave` is a `ClientRequest.isCleanUp`.
         case transact(Step, TxnRequest)
         /// Answered by `watchFired`, at the first event after the revision.
         case watch([WatchCreateRequest], after: Int64)
-        /// Answered by `retry`, after a delay.
-        case retryLater(Step)
+        /// Answered by `retry`.
+        case retryLater(Step, seconds: Int64 = 1)
         /// Occurs at most once, and never after `cancel`.
         case respond(Result<Grant, RequestFailure>)
     }
@@ -48,6 +49,8 @@ package struct LockWaiter {
     /// The TTL of the lease granted to a client that supplies none. As in etcd, that lease is never
     /// renewed.
     private static let ownLeaseSeconds: Int64 = 60
+    /// How long a client that is sent to another member keeps its place in the queue.
+    private static let handOverSeconds: Int64 = 5
 
     private let queue: LockQueue
     private let value: ArraySlice<UInt8>
@@ -99,7 +102,8 @@ package struct LockWaiter {
         case (.leave, .success): []
         // A key left on a long-lived lease would block all waiters.
         case (.leave, .failure(let failure)):
-            failure.error.code == .unavailable ? [.retryLater(step)] : []
+            [.unavailable, .resourceExhausted].contains(failure.error.code)
+                ? [.retryLater(step)] : []
         }
     }
 
@@ -180,7 +184,10 @@ package struct LockWaiter {
         var failure: RequestFailure = failure
         // That error would promise that nothing was written.
         if failure.error == .useAnotherMember, written != nil { failure.error = .memberBehind }
-        return [.respond(.failure(failure))] + cancel()
+        isClientWaiting = false
+        let awaitsRetry: Bool = failure.error == .memberBehind && !hasOwnLease
+        return [.respond(.failure(failure))]
+            + (awaitsRetry ? [.retryLater(.leave, seconds: Self.handOverSeconds)] : leave())
     }
 
     private func leave() -> [Effect] {

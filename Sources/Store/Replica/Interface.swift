@@ -68,6 +68,9 @@ public struct ClientRequest: Sendable {
     public var client: ClientID = 0
     /// Set when the shell resubmits the request after `validate`.
     public var isValidated: Bool = false
+    /// Whether the write removes what a failed request has left. Nobody waits for its outcome, so a
+    /// member that is behind forwards it too.
+    package var isCleanUp: Bool = false
     /// Whether apply has returned the request for revalidation, because a validation rule changed.
     var isRevalidation: Bool = false
     /// How long the request has waited for a cluster version. This time counts against its

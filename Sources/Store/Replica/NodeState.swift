@@ -53,6 +53,8 @@ struct NodeState: ~Copyable {
     var isDiskStalled: Bool = false
     /// Set by `LagMonitor`.
     var isBehind: Bool = false
+    /// Set by `LagMonitor` once this member has been behind for long.
+    var refusesRenewals: Bool = false
     private(set) var isStopping: Bool = false
 
     var effects: [ReplicaEffect] = []

@@ -133,7 +133,7 @@ private final class Contest {
                     if !fails { report(.success(outcome)) }
                 }
             case .watch(_, let revision): watches.append((request, revision))
-            case .retryLater(let step):
+            case .retryLater(let step, _):
                 inFlight.append { [self] in try execute(request.waiter.retry(step), request) }
             case .respond(let result):
                 try #require(!request.isEnded)

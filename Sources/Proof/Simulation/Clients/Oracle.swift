@@ -216,7 +216,7 @@ public struct Oracle {
             case .keepAlive(let lease):
                 counts.leaseRequests += 1
                 let response = try Etcdserverpb_LeaseKeepAliveResponse(serializedBytes: message)
-                try checkFloor(response.header, request, isRelayed: response.ttl > 0)
+                try checkFloor(response.header, request, isRelayed: true)
                 try leases.renewed(lease, seconds: response.ttl, invokedAt: request.invokedAt)
             case .timeToLive(let lease):
                 counts.leaseRequests += 1

@@ -13,12 +13,17 @@ import RaftCore
 struct LagMonitor: ~Copyable {
     private static let overdueElectionTimeouts: UInt64 = 3
     private static let reviewsPerElectionTimeout: UInt64 = 5
+    /// A short stall must cost no lease, but a holder that can neither write nor unlock must not keep
+    /// its lock for ever.
+    private static let relayElectionTimeouts: UInt64 = 20
 
     private(set) var nextDeadline: Microseconds = .max
     /// The applied index that each peer last reported to this member as its leader.
     private var reported: [MemberID: LogIndex] = [:]
     /// The indexes that a majority has applied and this member has not, oldest first.
     private var missing: [(index: LogIndex, dueAt: Microseconds)] = []
+    /// When this member fell behind. An election does not reset it.
+    private var behindSince: Microseconds?
     private var behindUntil: Microseconds = 0
     /// Until when the last report shows that the cluster has a leader. Reports overtake entries, so
     /// they also arrive while a long append makes this member give up on that leader.
@@ -83,6 +88,9 @@ struct LagMonitor: ~Copyable {
         nextDeadline = isActive ? node.now + timeout / Self.reviewsPerElectionTimeout : .max
         let isLed: Bool = leader != nil || !node.core.isLeader && node.now < leaderKnownUntil
         let isBehind: Bool = isLed && node.now < behindUntil
+        behindSince = node.now < behindUntil ? behindSince ?? node.now : nil
+        node.refusesRenewals =
+            isBehind && node.now >= (behindSince ?? node.now) + Self.relayElectionTimeouts * timeout
         guard isBehind != node.isBehind else { return false }
         node.isBehind = isBehind
         node.effects.append(.behindChanged(isBehind ? node.lagRefusal.detail : nil))

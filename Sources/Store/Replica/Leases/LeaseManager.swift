@@ -47,6 +47,7 @@ struct LeaseManager: ~Copyable {
         var wantsKeys = false
         switch purpose {
         case .renew:
+            guard !node.refusesRenewals else { throw node.lagRefusal }
             lease = try parse { () throws(WireError) in
                 try LeaseKeepAliveRequest(decoding: body)
             }.id
@@ -222,7 +223,8 @@ struct LeaseManager: ~Copyable {
         case .rejected(let error):
             guard let request = forwarded.remove(response.context)?.read.request else { return }
             node.fail(request, error, detail: "")
-        case .alive where pending.read.purpose == .renew:
+        case .alive where pending.read.purpose == .renew,
+            .gone where pending.read.purpose == .renew:
             // The leader has checked the permission, and nothing is read from this member's store.
             _ = forwarded.remove(response.context)
             respond(pending.read, response.outcome, &node)

@@ -158,7 +158,8 @@ struct WritePath: ~Copyable {
             body)
         var write = PendingWrite(
             request: request.id, entry: entry, work: work, isBulk: node.isBulk(work))
-        switch offer(entry, work: write.work, &node) {
+        let ignoresLag: Bool = request.isCleanUp && !node.core.isLeader
+        switch ignoresLag ? forward(entry, &node) : offer(entry, work: write.work, &node) {
         case .sent: write.sentTerm = node.core.term
         case .busy: write.wasRejected = true
         case .noSpace: return failFull(write.request, &node)
@@ -199,6 +200,10 @@ struct WritePath: ~Copyable {
         // A member that cannot follow the log would never learn the write's outcome.
         if node.isBehind { return .behind }
         if node.isBehindOnFullDisk { return .noSpace }
+        return forward(entry, &node)
+    }
+
+    private func forward(_ entry: [UInt8], _ node: inout NodeState) -> Offer {
         guard node.canForward else { return .mustWait }
         node.forwards.append(entry)
         return .sent
