@@ -8,10 +8,6 @@ import Replica
 /// Serves etcd's `Auth` service. The replica stores the users, but passwords and tokens are handled
 /// here, so that no password enters the log or a peer message.
 final class AuthRequests {
-    /// The delay before a login for an unknown user fails, so that it takes as long as a wrong
-    /// password.
-    private static let unknownUserDelay = TimeAmount.milliseconds(60)
-
     private let replica: ReplicaLoop
     private let passwords: PasswordVerifier
     private let tokens: TokenAuthenticator
@@ -156,16 +152,10 @@ final class AuthRequests {
     ) {
         // Clients configured with a password accept this error and continue without a token.
         guard record.isAuthEnabled else { return waiting.fail(.authNotEnabled) }
-        guard let hash = record.hash else {
-            let late = NIOLoopBound(waiting, eventLoop: replica.loop)
-            replica.loop.scheduleTask(in: Self.unknownUserDelay) {
-                late.value.fail(.authenticationFailed)
-            }
-            return
-        }
         // Log only names of existing users. An unknown name may be a password typed into the wrong
         // field.
-        let waiting = waiting.logging(name)
+        let waiting = record.hash == nil ? waiting : waiting.logging(name)
+        let hash: [UInt8] = record.hash ?? []
         passwords.verify(password, of: name, hash: hash, for: waiting) { [unowned self] isRight in
             guard isRight else { return waiting.fail(.authenticationFailed) }
             issueToken(name, authRevision: record.revision, waiting)

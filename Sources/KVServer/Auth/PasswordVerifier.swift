@@ -1,22 +1,24 @@
-import Crypto
 import KVCore
 import NIOCore
 import Replica
-import Synchronization
 
 /// Hashes and verifies passwords on a `FairWorker`, because each takes tens of milliseconds. Use it
 /// only on the event loop.
 ///
-/// Addresses take turns, and within each the users that it names, so that an attacker who guesses a
-/// password delays nobody else. A correct password is cached, so a burst of logins as one user
-/// costs one bcrypt.
+/// Turns alternate between user names and addresses, so neither one name from many machines nor many
+/// names from one machine delay anybody else. Results are cached, so a fleet that sends one password,
+/// right or wrong, costs one bcrypt.
 final class PasswordVerifier {
+    /// Paces a client that repeats a wrong password, as bcrypt would.
+    private static let repeatedFailureDelay: TimeAmount = .milliseconds(60)
+
+    private let loop: any EventLoop
     private let cost: Int
     private let worker: FairWorker<Void>
     private let cache: PasswordCache = PasswordCache()
 
     init(loop: any EventLoop, cost: Int) {
-        self.cost = cost
+        (self.loop, self.cost) = (loop, cost)
         worker = FairWorker(loop: loop, makeState: {})
     }
 
@@ -26,17 +28,30 @@ final class PasswordVerifier {
     func close() { worker.close() }
 
     /// Verifies a user's password. The callback is not called if the client disconnects first.
+    ///
+    /// - Parameter hash: Empty if the user does not exist or has no password. That check takes the same
+    ///   steps, so its time does not reveal which users exist.
     func verify(
         _ password: [UInt8], of user: [UInt8], hash: [UInt8], for call: DeferredRequest,
         _ response: @escaping (Bool) -> Void
     ) {
-        guard !cache.contains(password, of: user, hash: hash) else { return response(true) }
-        run(for: user, call, byteCount: password.count, answer: response) { [cache] in
-            // An earlier login may have cached the password while this one waited.
-            if cache.contains(password, of: user, hash: hash) { return true }
-            guard Bcrypt.matches(password, hash) else { return false }
-            cache.insert(password, of: user, hash: hash)
-            return true
+        let check: PasswordCache.Check = cache.check(password, of: user, hash: hash)
+        let byteCount: Int = user.count + password.count
+        if let isRight = cache.result(of: check) {
+            guard !isRight else { return response(true) }
+            let (cancellation, end) = call.beginJob(byteCount: byteCount)
+            return loop.after(Self.repeatedFailureDelay) {
+                end()
+                if !cancellation.isCancelled { response(false) }
+            }
+        }
+        run(for: user, call, byteCount: byteCount, answer: response) { [cache, cost] in
+            // An earlier login may have had the same password while this one waited.
+            if let isRight = cache.result(of: check) { return isRight }
+            if hash.isEmpty { _ = Bcrypt.hash(password, cost: cost) }
+            let isRight: Bool = Bcrypt.matches(password, hash)
+            cache.insert(check, isRight: isRight)
+            return isRight
         }
     }
 
@@ -56,40 +71,17 @@ final class PasswordVerifier {
         _ work: @escaping @Sendable () -> Output
     ) {
         let (cancellation, end) = call.beginJob(byteCount: byteCount)
-        let group: UInt64 = call.session.account.id.group
-        let client: ClientID = ClientID(
-            group: group, connection: UInt64(truncatingIfNeeded: user.hashValue) ^ group)
-        worker.submit(for: client, unless: cancellation) { _ -> Output in
+        let host: String? = call.session.connection.remoteAddress?.ipAddress
+        let address = UInt64(truncatingIfNeeded: host.hashValue)
+        let name = UInt64(truncatingIfNeeded: user.hashValue)
+        let clients: [ClientID] = [name, address].map {
+            ClientID(group: $0, connection: name ^ address)
+        }
+        worker.submit(for: clients, unless: cancellation) { _ -> Output in
             work()
         } finish: { output in
             end()
             output.map(answer)
         }
-    }
-}
-
-/// A cache of verified passwords, stored as HMACs whose key never leaves this process.
-private final class PasswordCache: Sendable {
-    private static let maxCount: Int = 65_536
-
-    private let key: SymmetricKey = SymmetricKey(size: .bits256)
-    /// For each user, the bcrypt hash that the password matched, and the password's HMAC.
-    private let entries: Mutex<BoundedCache<[UInt8], (hash: [UInt8], code: [UInt8])>> = Mutex(
-        BoundedCache(capacity: maxCount))
-
-    func contains(_ password: [UInt8], of user: [UInt8], hash: [UInt8]) -> Bool {
-        guard let entry = entries.withLock({ $0.value(for: user) }), entry.hash == hash else {
-            return false
-        }
-        return Secrets.areEqual(entry.code[...], code(for: password)[...])
-    }
-
-    func insert(_ password: [UInt8], of user: [UInt8], hash: [UInt8]) {
-        let code: [UInt8] = code(for: password)
-        entries.withLock { $0.insert((hash, code), for: user) }
-    }
-
-    private func code(for password: [UInt8]) -> [UInt8] {
-        Array(HMAC<SHA256>.authenticationCode(for: password, using: key))
     }
 }

@@ -139,7 +139,7 @@ final class ValueValidator: @unchecked Sendable {
             }
             return work(checker)
         }
-        worker.submit(for: client, unless: cancellation, job, finish: finish)
+        worker.submit(for: [client], unless: cancellation, job, finish: finish)
     }
 }
 

@@ -19,7 +19,7 @@ final class Cancellation: Sendable {
 final class FairWorker<State>: @unchecked Sendable {
     private let loop: any EventLoop
     private let thread: WorkThread<State>
-    private let jobs: Mutex<FairQueue<WorkThread<State>.Work>> = Mutex(FairQueue())
+    private let jobs: Mutex<AlternatingQueue<WorkThread<State>.Work>> = Mutex(AlternatingQueue())
     private var pendingCount: Int = 0
 
     init(loop: any EventLoop, makeState: @escaping @Sendable () -> State) {
@@ -35,8 +35,10 @@ final class FairWorker<State>: @unchecked Sendable {
 
     /// Runs `work` in the client's turn, then calls `finish` on the event loop with the result, or
     /// with nil if the job was cancelled.
+    ///
+    /// - Parameter clients: See `AlternatingQueue`.
     func submit<Output: Sendable>(
-        for client: ClientID, unless cancellation: Cancellation,
+        for clients: [ClientID], unless cancellation: Cancellation,
         _ work: @escaping @Sendable (inout State) -> Output, finish: @escaping (Output?) -> Void
     ) {
         pendingCount += 1
@@ -48,7 +50,7 @@ final class FairWorker<State>: @unchecked Sendable {
                 finish.value(output)
             }
         }
-        jobs.withLock { $0.append(job, for: client) }
+        jobs.withLock { $0.append(job, for: clients) }
         // The thread runs one job for each submission, but not necessarily this one.
         thread.submit { [self] state in jobs.withLock { $0.popFirst() }?(&state) }
     }
