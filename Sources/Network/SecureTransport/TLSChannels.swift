@@ -13,9 +13,9 @@ package func addTLSClient(
 ) throws {
     let handshake = TLSHandshake(
         material, isServer: false, host: host, limit: limit, approval: nil, outcome: outcome)
-    let pipeline = channel.pipeline.syncOperations
-    try pipeline.addHandler(handshake.makeTLSHandler())
-    try pipeline.addHandler(handshake)
+    try addWithFixedBuffers(
+        handshake.makeTLSHandler(), followedBy: handshake, to: channel.pipeline.syncOperations,
+        at: .last)
 }
 
 /// Detects from an inbound connection's first bytes whether it uses TLS, and rejects plaintext
@@ -97,10 +97,9 @@ package final class TLSServerGate: ChannelInboundHandler, RemovableChannelHandle
             }
         }
         do {
-            let pipeline = context.pipeline.syncOperations
-            let tls = try handshake.makeTLSHandler()
-            try pipeline.addHandler(tls, position: .after(self))
-            try pipeline.addHandler(handshake, position: .after(tls))
+            try addWithFixedBuffers(
+                handshake.makeTLSHandler(), followedBy: handshake,
+                to: context.pipeline.syncOperations, at: .after(self))
         } catch {
             context.close(promise: nil)
             return

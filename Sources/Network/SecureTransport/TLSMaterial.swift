@@ -106,6 +106,8 @@ package struct TLSMaterial: Sendable {
         configuration.applicationProtocols = options.protocols
         configuration.verifySignatureAlgorithms = Self.signatureAlgorithms
         configuration.curves = Self.curves
+        // By default, a closed connection keeps its memory for 5 s if the peer does not read.
+        configuration.shutdownTimeout = .milliseconds(100)
         // `verify` replaces the built-in verification; the roots only supply the list of CA names.
         configuration.certificateVerification =
             options.verifiesPeer ? .noHostnameVerification : .none
