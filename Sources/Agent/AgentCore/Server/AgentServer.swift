@@ -25,16 +25,18 @@ package struct AgentServer: Sendable {
     ) async throws -> AgentServer {
         let maxBodyBytes = agent.consul == nil ? maxBodyBytes : maxConsulBodyBytes
         let clients: ClientBudget = agent.clients
+        let readBuffers = AdaptiveRecvByteBufferAllocator(
+            minimum: 64, initial: 2_048, maximum: RequestAggregation.maxRetainedBytes)
         let listener =
             try await ServerBootstrap
             .listener(on: eventLoops, clients, overflowSlots: clients.shares.overflowSlots)
             .serverChannelOption(.backlog, value: 4_096)
+            .childChannelOption(.recvAllocator, value: readBuffers)
             .bind(to: ListenAddress.first(host: host, port: port)) { channel in
                 channel.eventLoop.makeCompletedFuture {
                     let pipeline = channel.pipeline.syncOperations
                     try pipeline.configureHTTPServerPipeline(withErrorHandling: true)
-                    try pipeline.addHandler(
-                        NIOHTTPServerRequestAggregator(maxContentLength: maxBodyBytes))
+                    try pipeline.addHandler(RequestAggregation(maxBodyBytes: maxBodyBytes))
                     try pipeline.addHandler(IdleStateHandler(allTimeout: idleTimeout))
                     try pipeline.addHandler(
                         IdleTimeoutHandler(isAdmitted: clients.isAdmitted(channel)))
