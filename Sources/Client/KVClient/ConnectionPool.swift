@@ -16,7 +16,7 @@ actor ConnectionPool {
     private enum Slot {
         case empty
         case dialing(Task<GRPCClientConnection, any Error>)
-        case open(GRPCClientConnection)
+        case open(GRPCClientConnection, since: ContinuousClock.Instant = .now)
     }
 
     /// The largest response accepted: half the limit of etcd's own clients.
@@ -25,6 +25,8 @@ actor ConnectionPool {
     private static let keepaliveIntervalNanoseconds: Int64 = 2_000_000_000
     private static let silenceNanoseconds: Int64 = 1_500_000_000
     private static let keepaliveTimeoutNanoseconds: Int64 = 10_000_000_000
+    /// How often a member that is behind is dialed at most.
+    private static let redialInterval: Duration = .seconds(1)
 
     nonisolated let endpoints: [Endpoint]
     /// The reason sent with every write, encoded as a header value.
@@ -65,7 +67,7 @@ actor ConnectionPool {
         }
         let task: Task<GRPCClientConnection, any Error>
         switch slots[index] {
-        case .open(let connection) where connection.channel.isActive: return connection
+        case .open(let connection, _) where connection.channel.isActive: return connection
         case .dialing(let running): task = running
         case .open, .empty:
             let endpoint = endpoints[index]
@@ -112,13 +114,18 @@ actor ConnectionPool {
         if case .dialing(task) = slots[index] { slots[index] = .empty }
     }
 
-    /// Removes a connection whose server did not respond, and may be frozen. It gets no more
-    /// requests until it has responded on a new connection. Pending ones are allowed to finish.
+    /// Removes a connection whose server did not respond, and may be frozen, or is behind its cluster.
+    /// A new one shows whether it responds, and may reach another member through a load balancer.
+    /// Pending requests are allowed to finish.
     func discard(_ connection: GRPCClientConnection, _ index: Int, after error: GRPCCallError) {
-        guard error.reach != .answered,
-            [.unavailable, .deadlineExceeded].contains(error.status.code),
-            case .open(let current) = slots[index], current === connection
+        guard [.unavailable, .deadlineExceeded].contains(error.status.code),
+            case .open(let current, let since) = slots[index], current === connection
         else { return }
+        let isBehind: Bool = [KVClientError.lagRefusal, KVClientError.lagInterruption]
+            .contains(error.status.message)
+        guard error.reach != .answered || isBehind && .now - since >= Self.redialInterval else {
+            return
+        }
         logger?.debug("connection dropped", metadata: ["endpoint": "\(endpoints[index])"])
         slots[index] = .empty
         connection.drain()
@@ -140,7 +147,7 @@ actor ConnectionPool {
     func shutdown() async {
         isShutDown = true
         for index in slots.indices {
-            guard case .open(let connection) = slots[index] else { continue }
+            guard case .open(let connection, _) = slots[index] else { continue }
             slots[index] = .empty
             await connection.close()
         }
