@@ -63,6 +63,25 @@ struct LaggingMemberTests {
         #expect(TestCluster.integer(4, in: try #require(cluster.responses[read]).get()) == nil)
     }
 
+    @Test("it relays renewals, also of an ended lease, for 20 election timeouts of each stall")
+    func renewals() throws {
+        let (cluster, leader, follower) = try started()
+        let lease = try cluster.grant(seconds: 600, on: leader)
+        func renew(after seconds: UInt64) -> [RequestID] {
+            cluster.run(microseconds: seconds * second)
+            defer { cluster.run(microseconds: 20_000) }
+            return [lease ^ 1, lease].map { cluster.leaseCall(.leaseKeepAlive, $0, on: follower) }
+        }
+        for _ in 0..<2 {
+            cluster.diskFreeAt[follower] = cluster.now + 30 * second
+            write(20, on: leader, of: cluster)
+            let relayed = renew(after: 1) + renew(after: 21)
+            #expect(relayed.allSatisfy(cluster.succeeded))
+            #expect(renew(after: 2).allSatisfy { cluster.error($0) == .useAnotherMember })
+            #expect(renew(after: 10).allSatisfy(cluster.succeeded))
+        }
+    }
+
     @Test("a follower that the leader cannot hear is behind, but not once it has no leader")
     func oneWayCut() throws {
         let (cluster, leader, follower) = try started()

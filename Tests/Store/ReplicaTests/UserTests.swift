@@ -238,6 +238,40 @@ struct UserTests {
         }
     }
 
+    @Test(
+        "a permitted renewal is denied after a new key, a new will or a lost role", arguments: 0..<3
+    )
+    func repeatedRenewal(change: Int) throws {
+        let (cluster, leader, _) = try cluster(seed: 25)
+        cluster.principal = TestCluster.root
+        let lease = try cluster.grant(seconds: 60, on: leader)
+        _ = cluster.put("a", "", lease: lease, on: leader)
+        func renewal() -> RequestID {
+            cluster.run(microseconds: 100_000)
+            cluster.principal = TestCluster.alice
+            let request = cluster.leaseCall(.leaseKeepAlive, lease, on: leader)
+            cluster.principal = TestCluster.root
+            cluster.run(microseconds: 100_000)
+            return request
+        }
+        #expect(cluster.succeeded(renewal()) && cluster.succeeded(renewal()))
+        switch change {
+        case 0: _ = cluster.put("x", "", lease: lease, on: leader)
+        case 1:
+            var (put, will) = (PutRequest(), TxnRequest())
+            put.key = [UInt8(ascii: "x")]
+            will.success = [.put(put)]
+            var body: [UInt8] = []
+            WireWriter.appendInt64(1, lease, to: &body)
+            let open = WireWriter.beginMessage(2, to: &body)
+            will.encode(into: &body)
+            WireWriter.endMessage(open, to: &body)
+            _ = cluster.call(.extensionRequest(.will), body, on: leader)
+        default: try cluster.run(.deleteRole(TestCluster.alice.name))
+        }
+        #expect(cluster.error(renewal()) == .permissionDenied)
+    }
+
     @Test("only root may change members, request hashes or move the leader")
     func maintenance() throws {
         let (cluster, leader, _) = try cluster(seed: 26)
