@@ -122,10 +122,25 @@ final class ClientSession {
         leaderRequiredStreams.remove(stream)
     }
 
+    /// Frees the capacity that a burst of streams has left.
+    func shrinkTables() {
+        func shrink<Value>(_ table: inout [StreamID: Value]) {
+            guard table.capacity > 4 * table.count + 8 else { return }
+            table = Dictionary(uniqueKeysWithValues: table.map { ($0.key, $0.value) })
+        }
+        shrink(&deferredSteps)
+        shrink(&watches)
+        shrink(&coordination)
+        shrink(&principals)
+        shrink(&reasons)
+        shrink(&spans)
+    }
+
     /// Fails a unary request that was submitted to the replica.
     func fail(_ call: UnaryRequestTag, _ failure: RequestFailure, _ context: RequestContext) {
         outbox.requestObserver.ended(
             call, failure.loggedStatus, detail: failure.detail, of: self, context)
+        dismiss(after: failure)
         outbox.sendError(call.stream, failure, on: connection)
         outbox.add(self)
     }
@@ -147,8 +162,24 @@ final class ClientSession {
 
     /// Ends a stream with an error.
     func reject(_ stream: StreamID, _ failure: RequestFailure) {
+        dismiss(after: failure)
+        // etcd's Go client reopens a watch at once, on the same connection while it may.
+        if failure.error == .memberBehind, let dismissal = account.dismissal, !dismissal.isAnnounced
+        {
+            return dismissal.afterAnnouncement { [self] in
+                reject(stream, failure)
+                outbox.send()
+            }
+        }
         outbox.reject(stream, failure, on: connection)
         outbox.add(self)
+    }
+
+    private func dismiss(after failure: RequestFailure) {
+        guard failure.error == .memberBehind || failure.error == .useAnotherMember,
+            account.dismissal == nil, let loop = account.connection?.channel?.eventLoop
+        else { return }
+        account.dismissal = Dismissal(of: account, on: loop)
     }
 }
 

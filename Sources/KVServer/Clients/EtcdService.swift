@@ -48,7 +48,7 @@ final class EtcdService: GRPCService {
 
     func readBatchComplete(on connection: GRPCServerConnection) {
         let account: ClientAccount = connection.session.account
-        if account.partialMessageBytes != connection.partialMessageBytes { account.measure() }
+        if account.bufferedBytes.partial != connection.partialMessageBytes { account.measure() }
     }
 
     // MARK: - Streams

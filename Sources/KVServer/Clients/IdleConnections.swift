@@ -3,7 +3,8 @@ import Logging
 import NIOCore
 
 /// Pings idle connections and closes those that do not respond. The pings also keep NAT mappings
-/// alive, which expire within minutes on an idle connection.
+/// alive, which expire within minutes on an idle connection. Each check also frees what bursts of
+/// streams have left.
 final class IdleConnections {
     /// The time between checks.
     static let interval = TimeAmount.seconds(10)
@@ -49,6 +50,8 @@ final class IdleConnections {
         // A JSON gateway request cannot be pinged. Over HTTP/1.1, TCP keepalive detects a dead
         // client.
         guard let connection = session.connection as? GRPCServerConnection else { return }
+        connection.shrinkTables()
+        session.shrinkTables()
         // Before the first request, slowly sending the bytes of a frame does not count as activity.
         let isStalled = !connection.hasSeenRequest && connection.hasPartialInput
         guard isStalled || connection.readCount == session.idleState.readCount else {

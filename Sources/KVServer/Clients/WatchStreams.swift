@@ -90,7 +90,7 @@ final class WatchStream: ReplicaWatcher {
             session.connection.sendMessage(stream, message.head)
             outbox.add(session)
             // A stream with more than `drainedBytes` unsent always gets a `drained` call later.
-            let limit: Int = session.account.mayGrowBuffers ? Self.maxUnsentBytes : drainedBytes
+            let limit: Int = session.account.isUnderPressure ? drainedBytes : Self.maxUnsentBytes
             guard session.connection.unsentBytes(stream) > limit else { return }
         } else {
             backlog.append(message)

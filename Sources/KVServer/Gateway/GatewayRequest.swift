@@ -251,6 +251,8 @@ final class GatewayRequest: ClientConnection {
 
     func flush() {
         outlet.flush()
+        // Until a flush, handlers such as TLS hold bytes that `send` could not count.
+        if outlet.unsentBytes > drainedBytes { awaitsDrain = true }
         notifyIfDrained()
     }
 

@@ -1,3 +1,4 @@
+import HTTP2
 import NIOCore
 import NIOHTTP1
 import NIOWebSocket
@@ -13,6 +14,8 @@ final class WebSocket: ChannelDuplexHandler, GatewayOutlet {
     private static let maxFragments = 1_024
     /// The size of the header and the mask of a client's control frame.
     private static let controlHeaderBytes: Int = 6
+    /// The decoder's buffer cannot be measured, but it grows by doubling.
+    private static let chargePerByte: Int = 2
 
     /// Called when the upgrade is complete.
     private let opened: (WebSocket) -> Void
@@ -40,7 +43,7 @@ final class WebSocket: ChannelDuplexHandler, GatewayOutlet {
         init(_ account: ClientAccount) { self.account = account }
 
         func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-            account.chargeBody(unwrapInboundIn(data).readableBytes)
+            account.chargeBody(chargePerByte * unwrapInboundIn(data).readableBytes)
             context.fireChannelRead(data)
         }
     }
@@ -74,7 +77,8 @@ final class WebSocket: ChannelDuplexHandler, GatewayOutlet {
         let frame = unwrapInboundIn(data)
         // A control frame may arrive between the fragments of a message, which stay charged.
         let frameBytes: Int =
-            frame.opcode.isControlOpcode ? Self.controlHeaderBytes + frame.length : .max
+            frame.opcode.isControlOpcode
+            ? Self.chargePerByte * (Self.controlHeaderBytes + frame.length) : .max
         account.chargeBody(-min(frameBytes, account.partialBodyBytes))
         guard !isOver else { return }
         switch frame.opcode {

@@ -166,8 +166,9 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             guard let context, let request = takeIncoming() else { return }
             return reject(request.head, tooLarge: limit, context)
         }
+        let capacity: Int = incoming?.body.capacity ?? 0
         incoming?.body.append(contentsOf: bytes.readableBytesView)
-        account.chargeBody(bytes.readableBytes)
+        account.chargeBody((incoming?.body.capacity ?? 0) - capacity)
         if held > MemoryBudget.lightBytes && account.isOverdrawn
             || account.partialBytes > Self.maxIncomingBytes
         {
@@ -181,7 +182,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     private func takeIncoming() -> Incoming? {
         guard let request = incoming else { return nil }
         incoming = nil
-        account.chargeBody(-request.body.count)
+        account.chargeBody(-request.body.capacity)
         return request
     }
 
@@ -257,6 +258,8 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             unsent < unsentBytes || exchange != nil && (unsent == 0 || exchange!.allowsSlowClient)
         if isMoving { progressAt = now }
         unsentBytes = unsent
+        // Pipelined requests may have grown it.
+        if queue.isEmpty { queue = [] }
         if incoming != nil, now - progressAt > HTTPConnections.stallLimit {
             rejectIncoming(.requestTimeout, "the request body stalled for a minute")
         } else if now - progressAt
@@ -293,14 +296,6 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
 }
 
 extension Channel {
-    /// Closes the connection after all output is sent and the client has had time to read it.
-    /// Closing immediately with unread input, as after a rejected request, would discard output in
-    /// flight.
-    func closeAfterWriting() {
-        close(mode: .output).whenFailure { _ in self.close(promise: nil) }
-        eventLoop.scheduleTask(in: .seconds(1)) { self.close(promise: nil) }
-    }
-
     /// The common name of the peer's certificate, if the peer presented a valid one.
     var certificateName: String? {
         (self as? SocketChannel)?.certificateName ?? parent?.certificateName

@@ -1,3 +1,4 @@
+import HTTP2
 import NIOCore
 import NIOHTTP1
 
@@ -55,6 +56,11 @@ final class HTTPExchange {
     /// `becameWritable`.
     var isWritable: Bool { context.channel.isWritable }
 
+    /// Whether the client is to reconnect after this response. HTTP/2 says that with GOAWAY.
+    private var isDismissed: Bool {
+        account.dismissal?.isAnnounced == true && account.connection?.isMultiplexed == false
+    }
+
     var remoteAddress: SocketAddress? { context.remoteAddress }
     var certificateName: String? { context.channel.certificateName }
 
@@ -92,6 +98,7 @@ final class HTTPExchange {
     ) {
         var fields = HTTPHeaders([("content-type", type)])
         for (name, value) in self.headers + headers { fields.add(name: name, value: value) }
+        if isDismissed { fields.replaceOrAdd(name: "connection", value: "close") }
         write(.head(HTTPResponseHead(version: head.version, status: status, headers: fields)))
     }
 
@@ -127,7 +134,7 @@ final class HTTPExchange {
         write(.end(nil))
         context.flush()
         isFinished = true
-        let isLast = !head.isKeepAlive || endsWithConnection
+        let isLast = !head.isKeepAlive || endsWithConnection || isDismissed
         if isLast { context.channel.closeAfterWriting() }
         finished(isLast)
     }

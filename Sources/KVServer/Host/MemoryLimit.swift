@@ -13,6 +13,9 @@ struct MemoryLimit: Equatable, Sendable {
     /// that the allocator retains.
     private static let unusedMappingBytes: UInt64 = 128 << 20
 
+    /// The memory of an idle client connection, which the client memory budget does not count.
+    static let connectionBytes: (plaintext: Int, tls: Int) = (32 << 10, 96 << 10)
+
     let bytes: UInt64
     let source: String
     /// An rlimit applies to mapped memory, a cgroup's limit only to resident memory.
@@ -47,7 +50,8 @@ struct MemoryLimit: Equatable, Sendable {
         return (rest - min(UInt64(clientBytes), rest * 7 / 8)) / Self.bytesPerDataByte
     }
 
-    /// Returns the resident memory that a member needs, or nil if the quota sets no bound.
+    /// Returns the resident memory that a member needs apart from `connectionBytes`, or nil if the
+    /// quota sets no bound.
     static func requirement(quotaBytes: UInt64, clientBytes: Int) -> UInt64? {
         guard quotaBytes < 1 << 60 else { return nil }
         return quotaBytes * bytesPerDataByte + reservedBytes + UInt64(clientBytes)

@@ -6,6 +6,9 @@ protocol BudgetedConnection: AnyObject {
     var remoteAddress: SocketAddress? { get }
     /// The sizes of the unsent output and of the partly received gRPC messages.
     var bufferedBytes: (unsent: Int, partial: Int) { get }
+    /// The memory that those occupy, apart from the socket's queue.
+    var bufferCapacity: (unsent: Int, partial: Int) { get }
+    var channel: (any Channel)? { get }
     /// Whether a pause would also hold up window updates and other streams.
     var isMultiplexed: Bool { get }
     var isReadingPaused: Bool { get set }
@@ -73,6 +76,8 @@ final class BudgetedSocket: ChannelDuplexHandler, BudgetedConnection {
         return (channel.unsentBytes, 0)
     }
 
+    let bufferCapacity: (unsent: Int, partial: Int) = (0, 0)
+    var channel: (any Channel)? { context?.channel }
     let isMultiplexed: Bool = false
 
     var isReadingPaused: Bool = false {

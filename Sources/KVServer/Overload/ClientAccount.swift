@@ -1,9 +1,10 @@
 import KVCore
 import NIOCore
 import Replica
+import SocketTransport
 
 /// Tracks the memory that a member holds for one connection. It outlives the connection until the
-/// connection's requests have ended.
+/// connection's requests have ended. A buffer counts with its capacity.
 final class ClientAccount {
     /// A request's fixed overhead: its stream, and its entries in tables and queues.
     private static let requestOverheadBytes: Int = 1 << 10
@@ -14,6 +15,12 @@ final class ClientAccount {
     private let budget: MemoryBudget
     /// Nil once the connection is closed.
     @exclusivity(unchecked) private(set) var connection: (any BudgetedConnection)?
+    @exclusivity(unchecked) private var socket: SocketChannel?
+    let openedAt: NIODeadline
+    /// Set once the member has decided to send this client away.
+    var dismissal: Dismissal?
+    /// The contents of the buffers at the last `measure`, which show progress.
+    @exclusivity(unchecked) private(set) var bufferedBytes: (unsent: Int, partial: Int) = (0, 0)
 
     /// The bytes of requests in progress. These end by their deadlines, whatever the client does.
     @exclusivity(unchecked) private(set) var requestBytes: Int = 0
@@ -40,7 +47,9 @@ final class ClientAccount {
     var renewsLeases: Bool = false
     var throttle: MemoryBudget.Throttle = MemoryBudget.Throttle()
 
-    init(number: UInt64, connection: any BudgetedConnection, budget: MemoryBudget) {
+    init(number: UInt64, connection: any BudgetedConnection, budget: MemoryBudget, now: NIODeadline)
+    {
+        (socket, openedAt) = (connection.channel as? SocketChannel, now)
         anonymousID = Self.id(of: connection.remoteAddress?.ipAddress, connection: number)
         (id, self.connection, self.budget) = (anonymousID, connection, budget)
     }
@@ -63,9 +72,8 @@ final class ClientAccount {
 
     /// Whether reading must go on, for lease renewals or for the window updates of unsent responses.
     var mustBeRead: Bool { (renewsLeases || unsentBytes > 0) && connection?.isMultiplexed == true }
-    /// A buffer grows by doubling, so it can occupy twice the bytes that are charged for it. Those
-    /// that fill a quarter of the budget can thus occupy the half that is free of limits.
-    var mayGrowBuffers: Bool { budget.usedBytes <= budget.limitBytes / 4 }
+    /// Whether the member as a whole is short of memory.
+    var isUnderPressure: Bool { budget.isUnderPressure }
     /// Whether the connection's new requests are rejected.
     var isOverdrawn: Bool { budget.isFull && (throttle.rejectsInput || budget.isOverdrawn(self)) }
     /// Whether lease renewals are rejected too. Only the connection's own load can cause this.
@@ -104,17 +112,22 @@ final class ClientAccount {
 
     /// Updates the account from the current size of the connection's buffers.
     func measure() {
-        let (unsent, partial): (Int, Int) = connection?.bufferedBytes ?? (0, 0)
+        let buffered: (unsent: Int, partial: Int) = connection?.bufferedBytes ?? (0, 0)
+        if buffered.unsent < bufferedBytes.unsent || buffered.partial != bufferedBytes.partial {
+            stalledSince = .distantFuture
+        }
+        bufferedBytes = buffered
+        var (unsent, partial): (Int, Int) = connection?.bufferCapacity ?? (0, 0)
+        unsent += socket?.unsentCapacity ?? 0
         guard unsent != unsentBytes || partial != partialMessageBytes else { return }
         let change: Int = unsent - unsentBytes + partial - partialMessageBytes
-        if unsent < unsentBytes || partial != partialMessageBytes { stalledSince = .distantFuture }
         budget.unsentChanged(by: unsent - unsentBytes)
         (unsentBytes, partialMessageBytes) = (unsent, partial)
         budget.changed(self, by: change)
     }
 
     func close() {
-        (connection, endSlowWatches) = (nil, {})
+        (connection, socket, endSlowWatches) = (nil, nil, {})
         measure()
         budget.closed(self)
     }

@@ -82,7 +82,7 @@ final class MemoryBudget {
 
     func openAccount(for connection: any BudgetedConnection) -> ClientAccount {
         let account: ClientAccount = ClientAccount(
-            number: nextNumber, connection: connection, budget: self)
+            number: nextNumber, connection: connection, budget: self, now: loop.now)
         accounts[account.id.connection] = account
         nextNumber += 1
         return account

@@ -126,9 +126,14 @@ struct StartupCheck {
             clientBytes: configuration.clientMemoryBytes)
         guard let needed else { return }
         let limit: UInt64 = MemoryLimit.current.residentBytes
+        let (plaintext, tls): (Int, Int) = MemoryLimit.connectionBytes
+        let each: Int = configuration.tls.clients == nil ? plaintext : tls
         add(
-            "memory", "needs \(needed >> 20) MiB at its full quota; the limit is \(limit >> 20) MiB"
-        )
+            "memory",
+            """
+            needs \(needed >> 20) MiB at its full quota, and \(each >> 10) KiB per client \
+            connection; the limit is \(limit >> 20) MiB
+            """)
     }
 
     /// Formats a duration in the largest unit that divides it.

@@ -94,6 +94,8 @@ package struct Engine<Parsed>: ~Copyable {
     var drained = CircularBuffer<UInt32>()
     /// The total size of the send queues of all streams.
     package var unsentBytes = 0
+    /// The memory that the send queues and the incomplete messages occupy.
+    var capacity: (unsent: Int, partial: Int) = (0, 0)
     /// False while the socket is full. DATA then waits in the streams' queues.
     package var isWritable = true
 
@@ -183,7 +185,7 @@ package struct Engine<Parsed>: ~Copyable {
             fail(error)
             return .failed(error)
         }
-        reader.releaseIfEmpty()
+        reader.releaseConsumed()
         pump()
         while let id = drained.popFirst() {
             if let slot = streams.find(id), !hasResponded(slot) {
@@ -255,7 +257,15 @@ package struct Engine<Parsed>: ~Copyable {
     mutating func removeStream(_ slot: Int) {
         unsentBytes -= streams[slot].unsentBytes
         assemblyBytes -= streams[slot].assembly.bytes.count
+        capacity.unsent -= streams[slot].unsent?.storageCapacity ?? 0
+        capacity.partial -= streams[slot].assembly.bytes.capacity
         streams.remove(slot)
+    }
+
+    /// Frees the tables that a burst of streams has left. Call it between read batches.
+    mutating func shrinkTables() {
+        guard streams.shrink() else { return }
+        (ready, drained) = (CircularBuffer(Array(ready)), CircularBuffer(Array(drained)))
     }
 
     mutating func closeRemote(_ slot: Int) {

@@ -136,10 +136,12 @@ extension Engine {
         let id = StreamID(cursor.streamID)
         let tag = streams[slot].tag
         let heldBefore = streams[slot].assembly.bytes.count
+        capacity.partial -= streams[slot].assembly.bytes.capacity
         let taken = streams[slot].assembly.take(
             from: reader.bytes, &cursor.range,
             maximumMessageBytes: limits.maximumMessageBytes)
         assemblyBytes += streams[slot].assembly.bytes.count - heldBefore
+        capacity.partial += streams[slot].assembly.bytes.capacity
         switch taken {
         case .message(let message):
             if role == .client {

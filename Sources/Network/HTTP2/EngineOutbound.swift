@@ -214,14 +214,26 @@ extension Engine {
     }
 
     private mutating func appendUnsent(_ slot: Int, _ write: (inout ByteBuffer) -> Void) {
-        var unsent = streams[slot].unsent.take() ?? ByteBuffer()
+        var unsent = takeUnsent(slot) ?? ByteBuffer()
         // Compact only when more was sent than remains, which amortizes the cost of moving the
         // rest.
         if unsent.readerIndex > unsent.readableBytes { unsent.discardReadBytes() }
         let start = unsent.writerIndex
         write(&unsent)
         unsentBytes += unsent.writerIndex - start
-        streams[slot].unsent = unsent.readableBytes > 0 ? unsent : nil
+        keepUnsent(slot, unsent)
+    }
+
+    private mutating func takeUnsent(_ slot: Int) -> ByteBuffer? {
+        let unsent: ByteBuffer? = streams[slot].unsent.take()
+        capacity.unsent -= unsent?.storageCapacity ?? 0
+        return unsent
+    }
+
+    private mutating func keepUnsent(_ slot: Int, _ unsent: ByteBuffer) {
+        guard unsent.readableBytes > 0 else { return }
+        capacity.unsent += unsent.storageCapacity
+        streams[slot].unsent = unsent
     }
 
     private mutating func awaitDrain(_ slot: Int) {
@@ -265,10 +277,18 @@ extension Engine {
         let room = min(
             streams[slot].sendWindow.available, sendWindow.available, peerFrameBytes)
         guard count <= room else {
-            var unsent = ByteBuffer()
-            unsent.writeBytes(outbound.viewBytes(at: start, length: count) ?? .init())
-            outbound.moveWriterIndex(to: frameStart)
-            streams[slot].unsent = unsent
+            // The larger part keeps the buffer, so that `outbound` stays small while a message waits.
+            var unsent: ByteBuffer
+            if count > outbound.capacity / 2 {
+                unsent = takeOutbound()
+                outbound.writeBytes(unsent.readableBytesView.prefix(upTo: frameStart))
+                unsent.moveReaderIndex(to: start)
+            } else {
+                unsent = ByteBuffer(bytes: outbound.readableBytesView.suffix(count))
+                outbound.moveWriterIndex(to: frameStart)
+                if frameStart == 0 { recycleOutbound(takeOutbound()) }
+            }
+            keepUnsent(slot, unsent)
             unsentBytes += count
             return false
         }
@@ -298,15 +318,14 @@ extension Engine {
     }
 
     private mutating func sendUnsentFrame(_ slot: Int) {
-        guard var unsent = streams[slot].unsent.take() else { return }
+        guard var unsent = takeUnsent(slot) else { return }
         let id = streams[slot].id
         let count = min(
             unsent.readableBytes, streams[slot].sendWindow.available, sendWindow.available,
             peerFrameBytes)
         guard count > 0 else {
             // The peer has shrunk its window. Its next WINDOW_UPDATE requeues the stream.
-            streams[slot].unsent = unsent
-            return
+            return keepUnsent(slot, unsent)
         }
         let isAll = count == unsent.readableBytes
         let end = isAll ? streams[slot].unsentEnd : nil
@@ -319,7 +338,7 @@ extension Engine {
         unsent.moveReaderIndex(forwardBy: count)
         unsentBytes -= count
         spend(slot, count)
-        if !isAll { streams[slot].unsent = unsent }
+        keepUnsent(slot, unsent)
         if streams[slot].awaitsDrain, streams[slot].unsentBytes <= limits.drainedBytes {
             streams[slot].awaitsDrain = false
             drained.append(id)

@@ -37,9 +37,10 @@ package struct FrameReader {
         start = 0
     }
 
-    /// Frees the buffer if it is empty, so that an idle connection holds no memory.
-    mutating func releaseIfEmpty() {
-        if heldByteCount == 0 { discardAll() }
+    /// Keeps only an incomplete frame, so that an idle connection does not hold its last read.
+    mutating func releaseConsumed() {
+        guard heldByteCount > 0 else { return discardAll() }
+        if start > 0 { (bytes, start) = (Array(bytes[start...]), 0) }
     }
 
     /// Discards all buffered bytes.

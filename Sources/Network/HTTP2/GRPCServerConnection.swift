@@ -45,7 +45,7 @@ public final class GRPCServerConnection {
         directWrite = nil
     }
 
-    var channel: (any Channel)? { context?.channel }
+    package var channel: (any Channel)? { context?.channel }
 
     // MARK: Service interface
 
@@ -112,6 +112,12 @@ public final class GRPCServerConnection {
 
     /// The bytes of partly received messages.
     public var partialMessageBytes: Int { core.engine.assemblyBytes }
+
+    /// The memory that `unsentBytes` and `partialMessageBytes` occupy.
+    package var bufferCapacity: (unsent: Int, partial: Int) { core.engine.capacity }
+
+    /// Frees the tables that a burst of streams has left. Do not call it from a callback.
+    package func shrinkTables() { core.engine.shrinkTables() }
 
     /// While set, no further frame is handled and reading stops after the next read, so that TCP
     /// applies backpressure to the client.
@@ -258,8 +264,7 @@ public final class GRPCServerConnection {
     private func closeAfterWriting() {
         guard let context, !isClosing else { return }
         isClosing = true
-        let channel = context.channel
-        context.close(mode: .output).whenFailure { _ in channel.close(promise: nil) }
-        context.eventLoop.scheduleTask(in: Self.lingerTime) { channel.close(promise: nil) }
+        guard core.engine.failure != nil else { return context.channel.closeAfterWriting() }
+        context.channel.closeAfterWriting(within: Self.lingerTime)
     }
 }

@@ -170,6 +170,20 @@ package struct StreamTable {
         // Release the slots of a connection that was busy and is now idle.
         if count == 0, slots.count > Self.maxRetainedSlots { self = StreamTable() }
     }
+
+    /// Rebuilds a table whose slots are mostly free, which changes all slot numbers. Returns whether
+    /// it did.
+    mutating func shrink() -> Bool {
+        guard slots.count > 2 * count + 8 else { return false }
+        let open: [Stream] = slots.filter { $0.id != 0 }
+        self = StreamTable()
+        for stream in open {
+            let slot: Int = insert(
+                stream.id, sendWindow: stream.sendWindow, receiveWindow: stream.receiveWindow)
+            slots[slot] = stream
+        }
+        return true
+    }
 }
 
 /// The streams that we reset most recently. Frames that the peer sent before it received the reset

@@ -19,6 +19,7 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
 
     /// The maximum reads per turn, so that other sockets are served too.
     private static let maxReadsPerTurn = 4
+    private static let maxRetainedWrites: Int = 64
 
     private let loop: SocketLoop
     /// The socket's descriptor; -1 once it is closed.
@@ -46,6 +47,9 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
     /// The number of entries at the front of `unsent` that are flushed.
     @exclusivity(unchecked) private var flushedCount = 0
     @exclusivity(unchecked) private var unsentBytes = 0
+    /// The memory that the buffers in `unsent` occupy.
+    package var unsentCapacity: Int { capacity }
+    @exclusivity(unchecked) private var capacity: Int = 0
     /// Whether the socket's buffer was full at the last write.
     @exclusivity(unchecked) private var isBlocked = false
     @exclusivity(unchecked) private var isWriting = false
@@ -214,6 +218,10 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
     }
 
     private func queue(_ bytes: ByteBuffer, _ promise: EventLoopPromise<Void>?) {
+        // A few bytes that must wait should not hold their sender's large buffer.
+        let isSparse: Bool = isBlocked && bytes.storageCapacity > 2 * bytes.readableBytes
+        let bytes: ByteBuffer = isSparse ? ByteBuffer(bytes: bytes.readableBytesView) : bytes
+        capacity += bytes.storageCapacity
         unsentBytes += bytes.readableBytes
         unsent.append(Unsent(bytes: bytes, promise: promise))
     }
@@ -270,7 +278,10 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
             return
         }
         flushedCount -= 1
-        unsent.removeFirst().promise?.succeed(())
+        let sent: Unsent = unsent.removeFirst()
+        capacity -= sent.bytes.storageCapacity
+        if unsent.isEmpty, unsent.capacity > Self.maxRetainedWrites { unsent = CircularBuffer() }
+        sent.promise?.succeed(())
     }
 
     /// Closes the channel after reading the remaining input, in which the peer may explain the
@@ -327,7 +338,7 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
         let lost = unsent
         unsent.removeAll()
         flushedCount = 0
-        unsentBytes = 0
+        (unsentBytes, capacity) = (0, 0)
         for piece in lost { piece.promise?.fail(error) }
         outputPromise?.fail(error)
         outputPromise = nil

@@ -71,6 +71,7 @@ final class MemoryBudgetTests {
     @Test("a full budget closes the heaviest stalled connections, but none that makes progress")
     func eviction() {
         let (reading, _) = connect(unsent: 4 * Self.mebibyte)
+        reading.fixedCapacity = reading.bufferedBytes
         let stalled = [6, 2, 1].map { connect(unsent: $0 * Self.mebibyte).0 }
         #expect(isFullForReplica)
         for second in 1...3 {
@@ -198,6 +199,9 @@ final class MemoryBudgetTests {
 /// A stub connection whose buffer sizes the test sets.
 private final class BufferingConnection: BudgetedConnection {
     var bufferedBytes: (unsent: Int, partial: Int) = (0, 0)
+    var fixedCapacity: (unsent: Int, partial: Int)?
+    var bufferCapacity: (unsent: Int, partial: Int) { fixedCapacity ?? bufferedBytes }
+    let channel: (any Channel)? = nil
     var isReadingPaused = false
     var isRejecting = false
     var isOpen = true

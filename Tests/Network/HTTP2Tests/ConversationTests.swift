@@ -297,12 +297,31 @@ struct FuzzTests {
     private func checkCounts(_ server: ServerHarness) {
         var assembly = 0
         var unsent = 0
+        var capacity = (unsent: 0, partial: 0)
+        server.core.engine.shrinkTables()
         for slot in server.core.engine.streams.slotIndices {
+            capacity.unsent += server.core.engine.streams[slot].unsent?.storageCapacity ?? 0
+            capacity.partial += server.core.engine.streams[slot].assembly.bytes.capacity
             assembly += server.core.engine.streams[slot].assembly.bytes.count
             unsent += server.core.engine.streams[slot].unsentBytes
         }
         #expect(server.assemblyBytes == assembly)
         #expect(server.unsentBytes == unsent)
+        let charged = server.core.engine.capacity
+        #expect(charged == capacity)
+    }
+
+    @Test("a table that shrinks after a burst keeps its open streams") func burst() throws {
+        var table = StreamTable()
+        for id in UInt32(1)...500 {
+            let slot = table.insert(id, sendWindow: SendWindow(0), receiveWindow: ReceiveWindow(0))
+            table[slot].tag = UInt64(id)
+        }
+        for id in UInt32(1)...500 where id % 200 != 0 { table.remove(try #require(table.find(id))) }
+        let results = [table.shrink(), table.shrink()]
+        #expect(results == [true, false] && table.slotIndices.count == 2)
+        let tags: [UInt64?] = [200, 400, 500].map { id in table.find(id).map { table[$0].tag } }
+        #expect(tags == [200, 400, nil])
     }
 
     @Test("random frames after the preface never crash the server") func noise() {

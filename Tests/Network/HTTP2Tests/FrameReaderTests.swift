@@ -29,7 +29,7 @@ struct FrameReaderTests {
             reader.append(ByteBuffer(bytes: bytes[split...]))
             seen += try read(&reader)
             #expect(seen == frames, "split at \(split)")
-            reader.releaseIfEmpty()
+            reader.releaseConsumed()
             #expect(reader.bytes.capacity == 0)
         }
     }

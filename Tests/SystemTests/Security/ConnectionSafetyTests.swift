@@ -15,6 +15,13 @@ struct ConnectionSafetyTests {
     @Test("the agent's listeners survive running out of file descriptors")
     func descriptors() throws { try check("descriptors") }
 
+    @Test(
+        "a large message is charged while it waits, arrives whole, and leaves no memory behind",
+        arguments: ["idle", "idle_at_agent", "nearly_sent", "slow_watcher"])
+    func largeMessages(scenario: String) throws {
+        try PythonScript.check("tls/large_messages.py", [scenario, PythonScript.programs])
+    }
+
     @Test("allowed-cn compares a client's common name")
     func commonNames() throws { try check("common_names") }
 

@@ -8,6 +8,7 @@ import os
 import shutil
 import signal
 import subprocess
+import time
 from pathlib import Path
 
 from drill.syncs import SyncGate
@@ -81,8 +82,8 @@ def hung_disk(cluster):
     held = cluster.call(leader, "lock/lock", name=name, lease=holder)
     waiting = cluster.send(sick, "lock/lock", name=name, lease=waiter)
 
-    def queue():
-        return cluster.call(sick, "kv/range", key=name, range_end=encoded("locl")).get("count")
+    def queue(member=sick):
+        return cluster.call(member, "kv/range", key=name, range_end=encoded("locl")).get("count")
 
     assert wait_for(lambda: queue() == "2")
     watch = cluster.send(sick, "watch", create_request={"key": KEY}).getresponse()
@@ -99,6 +100,12 @@ def hung_disk(cluster):
         assert cluster.call(sick, path, key=KEY)["message"] == "there is no connection available"
     assert "header" in cluster.call(sick, "kv/range", key=KEY, serializable=True)
     assert cluster.call(sick, "lease/keepalive", ID=waiter)["result"]["TTL"] == "600"
+
+    began = time.monotonic()
+    refusal = cluster.send(sick, "watch", create_request={"key": KEY}).getresponse()
+    assert refusal.headers["connection"] == "close" and b"behind its cluster" in refusal.read()
+    assert time.monotonic() - began > 0.9, "a client with no other member would spin"
+    assert wait_for(lambda: queue(leader) == "1"), "the failed request blocks the queue"
 
     cluster.call(leader, "lock/unlock", key=held["key"])
     assert "key" in cluster.call(leader, "lock/lock", name=name, lease=waiter)
