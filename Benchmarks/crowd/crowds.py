@@ -19,8 +19,8 @@ RETRY_SECONDS = 0.1
 CONNECTS_AT_ONCE = 100
 
 
-def login(user: bytes) -> bytes:
-    return encode({1: user, 2: PASSWORD})
+def login(user: bytes, password: bytes = PASSWORD) -> bytes:
+    return encode({1: user, 2: password})
 
 
 async def _all(work: Iterable[Coroutine[Any, Any, None]]) -> None:
@@ -43,6 +43,7 @@ class Crowd:
     usual_clients: int
     is_flood = False
     needs_authentication = False
+    uses_tls: bool = False
     is_martlet_only = False
     is_thorough: bool = False
     """Whether the modest client also uses larger values, and the crowd stays until that client has finished."""
@@ -52,6 +53,8 @@ class Crowd:
     """Root's, if the crowd needs authentication."""
     killed: str | None = None
     """The member that the crowd has killed on purpose."""
+    incident: str | None = None
+    """A missed goal that only the crowd can see."""
 
     def __init__(self, port: int, scale: float) -> None:
         self.port = port
@@ -76,6 +79,12 @@ class Crowd:
 
     async def run(self) -> None:
         await _all(map(self._client, self._connections))
+
+    async def complete(self) -> None:
+        """Waits for what a thorough crowd must have done, however slow the machine is."""
+
+    async def open_as_root(self) -> Connection:
+        return await Connection.open(self.port, self.token, uses_tls=self.uses_tls)
 
     def close(self) -> None:
         for connection in self._connections:

@@ -1,6 +1,6 @@
 """The modest client. It runs as a process of its own, so that the crowd's generator cannot delay it.
 
-Arguments: the member's port, a token, whether to use larger values too, and whether times count (each True or False).
+Arguments: the member's port, a token, and True or False for each of: larger values too, times count, TLS.
 It prints a line when it is warm, measures until its standard input ends, and prints its `Figures` as JSON.
 """
 
@@ -56,8 +56,8 @@ def p99(latencies: list[float]) -> float:
 
 
 class ModestClient:
-    def __init__(self, port: int, token: bytes, is_timed: bool) -> None:
-        self._port, self._token, self._is_timed = port, token, is_timed
+    def __init__(self, port: int, token: bytes, is_timed: bool, uses_tls: bool) -> None:
+        self._port, self._token, self._is_timed, self._uses_tls = port, token, is_timed, uses_tls
         self._timeout_seconds: float = TIMEOUT_SECONDS if is_timed else HANG_SECONDS
         self._ttl_seconds: int = TTL_SECONDS if is_timed else SLOWDOWN * TTL_SECONDS
         self._renewed_at: float = 0
@@ -76,9 +76,12 @@ class ModestClient:
         self._is_granting = False
         self._has_document: bool = False
 
+    async def _open(self) -> Connection:
+        return await Connection.open(self._port, self._token, uses_tls=self._uses_tls)
+
     async def _connection(self, purpose: str) -> Connection:
         if purpose not in self._connections or self._connections[purpose].is_closed:
-            self._connections[purpose] = await Connection.open(self._port, self._token)
+            self._connections[purpose] = await self._open()
         return self._connections[purpose]
 
     async def _call(self, purpose: str, method: str, request: bytes) -> Message | None:
@@ -123,7 +126,7 @@ class ModestClient:
             responses: asyncio.Queue[bytes] = asyncio.Queue()
             try:
                 async with asyncio.timeout(self._timeout_seconds):
-                    with contextlib.closing(await Connection.open(self._port, self._token)) as connection:
+                    with contextlib.closing(await self._open()) as connection:
                         request: bytes = framed(protobuf.watch(DOCUMENT_KEY, written.revision))
                         connection.stream(WATCH, responses.put_nowait).send(request)
                         while DOCUMENT not in await responses.get():
@@ -233,5 +236,6 @@ class ModestClient:
 
 if __name__ == "__main__":
     gc.disable()
-    client: ModestClient = ModestClient(int(sys.argv[1]), sys.argv[2].encode(), is_timed=sys.argv[4] == "True")
+    client: ModestClient = ModestClient(
+        int(sys.argv[1]), sys.argv[2].encode(), is_timed=sys.argv[4] == "True", uses_tls=sys.argv[5] == "True")
     print(json.dumps(asdict(asyncio.run(client.run(uses_documents=sys.argv[3] == "True")))))

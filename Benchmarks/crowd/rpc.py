@@ -12,6 +12,8 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from typing import cast
 
+from . import tls
+
 DATA, HEADERS, RST_STREAM, SETTINGS, PING, GOAWAY, WINDOW_UPDATE = 0, 1, 3, 4, 6, 7, 8
 END_STREAM, ACK, END_HEADERS = 1, 1, 4
 INITIAL_WINDOW_SETTING, CANCEL = 4, 8
@@ -73,6 +75,22 @@ def new_socket() -> socket.socket:
     link = socket.socket(socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_NONBLOCK, socket.IPPROTO_TCP)
     # Closing resets, so that TIME_WAIT cannot use up the ephemeral ports.
     link.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    return link
+
+
+async def connect(link: socket.socket, port: int, source: str, tls_protocol: str | None) -> socket.socket:
+    """Takes over a new socket, and returns the one to use."""
+    try:
+        if source:
+            link.bind((source, 0))
+        if tls_protocol:
+            link = tls.wrap(link, tls_protocol)
+        await asyncio.get_running_loop().sock_connect(link, ("127.0.0.1", port))
+        if tls_protocol:
+            await tls.handshake(link)
+    except BaseException:
+        link.close()
+        raise
     return link
 
 
@@ -161,15 +179,11 @@ class Connection(asyncio.BufferedProtocol):
         self._frames: list[bytes] = []
 
     @staticmethod
-    async def open(port: int, token: bytes = b"", keeps_only_tails: bool = False, source: str = "") -> "Connection":
-        link, loop = new_socket(), asyncio.get_running_loop()
-        try:
-            if source:
-                link.bind((source, 0))
-            await loop.sock_connect(link, ("127.0.0.1", port))
-        except BaseException:
-            link.close()
-            raise
+    async def open(
+        port: int, token: bytes = b"", keeps_only_tails: bool = False, source: str = "", uses_tls: bool = False
+    ) -> "Connection":
+        link: socket.socket = await connect(new_socket(), port, source, tls.HTTP2 if uses_tls else None)
+        loop: asyncio.AbstractEventLoop = asyncio.get_running_loop()
         return (await loop.create_connection(lambda: Connection(token, keeps_only_tails), sock=link))[1]
 
     def close(self) -> None:

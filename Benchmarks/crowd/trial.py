@@ -7,18 +7,18 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from compare.clusters import Cluster, Member
 
-from . import modest, protobuf
+from . import modest, protobuf, tls
 from .crowds import Crowd, login
 from .patience import HANG_SECONDS
 from .protobuf import AUTHENTICATE, RANGE, Message, encode
-from .rpc import Connection
+from .rpc import CallFailed, Connection
 
 # A burst may take this many times the nominal duration.
 BURST_PATIENCE = 2
@@ -47,7 +47,8 @@ class Result:
 
 async def _call(member: Member, method: str, request: bytes = b"", token: bytes = b"") -> Message:
     async with asyncio.timeout(HANG_SECONDS):
-        with contextlib.closing(await Connection.open(member.client_port, token)) as connection:
+        connection: Connection = await Connection.open(member.client_port, token, uses_tls=tls.is_required(member))
+        with contextlib.closing(connection):
             return Message(await connection.call(method, request))
 
 
@@ -59,8 +60,12 @@ class Programs:
     etcd: Path
 
     def status(self, member: Member) -> dict[str, Any]:
-        asyncio.run(_call(member, RANGE, protobuf.get(b"ready")))
-        status = asyncio.run(_call(member, "Maintenance/Status"))
+        token: bytes = b""
+        # The login fails unless authentication is enabled.
+        with contextlib.suppress(CallFailed):
+            token = asyncio.run(_call(member, AUTHENTICATE, login(b"root"))).string(2)
+        asyncio.run(_call(member, RANGE, protobuf.get(b"ready"), token))
+        status = asyncio.run(_call(member, "Maintenance/Status", token=token))
         return {"isLeader": status.child(1).number(2) == status.number(4)}
 
 
@@ -101,8 +106,8 @@ class MemoryWatch:
             thread.join()
 
 
-async def _enable_authentication(admin: Connection) -> tuple[bytes, bytes]:
-    """Returns the tokens of root and of the modest client, which is an ordinary user."""
+async def _enable_authentication(admin: Connection) -> None:
+    """The modest client is an ordinary user."""
     for name in (b"root", b"modest"):
         await admin.call("Auth/UserAdd", login(name))
         await admin.call("Auth/RoleAdd", encode({1: name}))
@@ -110,8 +115,13 @@ async def _enable_authentication(admin: Connection) -> tuple[bytes, bytes]:
     permission = encode({1: READ_WRITE, 2: modest.PREFIX, 3: protobuf.prefix_end(modest.PREFIX)})
     await admin.call("Auth/RoleGrantPermission", encode({1: b"modest", 2: permission}))
     await admin.call("Auth/AuthEnable", b"")
-    root, user = [Message(await admin.call(AUTHENTICATE, login(name))).string(2) for name in (b"root", b"modest")]
-    return root, user
+
+
+async def _token(crowd: Crowd, user: bytes) -> bytes:
+    if not crowd.needs_authentication:
+        return b""
+    with contextlib.closing(await Connection.open(crowd.port, uses_tls=crowd.uses_tls)) as connection:
+        return Message(await connection.call(AUTHENTICATE, login(user))).string(2)
 
 
 async def _term(members: list[Member], token: bytes) -> int | None:
@@ -131,7 +141,7 @@ async def _outlast(crowd: Crowd, seconds: float, client: subprocess.Popen[bytes]
     """A request that the crowd blocks then reaches its timeout, however short the trial is."""
     async with asyncio.TaskGroup() as group:
         running: asyncio.Task[None] = group.create_task(crowd.run())
-        await asyncio.sleep(seconds)
+        await asyncio.gather(asyncio.sleep(seconds), crowd.complete())
         output: bytes = await _finish(client)
         running.cancel()
     return seconds, output
@@ -152,22 +162,26 @@ async def _run_crowd(crowd: Crowd, seconds: float, client: subprocess.Popen[byte
 
 
 async def _measure(cluster: Cluster, crowd: Crowd, seconds: float) -> Result:
-    root = token = b""
     async with asyncio.timeout(HANG_SECONDS):
-        with contextlib.closing(await Connection.open(crowd.port)) as admin:
+        with contextlib.closing(await crowd.open_as_root()) as admin:
             await crowd.prepare(admin)
             if crowd.needs_authentication:
-                root, token = await _enable_authentication(admin)
-                crowd.token = root
+                await _enable_authentication(admin)
+        root: bytes = await _token(crowd, b"root")
         # The followers apply the data before their memory is noted.
         for member in cluster.members:
             await _call(member, RANGE, protobuf.get(b"ready"), root)
         memory = MemoryWatch(cluster.members)
+    # For the fleet, this covers its registration and its fault.
+    async with asyncio.timeout(2 * HANG_SECONDS):
         await crowd.connect()
+        # The fleet may have restarted the members, and etcd's tokens do not survive that.
+        root = crowd.token = await _token(crowd, b"root")
+        token: bytes = await _token(crowd, b"modest")
     first_term = await _term(cluster.members, root)
     command = [
         sys.executable, "-B", "-m", modest.__name__, str(crowd.port), token.decode(), str(crowd.is_thorough),
-        str(crowd.is_timed)]
+        str(crowd.is_timed), str(crowd.uses_tls)]
     with memory.running(), subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as client:
         try:
             assert client.stdout
@@ -183,7 +197,7 @@ async def _measure(cluster: Cluster, crowd: Crowd, seconds: float) -> Result:
             client.kill()
     exited = [member.name for member in cluster.members
               if member.process and member.process.poll() is not None and member.name != crowd.killed]
-    incident = f"{', '.join(exited)} exited" if exited else None
+    incident = f"{', '.join(exited)} exited" if exited else crowd.incident
     return Result(
         type(crowd), cluster.kind, modest.Figures(**json.loads(output)),
         last_term - first_term if first_term and last_term else None, max(memory.peaks.values()),
@@ -192,9 +206,22 @@ async def _measure(cluster: Cluster, crowd: Crowd, seconds: float) -> Result:
         "killed, because the machine ran out of memory" if memory.has_killed else incident)
 
 
-def run(cluster: Cluster, make: Callable[[Cluster], Crowd], seconds: float) -> Result:
+def run(
+    cluster: Cluster, make: Callable[[Cluster], Crowd], seconds: float, flags: Sequence[str] = (),
+    uses_tls: bool = False,
+) -> Result:
+    """The members have `flags` and TLS for this trial only."""
+    commands: dict[Member, list[str]] = {member: member.argv for member in cluster.members}
     try:
+        for member in cluster.members:
+            member.argv = [*member.argv, *flags]
+            if uses_tls:
+                tls.require(member, cluster.folder.parent)
         cluster.start_fresh()
-        return asyncio.run(_measure(cluster, make(cluster), seconds))
+        crowd: Crowd = make(cluster)
+        crowd.uses_tls = uses_tls
+        return asyncio.run(_measure(cluster, crowd, seconds))
     finally:
         cluster.kill()
+        for member, command in commands.items():
+            member.argv = command
