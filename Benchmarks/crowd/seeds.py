@@ -6,8 +6,7 @@ from collections.abc import Iterable
 
 from compare.clusters import Cluster
 
-from . import report, trial
-from .generated import Generated
+from . import generated, report, trial
 from .recipe import Recipe
 
 # Of each member after a failure, without those about single requests.
@@ -39,14 +38,13 @@ def missed(recipe: Recipe, result: trial.Result, checks_latency: bool) -> list[s
 
 def run(cluster: Cluster, seeds: Iterable[int], checks_latency: bool) -> bool:
     """Prints a line for each seed, and returns whether all of them met the goals."""
-    commands: list[list[str]] = [member.argv for member in cluster.members]
     failed: list[str] = []
     for seed in seeds:
         recipe: Recipe = Recipe.of(seed)
-        for member, command in zip(cluster.members, commands, strict=True):
-            member.argv = command + recipe.flags
         print(f"seed {seed}: {recipe}: ", end="", flush=True)
-        result: trial.Result = trial.run(cluster, functools.partial(Generated, recipe, checks_latency), recipe.seconds)
+        result: trial.Result = trial.run(
+            cluster, functools.partial(generated.make, recipe, checks_latency), recipe.seconds, recipe.flags,
+            recipe.tls)
         goals: list[str] = missed(recipe, result, checks_latency)
         print(
             f"read p99 {result.client.read_p99_seconds * 1000:.0f} ms, "
