@@ -2,7 +2,8 @@
 
 They behave as etcd's Go client does. A lease is due a third of its TTL after its last response, and
 is then renewed twice a second. A client gives up after a TTL without a response. When a stream ends,
-the client waits for its next tick, logs in at the next member, and resumes its watch.
+the client waits for its next tick, logs in at the other member with the fewest clients, and resumes its
+watch. With TLS, each connection has a full handshake.
 
 The argument is a `Plan` as JSON. The process prints a line once all clients have registered. Each
 line of input sets how many times every renewal is sent, and is answered with a `Progress`.
@@ -10,6 +11,7 @@ line of input sets how many times every renewal is sent, and is answered with a 
 
 import contextlib
 import gc
+import heapq
 import itertools
 import json
 import random
@@ -21,7 +23,7 @@ import time
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass, field
 
-from . import protobuf, rpc
+from . import protobuf, rpc, tls
 from .crowds import login
 from .protobuf import AUTHENTICATE, TXN, WATCH, Message, encode
 
@@ -36,6 +38,9 @@ WHEEL_SLOTS: int = 500
 RENEWAL_SECONDS: float = 3.5
 FIRST_LEASE: int = 1 << 56
 REGISTERING_LEASES: int = 2_000
+# Real clients finish their handshakes in parallel. Here each takes a millisecond of one process, so they take turns
+# with the other work, earliest lease expiry first. The members still get all the hellos at once.
+HANDSHAKES_PER_TURN: int = 20
 
 
 @dataclass
@@ -47,6 +52,7 @@ class Plan:
     """Empty without authentication."""
     ttl_seconds: int
     """Leases are renewed as often as with `TTL_SECONDS`, so that the load is the same."""
+    uses_tls: bool
 
 
 @dataclass
@@ -56,6 +62,8 @@ class Progress:
     reconnections: int = 0
     renewed_at: float = 0
     """Every client has had a renewal acknowledged since then."""
+    delay_seconds: float = 0
+    """The longest time by which this process was late for a tick or a handshake, since all clients registered."""
 
 
 class Client:
@@ -65,7 +73,9 @@ class Client:
         self._leases: range = range(FIRST_LEASE + number * fleet.plan.leases, 1 << 62)[:fleet.plan.leases]
         self._renewals: bytes = b"".join(rpc.framed(encode({1: lease})) for lease in self._leases)
         self._renewed: bytes = encode({2: self._leases[-1], 3: fleet.plan.ttl_seconds})
-        self._member: int = number
+        self._member: int = number % len(fleet.plan.ports)
+        fleet.loads[self._member] += 1
+        self._awaits_turn: bool = False
         self._link: socket.socket | None = None
         self._last_watched: bytes = b""
         self._change: bytes = b""
@@ -75,11 +85,14 @@ class Client:
     def _connect(self) -> None:
         self._link = rpc.new_socket()
         self._link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self._link.connect_ex(("127.0.0.1", self._fleet.plan.ports[self._member % len(self._fleet.plan.ports)]))
+        if self._fleet.plan.uses_tls:
+            self._link = tls.wrap(self._link, tls.HTTP2)
+        self._link.connect_ex(("127.0.0.1", self._fleet.plan.ports[self._member]))
         self._fleet.poller.register(self._link, select.EPOLLIN)
         self._fleet.by_descriptor[self._link.fileno()] = self
         self._input, self._output, self._token, self._response = b"", rpc.PREFACE, b"", b""
         self._has_settings: bool = False
+        self._needs_turn: bool = self._fleet.plan.uses_tls
         self._stream = self._watch = self._keep_alive = -1
         self._window = self._stream_window = rpc.DEFAULT_WINDOW_BYTES
         self._open_calls: int = 0
@@ -122,6 +135,8 @@ class Client:
         self._output += rpc.frame(rpc.HEADERS, rpc.END_HEADERS, self._stream, headers)
 
     def tick(self, now: float) -> None:
+        if self._awaits_turn:
+            return
         try:
             if not self._link:
                 self._connect()
@@ -145,30 +160,49 @@ class Client:
         if self._link:
             self._link.close()
         self._link = None
-        self._member += 1
+        loads: list[int] = self._fleet.loads
+        loads[self._member] -= 1
+        self._member = min((other for other in range(len(loads)) if other != self._member), key=loads.__getitem__)
+        loads[self._member] += 1
         self._fleet.progress.reconnections += 1
+
+    def finish_handshake(self) -> None:
+        assert self._link
+        self._awaits_turn = False
+        self._fleet.poller.register(self._link, select.EPOLLIN)
+        self.read()
 
     def read(self) -> None:
         assert self._link
+        if self._needs_turn:
+            self._needs_turn, self._awaits_turn = False, True
+            self._fleet.poller.unregister(self._link)
+            heapq.heappush(self._fleet.handshakes, (self.renewed_at or 0, time.monotonic(), self._number))
+            return
         try:
-            if not (data := self._link.recv(32_768)):
-                raise ConnectionResetError
-            data, position = self._input + data, 0
-            while (start := position + rpc.FRAME_HEADER.size) <= len(data):
-                size_and_kind, flags, stream = rpc.FRAME_HEADER.unpack_from(data, position)
-                if start + (size_and_kind >> 8) > len(data):
-                    break
-                position = start + (size_and_kind >> 8)
-                if stream != self._keep_alive or size_and_kind & 0xFF != rpc.DATA:
-                    self._handle(size_and_kind & 0xFF, flags, stream, data[start:position])
-            self._input = data[position:]
-            if self._keep_alive > 0 and self._renewed in data:
-                self.renewed_at = time.monotonic()
-                self._due = self.renewed_at + TTL_SECONDS / 3
+            # A TLS handshake makes the socket readable without any data.
+            with contextlib.suppress(BlockingIOError):
+                self._receive(self._link.recv(32_768))
             if self._output:
                 self._send()
         except OSError:
             self._drop()
+
+    def _receive(self, data: bytes) -> None:
+        if not data:
+            raise ConnectionResetError
+        data, position = self._input + data, 0
+        while (start := position + rpc.FRAME_HEADER.size) <= len(data):
+            size_and_kind, flags, stream = rpc.FRAME_HEADER.unpack_from(data, position)
+            if start + (size_and_kind >> 8) > len(data):
+                break
+            position = start + (size_and_kind >> 8)
+            if stream != self._keep_alive or size_and_kind & 0xFF != rpc.DATA:
+                self._handle(size_and_kind & 0xFF, flags, stream, data[start:position])
+        self._input = data[position:]
+        if self._keep_alive > 0 and self._renewed in data:
+            self.renewed_at = time.monotonic()
+            self._due = self.renewed_at + TTL_SECONDS / 3
 
     def _handle(self, kind: int, flags: int, stream: int, payload: bytes) -> None:
         if kind == rpc.DATA and stream == self._watch:
@@ -204,6 +238,9 @@ class Clients:
         self.by_descriptor: dict[int, Client] = {}
         self.progress: Progress = Progress()
         self.repetitions: int = 1
+        self.loads: list[int] = [0] * len(plan.ports)
+        self.handshakes: list[tuple[float, float, int]] = []
+        """A heap of each waiting client's last renewal, the start of its wait, and its number."""
         self._clients: list[Client] = [Client(self, number) for number in range(plan.clients)]
         self._unstarted: list[Client] = list(self._clients)
         self._unregistered: int = plan.clients
@@ -215,6 +252,10 @@ class Clients:
         self._free_starts += 1
         if not self._unregistered:
             print("registered", flush=True)
+
+    def _note_delay(self, due: float) -> None:
+        if not self._unregistered:
+            self.progress.delay_seconds = max(self.progress.delay_seconds, time.monotonic() - due)
 
     def run(self) -> None:
         self.poller.register(sys.stdin, select.EPOLLIN)
@@ -231,11 +272,16 @@ class Clients:
                     print(json.dumps(asdict(self.progress)), flush=True)
                 else:
                     return
+            for _ in range(min(HANDSHAKES_PER_TURN, len(self.handshakes))):
+                _, since, number = heapq.heappop(self.handshakes)
+                self._note_delay(since)
+                self._clients[number].finish_handshake()
             now: float = time.monotonic()
             while self._free_starts and self._unstarted:
                 self._free_starts -= 1
                 self._unstarted[-1].tick(now)
                 random.choice(self._wheel).append(self._unstarted.pop())
+            self._note_delay(due)
             due = max(due, now - TICK_SECONDS)
             while due < now:
                 due += TICK_SECONDS / WHEEL_SLOTS
