@@ -56,6 +56,9 @@ def parse() -> argparse.Namespace:
     parser.add_argument(
         "--patient", action="store_true",
         help=f"for slow machines: allow {HANG_SECONDS:g} s for each request, recovery and client's reaction")
+    parser.add_argument(
+        "--balancer", action="store_true",
+        help="in client drills: the clients know one address, as with a Kubernetes Service, and have 6 s to react")
     parser.add_argument("--repeat", type=int, metavar="N", help="repetitions of a measurement (default: 32, 5, 20)")
     parser.add_argument("--dir", type=Path, help="results go to DIR/drills (default: .martlet)")
     parser.add_argument("--bin", type=Path, metavar="DIR", help="use the programs there (default: build them)")
@@ -68,6 +71,8 @@ def parse() -> argparse.Namespace:
     options.client_drills = [name for name in clients.DRILLS if {name, "clients"} & set(options.names)]
     if options.client_drills and not all(name.startswith("clients") for name in options.names):
         parser.error("client drills use another cluster; run them without the other names")
+    if options.balancer and not options.client_drills:
+        parser.error("--balancer applies only to client drills; name one, or `clients`")
     if MEASUREMENTS.keys() & options.names:
         if len(options.names) > 1 or options.etcd or options.patient or options.seconds is not None:
             parser.error("a measurement runs alone, without other names, --etcd, --patient or --seconds")
@@ -154,7 +159,8 @@ async def run(options: argparse.Namespace) -> int:
         try:
             held = await clients.run(
                 server, directory, options.client_drills, options.bin.absolute(), Path(etcdctl) if etcdctl else None,
-                options.seconds or (HANG_SECONDS if options.patient else clients.GOAL_SECONDS))
+                options.seconds or (HANG_SECONDS if options.patient else clients.goal_seconds(options.balancer)),
+                options.balancer)
         except (Unavailable, RequestFailed) as error:
             raise DrillError(f"the drill could not run: {error}; see the logs in {directory}") from error
     else:

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Literal
 
 from . import DrillError, Skipped, report
+from .balancer import CallCounter
 from .cluster import Cluster, Member, Placement, Server
 from .gateway import RequestFailed
 from .limits import LIMITS
@@ -17,6 +18,8 @@ from .programs import Check, Programs
 from .syncs import SyncGate
 
 GOAL_SECONDS = 5.0
+# A client's first new connection can reach the failed member again, before the balancer's next probe.
+BALANCED_GOAL_SECONDS: float = 6.0
 # A client that misses the limit is observed for this much longer.
 OVERTIME_SECONDS = 5.0
 POLL_SECONDS = 0.05
@@ -50,15 +53,22 @@ class Outcome:
     seconds: dict[str, float | None]
     """From the fault until each waiting client reacted; None if it did not."""
     commands: dict[str, bool]
+    counts: dict[str, int]
+    """They have no part in the verdict."""
 
     def cells(self, limit: float) -> dict[str, str]:
         never = f"over {limit + OVERTIME_SECONDS:g} s"
         times = {name: never if took is None else f"{took:.1f} s" for name, took in self.seconds.items()}
-        return times | {name: "ok" if is_ok else "wrong" for name, is_ok in self.commands.items()}
+        commands = {name: "ok" if is_ok else "wrong" for name, is_ok in self.commands.items()}
+        return times | commands | {name: f"{count:,}" for name, count in self.counts.items()}
 
     def misses(self, limit: float) -> list[str]:
         late = [name for name, took in self.seconds.items() if took is None or took > limit]
         return late + [name for name, is_ok in self.commands.items() if not is_ok]
+
+
+def goal_seconds(is_balanced: bool) -> float:
+    return BALANCED_GOAL_SECONDS if is_balanced else GOAL_SECONDS
 
 
 async def _inject(drill: Drill, cluster: Cluster, victim: Member, gate: SyncGate | None, limit: float) -> None:
@@ -88,7 +98,17 @@ async def _time(check: Check, start: float, limit: float) -> float | None:
     return None
 
 
-async def _measure(drill: Drill, cluster: Cluster, ours: Path, etcdctl: Path | None, limit: float) -> Outcome:
+async def _count_retries(counter: CallCounter | None, start: float, seconds: float) -> dict[str, int]:
+    if not counter:
+        return {}
+    await asyncio.sleep(start + seconds - time.monotonic())
+    counts: dict[str, int] = {"retries": counter.calls, "connections": counter.connections}
+    return {f"lone etcdctl watch, {name} in {seconds:g} s": count for name, count in counts.items()}
+
+
+async def _measure(
+    drill: Drill, cluster: Cluster, ours: Path, etcdctl: Path | None, limit: float, is_balanced: bool
+) -> Outcome:
     leader = cluster.members[0]
     victim = leader if drill.strikes_leader else cluster.members[-1]
     gate = SyncGate(cluster.resources) if drill.fault == "disk" else None
@@ -98,22 +118,26 @@ async def _measure(drill: Drill, cluster: Cluster, ours: Path, etcdctl: Path | N
         etcdctl = None
     async with cluster.running():
         await cluster.move_leader(leader)
-        programs = Programs(cluster, victim, ours, etcdctl)
+        programs = Programs(cluster, victim, ours, etcdctl, is_balanced)
         await programs.start()
+        counts_retries: bool = drill.covers("etcdctl") and not LIMITS.is_patient
+        lone = await programs.start_lone_watch(etcdctl) if etcdctl and counts_retries else None
+        await programs.start_balancing()
         start = time.monotonic()
         await _inject(drill, cluster, victim, gate, limit)
         await programs.change()
+        retries = asyncio.create_task(_count_retries(lone, start, limit + OVERTIME_SECONDS))
         times = asyncio.gather(*(_time(check, start, limit) for check in programs.checks.values()))
-        await asyncio.sleep(start + GOAL_SECONDS - time.monotonic())
+        await asyncio.sleep(start + goal_seconds(is_balanced) - time.monotonic())
         if LIMITS.is_patient:
             # Once the clients have left, the member has noticed its fault.
             await times
         commands = await programs.run_commands()
-        return Outcome(dict(zip(programs.checks, await times, strict=True)), commands)
+        return Outcome(dict(zip(programs.checks, await times, strict=True)), commands, await retries)
 
 
 async def run(
-    server: Server, directory: Path, names: list[str], ours: Path, etcdctl: Path | None, limit: float
+    server: Server, directory: Path, names: list[str], ours: Path, etcdctl: Path | None, limit: float, is_balanced: bool
 ) -> bool:
     """Returns whether every client that the goal covers reacted within `limit`. `ours` has kvctl and kvagent."""
     for program in (ours / "kvctl", ours / "kvagent"):
@@ -127,7 +151,7 @@ async def run(
         cluster = Cluster(server, directory / name, [Placement("a")] * 3)
         try:
             with cluster.resources:
-                outcomes[name] = await _measure(DRILLS[name], cluster, ours, etcdctl, limit)
+                outcomes[name] = await _measure(DRILLS[name], cluster, ours, etcdctl, limit, is_balanced)
         except Skipped as reason:
             print(f"SKIPPED {name}: {reason}")
     if not outcomes:

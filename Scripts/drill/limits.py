@@ -12,6 +12,8 @@ class Limits:
     """For a state of the cluster, such as its recovery."""
     request_seconds: float = 3
     listing_seconds: float = 10
+    probe_seconds: float = 1
+    """For the balancer's readiness probe. A frozen member must reach this limit."""
     total_seconds: float | None = 290
     """For all faults together."""
 
@@ -19,6 +21,7 @@ class Limits:
         """Leaves only limits that catch a hang, so that the verdict does not depend on the machine's speed."""
         self.is_patient, self.total_seconds = True, None
         self.wait_seconds = self.request_seconds = self.listing_seconds = HANG_SECONDS
+        self.probe_seconds = 5
 
 
 # The command line sets them before anything runs.

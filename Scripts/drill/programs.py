@@ -7,10 +7,11 @@ import subprocess
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
+from .balancer import Balancer, CallCounter, Forwarder
 from .cluster import POLL_SECONDS, Cluster, Member, eventually
 from .gateway import prefix_range
 from .limits import HANG_SECONDS, LIMITS
-from .system import reserve_port, spawn
+from .system import connection_owner, reserve_port, spawn
 
 Check = Callable[[], Awaitable[bool]]
 PREFIX, KEY, OLD, NEW = "config/", "config/mode", "old-value", "new-value"
@@ -35,14 +36,10 @@ def _contains(path: Path, text: str) -> Check:
     return check
 
 
-async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    with contextlib.suppress(OSError), contextlib.closing(writer):
-        while data := await reader.read(1 << 16):
-            writer.write(data)
-
-
 class Programs:
-    def __init__(self, cluster: Cluster, victim: Member, directory: Path, etcdctl: Path | None) -> None:
+    def __init__(
+        self, cluster: Cluster, victim: Member, directory: Path, etcdctl: Path | None, is_balanced: bool
+    ) -> None:
         """`directory` has kvctl and kvagent."""
         self.checks: dict[str, Check] = {}
         """Each passes once its client has reacted to `change`, or to the fault."""
@@ -52,6 +49,12 @@ class Programs:
         self._store = others[0].client
         self._ports = [member.client.port for member in (victim, *others)]
         self._revision = 0
+        # etcd 3.5.1 has no /readyz.
+        probe: str = "/health" if cluster.server.is_etcd else "/readyz"
+        self._balancer: Balancer | None = Balancer(cluster.resources, self._ports, probe) if is_balanced else None
+        self._endpoints: str = _endpoints([self._balancer.port] if self._balancer else self._ports)
+        self._pids: dict[str, int] = {}
+        """Of the programs that use these endpoints."""
 
     def _log(self, name: str) -> Path:
         return self._cluster.directory / f"{name.replace(' ', '-')}.log"
@@ -62,6 +65,8 @@ class Programs:
             process = spawn(["env", f"HOME={self._cluster.directory}", *map(str, command)], log)
         self._cluster.resources.callback(process.wait)
         self._cluster.resources.callback(process.kill)
+        if self._endpoints in command:
+            self._pids[name] = process.pid
         return process
 
     async def _run(self, name: str, *command: str | Path) -> bool:
@@ -113,7 +118,9 @@ class Programs:
     async def start(self) -> None:
         await self._store.call("lease/grant", {"ID": LEASE, "TTL": 600})
         await self._store.put(KEY, OLD)
-        every, lone = _endpoints(self._ports), _endpoints(self._ports[:1])
+        if self._balancer:
+            await self._balancer.open()
+        every, lone = self._endpoints, _endpoints(self._ports[:1])
         run = ["run", PREFIX, "--", "sh", "-c", "echo $MODE; exec sleep 600"]
         await self._subscribe("kvctl run", self._kvctl, every, *run)
         await self._subscribe(
@@ -130,25 +137,37 @@ class Programs:
 
     async def _start_etcdctl(self, etcdctl: Path) -> None:
         """etcdctl chooses any endpoint that is up, so the healthy ones open only once it waits."""
-        late = {reserve_port(self._cluster.resources): port for port in self._ports[1:]}
-        endpoints = _endpoints([self._ports[0], *late])
+        late = [] if self._balancer else [Forwarder(self._cluster.resources, port) for port in self._ports[1:]]
+        endpoints = self._endpoints if self._balancer else _endpoints([self._ports[0], *(each.port for each in late)])
         await self._subscribe("etcdctl watch", etcdctl, endpoints, "watch", KEY, "--rev=1")
         await self._queue("etcdctl lock", etcdctl, endpoints, "lock", "--ttl=600")
-        connections: list[asyncio.StreamWriter] = []
-
-        async def forward(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-            with contextlib.suppress(OSError, asyncio.CancelledError), contextlib.closing(writer):
-                port = late[writer.get_extra_info("sockname")[1]]
-                member_reader, member_writer = await asyncio.open_connection("127.0.0.1", port)
-                connections.append(writer)
-                await asyncio.gather(_copy(reader, member_writer), _copy(member_reader, writer))
 
         async def are_connected() -> bool:
-            return len(connections) >= 2 * len(late)
+            return all(forwarder.connections >= 2 for forwarder in late)
 
-        for port in late:
-            self._cluster.resources.callback((await asyncio.start_server(forward, "127.0.0.1", port)).close)
+        for forwarder in late:
+            await forwarder.open()
         await _until("etcdctl to reach all members", are_connected)
+
+    async def start_balancing(self) -> None:
+        """The last step before the fault. Until now, the balancer has sent every connection to the victim."""
+        if not (balancer := self._balancer):
+            return
+
+        async def are_at_victim() -> bool:
+            return {connection_owner(port, balancer.port, self._pids) for port in balancer.sources} >= set(self._pids)
+
+        await _until("every client to be connected to the member that will fail", are_at_victim)
+        balancer.balance()
+
+    async def start_lone_watch(self, etcdctl: Path) -> CallCounter:
+        """Counts the further calls and connections of an `etcdctl watch` that knows only the victim."""
+        name, counter = "lone etcdctl watch", CallCounter(self._cluster.resources, self._ports[0])
+        await counter.open()
+        self._spawn(name, etcdctl, _endpoints([counter.port]), "watch", KEY, "--rev=1")
+        await _until(f"{name} to start", _contains(self._log(name), OLD))
+        counter.calls = counter.connections = 0
+        return counter
 
     async def change(self) -> None:
         """Changes the value and frees the locks, through a healthy member."""
@@ -158,8 +177,12 @@ class Programs:
 
     async def run_commands(self) -> dict[str, bool]:
         """Whether commands succeed that start during the fault."""
-        flags = [_endpoints(self._ports)]
+        async def avoids_victim() -> bool:
+            return not self._balancer or self._ports[0] not in self._balancer.ready
+
+        flags = [self._endpoints]
         if LIMITS.is_patient:
+            await _until("the failed member to fail its probe", avoids_victim)
             flags += [f"--{kind}-timeout={HANG_SECONDS:g}s" for kind in ("dial", "command")]
 
         async def back_up() -> bool:

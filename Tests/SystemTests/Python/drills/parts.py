@@ -12,8 +12,10 @@ from unittest import mock
 from xml.etree import ElementTree
 
 from drill import Skipped, Unavailable, checks, cluster, report, timeline
+from drill.balancer import Balancer, CallCounter
 from drill.disk import SmallDisk
 from drill.faults import DiskHung
+from drill.gateway import Connection
 from drill.history import Event, History, Lease, Read, Write
 from drill.limits import LIMITS
 from drill.network import Network
@@ -189,6 +191,57 @@ class Relays(unittest.IsolatedAsyncioTestCase):
         self.network.refuse("b")
         with self.assertRaises(ConnectionRefusedError):
             await asyncio.open_connection("127.0.0.1", self.port)
+
+
+class ClientRelays(unittest.IsolatedAsyncioTestCase):
+    """Each member answers a probe with its readiness, and any other line with its port."""
+
+    async def asyncSetUp(self) -> None:
+        self.resources, self.ports, self.unready = self.enterContext(contextlib.ExitStack()), [], set()
+        self.enterContext(mock.patch.object(LIMITS, "probe_seconds", HANG_SECONDS))
+        for _ in range(2):
+            server = await asyncio.start_server(self.serve, "127.0.0.1", 0)
+            self.addCleanup(server.close)
+            self.ports.append(server.sockets[0].getsockname()[1])
+
+    async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        port = writer.get_extra_info("sockname")[1]
+        with contextlib.suppress(OSError, asyncio.CancelledError), contextlib.closing(writer):
+            async for line in reader:
+                if line.startswith(b"GET /readyz "):
+                    return writer.write(b"HTTP/1.1 503" if port in self.unready else b"HTTP/1.1 200")
+                writer.write(b"%d\n" % port)
+
+    async def connect(self, port: int) -> Connection:
+        connection = await asyncio.open_connection("127.0.0.1", port)
+        self.addCleanup(connection[1].close)
+        return connection
+
+    async def member_of(self, connection: Connection) -> int:
+        connection[1].write(b"\n")
+        return int(await connection[0].readline())
+
+    async def test_the_balancer_moves_only_new_connections(self) -> None:
+        balancer = Balancer(self.resources, self.ports, "/readyz")
+        await balancer.open()
+        old = [await self.connect(balancer.port) for _ in range(2)]
+        self.assertEqual({await self.member_of(each) for each in old}, {self.ports[0]})
+        self.unready.add(self.ports[0])
+        balancer.balance()
+        async with asyncio.timeout(HANG_SECONDS):
+            while balancer.ready != {self.ports[1]}:
+                await asyncio.sleep(cluster.POLL_SECONDS)
+        self.assertEqual({await self.member_of(await self.connect(balancer.port)) for _ in range(2)}, {self.ports[1]})
+        self.assertEqual({await self.member_of(each) for each in old}, {self.ports[0]})
+
+    async def test_only_headers_count_as_calls(self) -> None:
+        counter = CallCounter(self.resources, self.ports[0])
+        await counter.open()
+        connection = await self.connect(counter.port)
+        headers, data = (b"\0\0\1" + kind + bytes(5) for kind in (b"\1", b"\0"))
+        connection[1].write(bytes(24) + (headers + b"x") * 2 + data)
+        await self.member_of(connection)
+        self.assertEqual((counter.calls, counter.connections), (2, 1))
 
 
 if __name__ == "__main__":
