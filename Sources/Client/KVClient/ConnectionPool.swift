@@ -25,7 +25,7 @@ actor ConnectionPool {
     private static let keepaliveIntervalNanoseconds: Int64 = 2_000_000_000
     private static let silenceNanoseconds: Int64 = 1_500_000_000
     private static let keepaliveTimeoutNanoseconds: Int64 = 10_000_000_000
-    /// How often a member that is behind is dialed at most.
+    /// How often an endpoint that responds with UNAVAILABLE is dialed at most.
     private static let redialInterval: Duration = .seconds(1)
 
     nonisolated let endpoints: [Endpoint]
@@ -114,18 +114,16 @@ actor ConnectionPool {
         if case .dialing(task) = slots[index] { slots[index] = .empty }
     }
 
-    /// Removes a connection whose server did not respond, and may be frozen, or is behind its cluster.
+    /// Removes a connection whose server did not respond, and may be frozen, or cannot serve now.
     /// A new one shows whether it responds, and may reach another member through a load balancer.
     /// Pending requests are allowed to finish.
     func discard(_ connection: GRPCClientConnection, _ index: Int, after error: GRPCCallError) {
         guard [.unavailable, .deadlineExceeded].contains(error.status.code),
             case .open(let current, let since) = slots[index], current === connection
         else { return }
-        let isBehind: Bool = [KVClientError.lagRefusal, KVClientError.lagInterruption]
-            .contains(error.status.message)
-        guard error.reach != .answered || isBehind && .now - since >= Self.redialInterval else {
-            return
-        }
+        let isUnavailable: Bool = error.status.code == .unavailable
+        guard error.reach != .answered || isUnavailable && .now - since >= Self.redialInterval
+        else { return }
         logger?.debug("connection dropped", metadata: ["endpoint": "\(endpoints[index])"])
         slots[index] = .empty
         connection.drain()

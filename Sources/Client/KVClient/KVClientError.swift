@@ -57,12 +57,8 @@ public struct KVClientError: Error, Equatable, Sendable, CustomStringConvertible
 
     /// Whether a member that is behind its cluster rejected the request without executing it.
     package var isMemberBehind: Bool {
-        kind == .refused(.unavailable) && cause == Self.lagRefusal
+        kind == .refused(.unavailable) && cause == "there is no connection available"
     }
-
-    static let lagRefusal: String = "there is no connection available"
-    /// The message with which a member that is behind ends a watch or a waiting lock request.
-    static let lagInterruption: String = "martlet: this member is behind its cluster"
 
     /// Whether another endpoint may serve the next request better.
     var blamesEndpoint: Bool {
