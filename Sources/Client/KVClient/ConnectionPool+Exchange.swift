@@ -30,6 +30,7 @@ extension ConnectionPool {
             timeoutNanoseconds: max(TimeAmount(remaining).nanoseconds, 1))
         // A lock waiter that leaves its only member would lose its place for nothing.
         request.endsOnSilence = method.mayWaitLong && endpoints.count > 1
+        request.endsForOtherServer = method.mayWaitLong
         do {
             return try await connection.unary(request, message)
         } catch {

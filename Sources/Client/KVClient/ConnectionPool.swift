@@ -72,10 +72,16 @@ actor ConnectionPool {
         case .open, .empty:
             let endpoint = endpoints[index]
             let material = try material(endpoint)
-            let configuration = configuration(endpoint, isSecure: material != nil)
+            var configuration = configuration(endpoint, isSecure: material != nil)
             let timeout = TimeAmount(dialTimeout)
             let eventLoops = self.eventLoops
-            task = Task {
+            configuration.findsOtherServer = { [configuration] in
+                let probe: GRPCClientConnection? = try? await Self.dial(
+                    endpoint, material, configuration, timeout, on: eventLoops)
+                await probe?.close()
+                return probe != nil
+            }
+            task = Task { [configuration] in
                 try await Self.dial(endpoint, material, configuration, timeout, on: eventLoops)
             }
             slots[index] = .dialing(task)

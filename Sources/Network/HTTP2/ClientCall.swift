@@ -11,6 +11,8 @@ public struct GRPCRequest: Sendable {
     public var timeoutNanoseconds: Int64?
     /// Whether the call fails after `GRPCClientConfiguration.silenceNanoseconds`.
     package var endsOnSilence: Bool = false
+    /// Whether it fails then if `GRPCClientConfiguration.findsOtherServer`.
+    package var endsForOtherServer: Bool = false
 
     /// Creates a request for the method at `path`.
     public init(

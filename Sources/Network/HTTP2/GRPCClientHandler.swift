@@ -18,6 +18,9 @@ public struct GRPCClientConfiguration: Sendable {
     /// If nothing arrives within this shorter time after a probe, the connection drains, and the
     /// calls with `endsOnSilence` fail. The others go on, because the server may merely be busy.
     package var silenceNanoseconds: Int64 = .max
+    /// Returns whether a new connection to the same address gets a response. If this one is still
+    /// silent then, a load balancer has chosen another server.
+    package var findsOtherServer: @Sendable () async -> Bool = { false }
     /// The maximum number of calls that are queued while the server allows no more streams.
     public var maximumWaitingCalls: Int
 
@@ -417,6 +420,15 @@ final class GRPCClientHandler: ChannelDuplexHandler {
         }
         scheduleKeepalive(at: probedAt + timeout)
         for (id, call) in calls where call.request.endsOnSilence { abandon(id, status) }
+        if calls.values.contains(where: \.request.endsForOtherServer) {
+            eventLoop.makeFutureWithTask(configuration.findsOtherServer).assumeIsolated()
+                .whenSuccess { [self] isFound in
+                    guard isFound, self.probedAt == probedAt else { return }
+                    for (id, call) in calls where call.request.endsForOtherServer {
+                        abandon(id, status)
+                    }
+                }
+        }
         drain()
     }
 

@@ -76,6 +76,14 @@ final class DrillTests {
         #expect(result.code == 0, "\(result.output)\(result.errors)")
     }
 
+    @Test("clients behind a load balancer leave a failed member", .needs(.etcdctl), .alone)
+    func balancedClients() throws {
+        let result = try drill(
+            ["clients-stalled", "clients-cut-off", "--balancer"],
+            programs: server.deletingLastPathComponent())
+        #expect(result.code == 0, "\(result.output)\(result.errors)")
+    }
+
     @Test("clients that are too late fail the drill, with exit code 1")
     func lateClients() throws {
         let result = try drill(

@@ -243,14 +243,15 @@ struct OverloadTests {
         }
     }
 
-    @Test("generated crowds meet the goals other than latency", .needs(.python3), .alone)
-    func generatedCrowds() throws { try crowd("--seeds", "10,26,135,155") }
+    @Test("generated crowds meet the goals other than latency", .needs(.openssl, .python3), .alone)
+    func generatedCrowds() throws { try crowd("--seeds", "10,51,102,116") }
 
     @Test("ten times the state does not double what a request allocates", .needs(.python3, .cc))
     func growth() throws { try crowd("--growth", "together", "pending") }
 
     @Test(
-        "a fleet keeps its leases and watches while the leader is frozen", .needs(.python3), .alone)
+        "a fleet keeps its leases and watches while the leader is frozen",
+        .needs(.openssl, .python3), .alone)
     func fleet() throws {
         try crowd("--fleet", "frozen", "--system", "martlet", "--scale", "0.16", "--seconds", "2")
     }
