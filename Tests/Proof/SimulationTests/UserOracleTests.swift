@@ -80,6 +80,7 @@ import Testing
                 switch request {
                 case .users: .auth
                 case .put: .put
+                case .grant: .leaseGrant
                 default: preconditionFailure("no test commits this kind of request")
                 }
             }(), call.body, principal)
@@ -146,6 +147,25 @@ import Testing
             try notices {
                 try $0.oracle.failed(unlogged, RequestFailure(.invalidAuthToken, detail: ""))
             })
+    }
+
+    @Test("a renewal may get either verdict only if its own verdict changed while it was in flight")
+    mutating func renewals() throws {
+        try commit(.grant(lease: 1_000, seconds: 10))
+        let (before, after) = (call(.keepAlive(lease: 1_000)), call(.keepAlive(lease: 1_000)))
+        let denied = RequestFailure(.permissionDenied)
+        let renewed: [UInt8] = try Etcdserverpb_LeaseKeepAliveResponse.with {
+            ($0.header.revision, $0.ttl) = (1, 10)
+        }.serializedBytes()
+        oracle.invoked(before)
+        try commit(put("b"))
+        #expect(try notices { try $0.oracle.failed(before, denied) })
+        try commit(.put(.with { ($0.key, $0.lease) = (Data("b".utf8), 1_000) }))
+        #expect(try !notices { try $0.oracle.failed(before, denied) })
+        try oracle.succeeded(before, renewed)
+        oracle.invoked(after)
+        try commit(put("a"))
+        #expect(try notices { try $0.oracle.succeeded(after, renewed) })
     }
 
     @Test("a watch that outlives its permission, or is cancelled while permitted, is detected")

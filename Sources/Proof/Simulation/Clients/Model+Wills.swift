@@ -19,9 +19,7 @@ struct WillModel {
         var transactionBytes: UInt64 = 0
     }
 
-    fileprivate(set) var wills: [Int64: Will] = [:] { didSet { changeCount += 1 } }
-    /// The number of changes to `wills`.
-    private(set) var changeCount = 0
+    fileprivate(set) var wills: [Int64: Will] = [:]
     /// The maximum number of unconfirmed changes per lease.
     var limit = Int.max
 

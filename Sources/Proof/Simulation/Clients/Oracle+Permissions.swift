@@ -5,10 +5,9 @@ import KVCore
 extension Oracle {
     /// Checks that the caller had permission for a successful request that created no log entry.
     func checkPermissions(_ request: SimulatedRequest) throws(Violation) {
-        guard isJudgeable(request) else { return }
         Check.permissions.decided()
         let first = request.isSerializable ? 0 : request.usersFloor
-        guard users.allowed(model.needs(of: request), to: request.principal, since: first) else {
+        guard leasePermissions.explains(nil, of: request) ?? users.allowed(model.needs(of: request), to: request.principal, since: first) else {
             throw Violation(
                 "Oracle",
                 "\(request.summary) succeeded for \(request.callerName), who lacks permission")
@@ -17,12 +16,11 @@ extension Oracle {
 
     /// Checks that the caller lacked permission for a denied request that created no log entry.
     func checkDenial(_ request: SimulatedRequest, _ error: EtcdError) throws(Violation) {
-        guard isJudgeable(request) else { return }
         Check.denials.decided()
         // A member serves `HashKV` from its local state, so its permissions may be stale.
         let first = if case .hash = request.operation { 0 } else { request.usersFloor }
         guard
-            users.denied(model.needs(of: request), to: request.principal, with: error, since: first)
+            leasePermissions.explains(error, of: request) ?? users.denied(model.needs(of: request), to: request.principal, with: error, since: first)
         else {
             throw Violation(
                 "Oracle",
@@ -58,20 +56,6 @@ extension Oracle {
             && users.denied(
                 [.writer], to: request.principal, with: .permissionDenied, since: request.usersFloor
             )
-    }
-
-    /// Whether the required permissions are certain. They depend on a lease's keys and last will,
-    /// so those must not have changed since the request was sent.
-    private func isJudgeable(_ request: SimulatedRequest) -> Bool {
-        switch request.operation {
-        case .keepAlive, .timeToLive, .leases:
-            !Exemption.permissionsOfChangedLease.applies(
-                if: users.newest != request.usersFloor || model.revision != request.floor
-                    || model.wills.changeCount != request.willsFloor)
-        case .put, .deleteRange, .txn, .range, .compact, .grant, .revoke, .members, .hash, .users,
-            .confirmedCommit, .will:
-            true
-        }
     }
 }
 

@@ -29,6 +29,7 @@ public struct Oracle {
     /// The newest auth state that was acknowledged to any client.
     private(set) var acknowledgedUsers = UserHistory().newest
     private(set) var leases: LeaseOracle
+    private(set) var leasePermissions = LeasePermissions()
     private var expectations: [SimulatedRequestID: Expectation] = [:]
     private var definitelyFailed: Set<SimulatedRequestID> = []
     private var grantedAt: [Int64: Microseconds] = [:]
@@ -124,6 +125,7 @@ public struct Oracle {
         } catch {
             throw Violation("Oracle", "entry \(position.label) cannot be decoded: \(error)")
         }
+        leasePermissions.observe(model)
         if envelope.kind == .configuration, let record = MembershipRecord.decode(envelope.body) {
             memberships.insert(Set(record.members.map(\.id)))
             guard removedIDs.isSubset(of: record.removedIDs) else {
@@ -191,6 +193,7 @@ public struct Oracle {
     /// Records a request that is about to be sent.
     mutating func invoked(_ request: SimulatedRequest) {
         if case .grant(let lease, _) = request.operation { grantedAt[lease] = request.invokedAt }
+        leasePermissions.invoked(request, model)
     }
 
     // MARK: - Responses
@@ -202,6 +205,7 @@ public struct Oracle {
 
     /// Checks a successful response.
     mutating func succeeded(_ request: SimulatedRequest, _ message: [UInt8]) throws(Violation) {
+        defer { leasePermissions.forget(request) }
         if !request.isWrite { try checkPermissions(request) }
         do {
             switch request.operation {
@@ -248,6 +252,7 @@ public struct Oracle {
 
     /// Checks a failed request.
     mutating func failed(_ request: SimulatedRequest, _ failure: RequestFailure) throws(Violation) {
+        defer { leasePermissions.forget(request) }
         switch Self.meaning(of: failure, for: request) {
         case .unknown: counts.unknown += 1
         case .nothingHappened:
@@ -270,7 +275,10 @@ public struct Oracle {
     }
 
     /// Counts a request that will never get a response.
-    mutating func abandoned(_ request: SimulatedRequest) { counts.unknown += 1 }
+    mutating func abandoned(_ request: SimulatedRequest) {
+ counts.unknown += 1
+ leasePermissions.forget(request)
+}
 
     private enum Meaning {
         case unknown

@@ -55,8 +55,6 @@ struct SimulatedRequest {
     var isManual = false
     /// The newest auth state that any client knew to be in effect when the request was sent.
     var usersFloor = 0
-    /// The number of changes to last wills when the request was sent.
-    var willsFloor = 0
     /// The cluster version when the request was sent.
     var versionFloor = ClusterVersionRecord.newestVersion
 

@@ -109,7 +109,6 @@ extension SimulationRun {
             // Use a hash, because a random draw would shift all later draws.
             isManual: (id &* 0x9e37_79b9_7f4a_7c15) >> 32 % 1_000 < scenario.work.reasonPermille,
             usersFloor: clients.oracle.acknowledgedUsers,
-            willsFloor: clients.oracle.model.wills.changeCount,
             versionFloor: clients.oracle.model.clusterVersion)
         clients.requests[id] = call
         clients.sessions[session].requestID = id
