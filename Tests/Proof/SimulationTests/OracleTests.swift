@@ -12,7 +12,7 @@ import Testing
 /// Each of the oracle's checks must fail when a member gives a wrong response.
 @Suite("The simulator's oracle")
 struct OracleTests {
-    private var oracle = Oracle(leases: LeaseOracle(driftPerMillion: 10_000, clocksJump: false))
+    private var oracle = Oracle(leases: LeaseOracle(driftPerMillion: 10_000))
 
     private func call(
         _ id: SimulatedRequestID, _ request: SimulatedRequest.Operation, floor: Int64 = 1,
@@ -158,6 +158,16 @@ struct OracleTests {
             try $0.oracle.succeeded(call(9, .keepAlive(lease: 7), at: 16_000_000), renewal(10))
         }
         #expect(late)
+    }
+
+    @Test("a jump of the leader's clock excuses only its own length, and only for running leases")
+    mutating func clockJumps() throws {
+        oracle.leaderClockJumped(ahead: 5_000_000, now: 0)
+        try commit(
+            call(7, .grant(lease: 7, seconds: 10), at: 1_000_000), kind: .leaseGrant, index: 1)
+        oracle.leaderClockJumped(ahead: 2_000_000, now: 3_000_000)
+        #expect(try notices { try $0.expire(7, index: 2, now: 8_000_000) })
+        try expire(7, index: 2, now: 9_000_000)
     }
 
     // MARK: - Watches

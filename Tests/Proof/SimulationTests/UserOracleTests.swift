@@ -12,7 +12,7 @@ import Testing
 /// The oracle must detect members that disclose data without permission or deny a permitted
 /// request.
 @Suite("The oracle's permission checks") struct UserOracleTests {
-    private var oracle = Oracle(leases: LeaseOracle(driftPerMillion: 0, clocksJump: false))
+    private var oracle = Oracle(leases: LeaseOracle(driftPerMillion: 0))
     private var index: LogIndex = 0
     private var nextID: SimulatedRequestID = 1
 

@@ -66,8 +66,7 @@ struct Clients {
             leaseSeconds: shortest...shortest + 8, random: random.forked(1))
         history = RegisterHistory(isRecording: scenario.work.singleKeysOnly)
         let model = scenario.genesis.model(scenario.settings.store)
-        var leases = LeaseOracle(
-            driftPerMillion: scenario.machine.driftPerMillion, clocksJump: scenario.machine.jumps)
+        var leases = LeaseOracle(driftPerMillion: scenario.machine.driftPerMillion)
         // Restored leases start with their full TTL.
         for (lease, seconds) in model.leases {
             leases.granted(lease, seconds: seconds, invokedAt: 0, now: 0)

@@ -19,11 +19,14 @@ struct LeaseOracle {
     }
     private var leases: [Int64: Lease] = [:]
     private let driftPerMillion: UInt64
-    private let clocksJump: Bool
+    private var leaderJumps: [(time: Microseconds, ahead: Microseconds)] = []
 
-    init(driftPerMillion: UInt64, clocksJump: Bool) {
-        self.driftPerMillion = driftPerMillion
-        self.clocksJump = clocksJump
+    init(driftPerMillion: UInt64) { self.driftPerMillion = driftPerMillion }
+
+    /// Only a leader measures leases. A jump of its clock shortens the running TTLs by that much,
+    /// also for its successors, through a checkpoint.
+    mutating func leaderClockJumped(ahead: Microseconds, now: Microseconds) {
+        leaderJumps.append((now, ahead))
     }
 
     /// The live leases, in ascending order.
@@ -58,10 +61,14 @@ struct LeaseOracle {
         leases[lease]!.endedAt = now
         let fastest =
             Microseconds(known.seconds) * 1_000_000 * 1_000_000 / (1_000_000 + driftPerMillion)
-        if !clocksJump { Check.leaseExpiry.decided() }
+        let skipped: Microseconds = leaderJumps.reduce(0) {
+            $0 + ($1.time >= known.renewedAt ? $1.ahead : 0)
+        }
+        Check.leaseExpiry.decided()
         guard
             now + 1_000 >= known.renewedAt + fastest
-                || Exemption.earlyExpiryWithClockJumps.applies(if: clocksJump)
+                || Exemption.earlyExpiryWithClockJumps.applies(
+                    if: now + 1_000 + skipped >= known.renewedAt + fastest)
         else {
             throw Violation(
                 "LeaseOracle",

@@ -196,6 +196,10 @@ public struct Oracle {
         leasePermissions.invoked(request, model)
     }
 
+    mutating func leaderClockJumped(ahead: Microseconds, now: Microseconds) {
+        leases.leaderClockJumped(ahead: ahead, now: now)
+    }
+
     // MARK: - Responses
 
     /// Records that a request has succeeded, failed or been abandoned.
@@ -276,9 +280,9 @@ public struct Oracle {
 
     /// Counts a request that will never get a response.
     mutating func abandoned(_ request: SimulatedRequest) {
- counts.unknown += 1
- leasePermissions.forget(request)
-}
+        counts.unknown += 1
+        leasePermissions.forget(request)
+    }
 
     private enum Meaning {
         case unknown

@@ -111,6 +111,9 @@ extension SimulationRun {
                 let ahead = faults.random.draw(UInt64(1_000)...5_000_000)
                 log("n\(member.id)'s clock jumps ahead by \(ahead / 1_000) ms")
                 member.clock.jump(ahead: ahead, now: now)
+                if member.process?.replica.isLeader == true {
+                    clients.oracle.leaderClockJumped(ahead: ahead, now: now)
+                }
                 // The timer was scheduled before the jump, so fire it now.
                 deliver(.timer, to: member)
             }
