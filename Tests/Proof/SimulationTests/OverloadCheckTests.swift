@@ -97,6 +97,42 @@ struct OverloadCheckTests {
         #expect(throws: Violation.self) { try world.checkBackup(2, .success([]), at: leader) }
     }
 
+    @Test("only a member that is cut off from the quorum may save an outdated backup")
+    func backupWithoutQuorum() throws {
+        let failure = RequestFailure(.timeout)
+        world.clients.backups = [1 << 40: .max, 1 << 41: .max]
+        #expect(throws: Violation.self) {
+            try world.checkBackup(1 << 40, .failure(failure), at: leader)
+        }
+        let follower: Member = world.members[(leader.position + 1) % 3]
+        #expect(world.reachesQuorum(follower))
+        world.cut([leader.position], from: [follower.position], bothWays: true, for: 9_000_000)
+        world.runUntil(world.now + 5_000_000)
+        let isAllowed: Bool? = follower.process?.replica.allowsBackup(after: failure)
+        #expect(isAllowed == true)
+        try world.checkBackup(1 << 41, .failure(failure), at: follower)
+    }
+
+    @Test("an older release excuses a lagging follower only if it leads", arguments: [true, false])
+    func sheddingWithOlderRelease(leads: Bool) {
+        let others: [Member] = world.members.filter { $0 !== leader }
+        others[0].process?.olderPeers = [leads ? leader.id : others[1].id]
+        world.told(others[0], 1 << 40, by: leader.position)
+        world.runUntil(world.now + 13_000_000)
+        #expect(world.violation?.check == (leads ? nil : "Shedding"))
+    }
+
+    @Test("a voter of an older release counts as applied only as far as its log reaches")
+    func majorityWithOlderRelease() {
+        let others: [Member] = world.members.filter { $0 !== leader }
+        for member in world.members { member.highestApplied = member === leader ? .max : 0 }
+        leader.process?.olderPeers = [others[0].id]
+        world.checkStaleness(of: PeerCodec.encode(.majorityApplied(1)), sentBy: leader)
+        #expect(world.violation == nil)
+        world.checkStaleness(of: PeerCodec.encode(.majorityApplied(1 << 40)), sentBy: leader)
+        #expect(world.violation?.check == "MajorityApplied")
+    }
+
     @Test("committed entries may wait only for work in progress")
     func applyProgress() throws {
         try SimulationRun.checkApplyProgress(lag: 1, isWaiting: true)

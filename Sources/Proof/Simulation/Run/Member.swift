@@ -21,8 +21,17 @@ final class Member {
         var cancelledWrites: Set<SimulatedRequestID> = []
         /// The first unapplied index that a leader reported as the majority's, and when it did.
         var missing: (index: LogIndex, since: Microseconds)?
+        /// The peers that last introduced themselves with a release that exchanges no applied indexes.
+        var olderPeers: Set<MemberID> = []
+        /// When the process last followed such a peer, on its own clock.
+        var followedOlderAt: Microseconds?
+        /// The last heartbeat that the network delivered, with the time on the process's clock.
+        var heartbeat: (term: Term, connection: UInt64, time: Microseconds)?
+        /// When the process started, on its own clock.
+        let startedAt: Microseconds
 
-        init(_ replica: consuming Replica, maxSortedKeys: Int) {
+        init(_ replica: consuming Replica, maxSortedKeys: Int, now: Microseconds) {
+            startedAt = now
             self.replica = replica
             ranges = RangeReaders(maxSortedKeys: maxSortedKeys)
         }

@@ -215,6 +215,7 @@ extension SimulationRun {
     /// The tags of responses to appends and heartbeats. The term follows the tag.
     private static let contactTags: [UInt8] = [6, 8]
 
+    private static let heartbeatTag: UInt8 = 7
     private static let timeoutNowTag: UInt8 = 9
     static let forwardTag: UInt8 = 32
     private static let rejectionTags: [UInt8] = [33, 38]
@@ -246,6 +247,11 @@ extension SimulationRun {
                 member.id, by: MemberID(from + 1), term: bytes.integer(at: 1), now: now)
         }
         introduce(from, to: member)
+        if bytes[0] == Self.heartbeatTag {
+            member.process?.heartbeat = (
+                bytes.integer(at: 1), connection, member.clock.local(at: now)
+            )
+        }
         if bytes[0] == Self.majorityAppliedTag { told(member, bytes.integer(at: 1), by: from) }
         deliver(.peerFrame(MemberID(from + 1), bytes), to: member)
     }
@@ -283,8 +289,13 @@ extension SimulationRun {
         case .connected(let peer):
             guard network.connection(position, peer) != nil else { return }
             introduce(peer, to: member)
-            deliver(
-                .peerProfile(MemberID(peer + 1), settings(of: members[peer]).profile), to: member)
+            let profile: PeerProfile = settings(of: members[peer]).profile
+            if profile.features.contains(.reportsApplied) {
+                member.process?.olderPeers.remove(members[peer].id)
+            } else {
+                member.process?.olderPeers.insert(members[peer].id)
+            }
+            deliver(.peerProfile(MemberID(peer + 1), profile), to: member)
             // A new link to the leader frees the windows of lost writes.
             if member.process?.replica.leader == members[peer].id {
                 member.process?.lastLostForward = nil

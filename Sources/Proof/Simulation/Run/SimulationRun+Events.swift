@@ -154,6 +154,9 @@ extension SimulationRun {
             execute(effect, of: member)
         }
         guard member.process === process else { return }
+        if let leader = process.replica.leader, process.olderPeers.contains(leader) {
+            process.followedOlderAt = member.clock.local(at: now)
+        }
         if isTimer { checkShedding(of: member) }
         let deadline = member.clock.time(ofLocal: process.replica.nextDeadline)
         if deadline < member.wakesAt {

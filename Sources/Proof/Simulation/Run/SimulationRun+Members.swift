@@ -91,7 +91,7 @@ extension SimulationRun {
                     directoryID: Array(repeating: UInt8(member.position), count: 16)),
                 boot: member.start, seed: random.next(),
                 now: member.clock.local(at: now), valueChecks: member.validator.checks),
-            maxSortedKeys: scenario.maxSortedKeys)
+            maxSortedKeys: scenario.maxSortedKeys, now: member.clock.local(at: now))
         log("n\(member.id) starts with \(count) entries\(torn)")
         deliver(wallClock(of: member), to: member)
         deliver(.start, to: member)

@@ -33,13 +33,17 @@ extension SimulationRun {
         guard let voters = leader.process?.replica.configuration else { return }
         let count: Int = voters.voters.count { members[Int($0) - 1].highestApplied >= index }
         Check.majorityApplied.decided()
-        guard count < voters.quorumSize, !mayHaveOlderRelease else { return }
+        guard count < voters.quorumSize else { return }
+        // An older release reports no applied index, so its log stands in for it.
+        let assumed: Int = voters.voters.count { id in
+            let voter: Member = members[Int(id) - 1]
+            return voter.highestApplied < index && leader.process?.olderPeers.contains(id) == true
+                && min(voter.durableState.synced.last.index, leader.highestApplied) >= index
+        }
+        if Exemption.lagWithOlderRelease.applies(if: count + assumed >= voters.quorumSize) {
+            return
+        }
         report("MajorityApplied", "only \(count) of \(voters.voters) have applied \(index)")
-    }
-
-    /// An older release neither reports its applied index nor tells its followers the majority's.
-    private var mayHaveOlderRelease: Bool {
-        Exemption.lagWithOlderRelease.applies(if: scenario.machine.upgradeEveryMicroseconds > 0)
     }
 
     /// Records that a member is told the index that a majority has applied.
@@ -61,7 +65,12 @@ extension SimulationRun {
         let hasWatcher: Bool = clients.watchers.contains {
             $0.isOpen && $0.member == member.position && !$0.oracle.active.isEmpty
         }
-        guard hasWatcher || !process.replica.isBehind, !mayHaveOlderRelease else { return }
+        guard hasWatcher || !process.replica.isBehind else { return }
+        // Under an older leader only a stalled disk counts, until the member's next review.
+        let review: Microseconds = scenario.settings.raft.electionTimeoutMicroseconds / 2
+        let hasOlderLeader: Bool =
+            process.followedOlderAt.map { member.clock.local(at: now) < $0 + review } ?? false
+        if Exemption.lagWithOlderRelease.applies(if: hasOlderLeader) { return }
         report("Shedding", "n\(member.id) keeps its clients, although it still lacks \(index)")
     }
 
@@ -83,16 +92,32 @@ extension SimulationRun {
     ) throws(Violation) {
         guard let floor = clients.backups.removeValue(forKey: request), let process = member.process
         else { return }
+        let revision: Int64 = process.replica.revision
         if case .failure(let failure) = result {
-            let hasNoQuorum: Bool = process.replica.leader == nil || process.replica.isLeader
             guard process.replica.allowsBackup(after: failure),
                 !Exemption.backupDuringAlarm.applies(if: process.replica.hasCorruptionAlarm),
-                !Exemption.backupWithoutQuorum.applies(if: hasNoQuorum)
+                !Exemption.backupWithoutQuorum.applies(
+                    if: revision < floor && !reachesQuorum(member))
             else { return }
         }
         Check.backups.decided()
-        let revision: Int64 = process.replica.revision
         guard revision < floor else { return }
         throw Violation("Backups", "n\(member.id) saves revision \(revision) instead of \(floor)")
+    }
+
+    /// Whether a member is the leader whose term committed the newest entry, or the network has
+    /// just delivered that leader's heartbeat to it.
+    func reachesQuorum(_ member: Member) -> Bool {
+        let term: Term = committedHistory.last.term
+        guard let leader = leadingMember, leader.process?.replica.term == term,
+            let process = member.process, process.replica.term <= term
+        else { return false }
+        if leader === member { return true }
+        let timeout: Microseconds = scenario.settings.raft.electionTimeoutMicroseconds
+        // A process may ignore its peers for one timeout, while they check its directory.
+        guard let heartbeat = process.heartbeat, heartbeat.time > process.startedAt + timeout
+        else { return false }
+        return heartbeat.term == term && member.clock.local(at: now) < heartbeat.time + timeout / 2
+            && heartbeat.connection == network.connection(leader.position, member.position)
     }
 }
