@@ -100,9 +100,9 @@ package struct LockWaiter {
         case (.findPredecessor, .failure(let failure)):
             failure.isTransient ? [.retryLater(step)] : fail(failure)
         case (.leave, .success): []
-        // A key left on a long-lived lease would block all waiters.
+        // A key left on a long-lived lease would block all waiters. A corruption alarm ends too.
         case (.leave, .failure(let failure)):
-            [.unavailable, .resourceExhausted].contains(failure.error.code)
+            [.unavailable, .resourceExhausted, .dataLoss].contains(failure.error.code)
                 ? [.retryLater(step)] : []
         }
     }
