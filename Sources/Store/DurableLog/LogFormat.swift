@@ -3,7 +3,8 @@ import ByteCoding
 /// The layout of a segment: a header sector, followed by sector-aligned batches.
 enum LogFormat {
     static let version: UInt32 = 2
-    /// The alignment of batches, which ensures that a write never touches a synced sector.
+    /// The alignment of batches, which ensures that a write never includes synced bytes. A disk
+    /// with larger physical sectors must not damage their other bytes in a power cut.
     static let sectorByteCount = 512
     static let segmentMagic: [UInt8] = Array("MARTLOG\n".utf8)
     static let batchMagic: UInt32 = 0x3142_4C4D  // "MLB1"

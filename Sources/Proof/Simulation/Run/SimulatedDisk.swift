@@ -63,6 +63,8 @@ struct SimulatedDisk: Disk {
         var eighths = 4
         /// The fate of all unsynced sectors and names, or nil to draw one for each.
         var fate: Fate?
+        /// The unit that the device garbles as a whole, including any synced sectors in it.
+        var physicalSectorBytes: Int = SimulatedDisk.sectorBytes
     }
 
     // MARK: - Fault injection
@@ -253,7 +255,7 @@ struct SimulatedDisk: Disk {
     mutating func crash() {
         crashNames()
         for id in Set(names.values).sorted() {
-            files[id]!.crash(fate: tear.fate, random: &random)
+            files[id]!.crash(tear, random: &random)
         }
         hasLostPower = false
         powerFailsAtCall = .max
@@ -314,7 +316,8 @@ extension SimulatedDisk.File {
         return start < end ? Array(bytes[start..<end]) : []
     }
 
-    mutating func crash(fate: SimulatedDisk.Tear.Fate?, random: inout RandomStream) {
+    mutating func crash(_ tear: SimulatedDisk.Tear, random: inout RandomStream) {
+        let fate: SimulatedDisk.Tear.Fate? = tear.fate
         for (sector, content) in forgotten where unsynced[sector] == nil {
             unsynced[sector] = content
         }
@@ -333,7 +336,10 @@ extension SimulatedDisk.File {
                     bytes[position] = position - start < old.count ? old[position - start] : 0
                 }
             case .garbled:
-                for position in start..<end { bytes[position] = UInt8(random.index(256)) }
+                let first: Int = start - start % tear.physicalSectorBytes
+                for position in first..<min(first + tear.physicalSectorBytes, bytes.count) {
+                    bytes[position] = UInt8(random.index(256))
+                }
             }
         }
         if bytes.count > durableCount, !keepsAll {
