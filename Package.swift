@@ -217,8 +217,8 @@ let package = Package(
         library(
             "Sources/Proof/Simulation",
             [
-                "ByteCoding", "DurableLog", "EtcdMessages", "EtcdWire", "KVCore", "RaftCore",
-                "Replica", "SwiftProtobuf",
+                "ByteCoding", "DurableLog", "EtcdMessages", "EtcdWire", "KVCore", "Locks",
+                "RaftCore", "Replica", "SwiftProtobuf",
             ]),
         library("Sources/Proof/Watchdog"),
         program("Sources/Proof/kvsim", ["ArgumentParser", "Bounds", "Simulation", "Watchdog"]),

@@ -12,8 +12,8 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-MODULES = ["RaftCore", "Etcd/EtcdWire", "Store/KVCore", "Store/DurableLog", "Store/Replica", "Proof/Simulation",
-           "Proof/kvsim"]
+MODULES = ["RaftCore", "Etcd/EtcdWire", "Store/KVCore", "Store/DurableLog", "Store/Replica", "Store/Locks",
+           "Proof/Simulation", "Proof/kvsim"]
 SWITCH = "isPlanted({})"
 
 

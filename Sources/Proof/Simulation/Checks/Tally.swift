@@ -14,6 +14,8 @@ public enum Check: Int, CaseIterable, Sendable {
     // Responses.
     case writes, reads, rejections, permissions, denials, leaseExpiry, leaseKeys, watchResponses
     case watchCompleteness, orderSearch, purges, extensionPermissions, cancellation, backups
+    // Locks.
+    case lockGrants, lockTenure, lockCleanUp, lockProgress
     // Availability.
     case liveness, progress, failover, convergence, memoryBudget, majorityApplied, shedding
     case preferredTransfers, preferredLeader, upgrades, restoration
@@ -41,6 +43,7 @@ public enum Exemption: Int, CaseIterable, Sendable {
     case saturatedLink, timeForCatchUp, lagWithOlderRelease, backupWithoutQuorum, backupDuringAlarm
     case restorationWithCorruption, splitOfDifferentSources, splitWithoutWaiting
     case splitWithJoiners, splitWithAssumedWrites, timeForLargeResponse
+    case lockKeyInDoubt, lockKeyPossiblyGranted
 
     /// Returns the condition, and counts the exemption if it holds.
     @discardableResult

@@ -294,10 +294,8 @@ public struct Oracle {
     private static func meaning(of failure: RequestFailure, for request: SimulatedRequest)
         -> Meaning
     {
-        switch failure.error {
-        case .timeout, .timeoutDueToLeaderFailure, .timeoutDueToConnectionLost,
-            .deadlineExceeded:
-            request.isWrite ? .unknown : .nothingHappened
+        if failure.error.isTimeout { return request.isWrite ? .unknown : .nothingHappened }
+        return switch failure.error {
         case .noLeader, .tooManyRequests, .noSpace, .notLeader, .unhealthyCluster, .leaderChanged,
             .corrupt, .useAnotherMember:
             .nothingHappened
@@ -516,6 +514,14 @@ public struct Oracle {
         else {
             throw Violation("Oracle", "lease \(lease) is reported with the wrong keys")
         }
+    }
+}
+
+extension EtcdError {
+    /// Whether a write that fails with this error may still commit.
+    var isTimeout: Bool {
+        [.timeout, .timeoutDueToLeaderFailure, .timeoutDueToConnectionLost, .deadlineExceeded]
+            .contains(self)
     }
 }
 

@@ -13,6 +13,10 @@ final class Member {
         var ranges: RangeReaders
         var rangeBytes: [RequestID: [UInt8]] = [:]
 
+        /// The operations and watches of `SimulatedStoreAccess`.
+        var callbacks: [RequestID: SimulatedStoreAccess.Completion<[UInt8]>] = [:]
+        var watchCallbacks: [WatchStreamID: (RequestFailure?) -> Void] = [:]
+
         var isMemoryFull: Bool = false
         var pausedClients: Set<ClientID> = []
         var lastSnapshotReceived: Microseconds = 0

@@ -166,6 +166,8 @@ public struct Scenario: Sendable {
         var cancelPermille: UInt64 = 0
         /// Whether some of the keys hold validation rules for the others.
         var hasRules = false
+        /// The number of clients that compete for one lock.
+        var lockClients: Int = 0
         /// The number of watch streams.
         public var watches = 3
         /// The relative frequency of each kind of request.
@@ -239,10 +241,20 @@ public struct Scenario: Sendable {
         drawPriorities(seed)
         drawOverload(seed)
         drawStaleness(seed)
+        drawLocks(seed)
         var ends = RandomStream(seed: seed ^ 0xD15A_57E4)
         endsInDisaster = ends.chance(work.weights.grant > 10 ? 300 : 120)
         var reports = RandomStream(seed: seed ^ 0x4E_9047)
         settings.reportMicroseconds = reports.draw(UInt64(200_000)...5_000_000)
+    }
+
+    /// Draws lock clients from its own random stream. They replace part of the other load, because
+    /// the slowest clusters could not carry both.
+    private mutating func drawLocks(_ seed: UInt64) {
+        var random = RandomStream(seed: seed ^ 0x10C_4ED)
+        guard !work.singleKeysOnly, random.chance(250) else { return }
+        work.lockClients = random.draw(2...4)
+        work.requestsPerSecond -= work.requestsPerSecond / 3
     }
 
     /// Draws leader priorities from its own random stream. It uses few distinct values, so that

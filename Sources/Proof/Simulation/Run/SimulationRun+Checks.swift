@@ -26,6 +26,7 @@ extension SimulationRun {
                 let bytes = try entryBytes(position)
                 let earlierVersion: UInt32 = clients.oracle.model.clusterVersion
                 try clients.oracle.committed(bytes, at: position, now: now)
+                if !lockClients.isEmpty { try lockOracle.observe(clients.oracle.model) }
                 guard let envelope = try? Envelope(decoding: bytes) else { continue }
                 try timestampMonotonicity.observe(envelope, at: position)
                 if envelope.kind == .clusterVersion,

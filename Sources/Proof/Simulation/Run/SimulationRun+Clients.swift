@@ -18,6 +18,7 @@ extension SimulationRun {
         for watcher in clients.watchers.indices {
             schedule(.watcher(watcher), in: clients.random.draw(UInt64(1)...2_000_000))
         }
+        for client in lockClients { client.act() }
     }
 
     /// The members that clients send requests to.
@@ -126,6 +127,9 @@ extension SimulationRun {
     func handleResponse(
         _ request: RequestID, _ result: Result<[UInt8], RequestFailure>, by member: Member
     ) {
+        if let callback = member.process?.callbacks.removeValue(forKey: request) {
+            return callback(result)
+        }
         if clients.operatorRequests.contains(request) {
             clients.membershipRequests[request] = nil
             return guarded { () throws(Violation) in

@@ -1,5 +1,6 @@
 import ByteCoding
 import DurableLog
+import EtcdWire
 import KVCore
 import RaftCore
 import Replica
@@ -14,6 +15,10 @@ extension SimulationRun {
                 checkMemoryBudget(serving: response.request, response.message, at: member)
                 handleResponse(response.request, .success(response.message), by: member)
             }
+        case .readRange(let request, let range, let view)
+        where member.process?.callbacks[request] != nil:
+            let result = Result { () throws(EtcdError) in try range.encodeAll(on: view) }
+            handleResponse(request, result.mapError { RequestFailure($0) }, by: member)
         case .readRange(let request, let range, let view):
             checkMemoryBudget(serving: request, nil, at: member)
             beginRange(request, range, view, of: member)
@@ -31,6 +36,13 @@ extension SimulationRun {
         case .watchResponse(let stream, let message):
             noteInTrace(message.bytes)
             watchReceived(stream, message.bytes, from: member)
+            if let callback = member.process?.watchCallbacks[stream],
+                WatchResponse.hasEventsOrCancellation(message.head)
+            {
+                callback(nil)
+            }
+        case .watchFailed(let stream, let error) where member.process?.watchCallbacks[stream] != nil:
+            member.process?.watchCallbacks[stream]?(RequestFailure(error))
         case .watchFailed(let stream, .corrupt)
         where Exemption.watchEndedByAlarm.applies(if: members.contains(where: \.wasCorrupt)):
             streamEnded(stream)

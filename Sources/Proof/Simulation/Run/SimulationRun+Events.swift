@@ -22,6 +22,9 @@ extension SimulationRun {
         case giveUp(SimulatedRequestID)
         case cancel(SimulatedRequestID)
         case watcher(Int)
+        case lockClient(Int)
+        /// Work of the server's shell, on the event loop of one process.
+        case task(member: Int, boot: UInt64, () -> Void)
         /// Delivers the frames that were held back for a member.
         case release(to: Int)
         case fault(FaultKind)
@@ -80,6 +83,10 @@ extension SimulationRun {
         case .giveUp(let call): sessionGivesUp(call)
         case .cancel(let call): if phase == .faults { cancel(call) }
         case .watcher(let watcher): watcherActs(watcher)
+        case .lockClient(let client): lockClients[client].act()
+        case .task(let position, let boot, let task):
+            let member: Member = members[position]
+            if member.boot == boot, member.isRunning, !deferIfPaused(event, member) { task() }
         case .release(let position): releaseFrames(to: position)
         case .fault(let kind): inject(kind)
         case .targetedFault(let action, let position, let boot):

@@ -293,7 +293,8 @@ extension SimulationRun {
     /// requests may wait.
     var expectedRejections: [EtcdError] {
         (clients.oracle.model.fitsQuota(for: RecoveryMonitor.writeBytes) ? [] : [.noSpace])
-            + (scenario.settings.maxPendingRequests > 2 * scenario.work.sessions
+            + (scenario.settings.maxPendingRequests > 2
+                * (scenario.work.sessions + lockClients.count)
                 ? [] : [.tooManyRequests])
     }
 

@@ -27,6 +27,7 @@ public final class SimulationRun {
     var members: [Member] = []
     var network: SimulatedNetwork
     var clients: Clients
+    var lockClients: [LockClient] = []
     var faults: Faults
     var phase = Phase.faults
     lazy var installer = Installer(scenario)
@@ -65,6 +66,7 @@ public final class SimulationRun {
     var durableIndexAccuracy = DurableIndexAccuracy()
     var timestampMonotonicity = TimestampMonotonicity()
     var acknowledgementRetention = AcknowledgementRetention()
+    var lockOracle = LockOracle()
     var leaderStepDown: LeaderStepDown
     var preferredTransfers: PreferredTransfers
     /// The responses that are held back, by receiver.
@@ -113,6 +115,9 @@ public final class SimulationRun {
         }
         for member in members { start(member) }
         scheduleFirstFaults()
+        lockClients = (0..<scenario.work.lockClients).map {
+            LockClient($0, in: self, random: root.forked(100 + UInt64($0)))
+        }
         scheduleClients()
         installerActs()
     }

@@ -53,6 +53,8 @@ public enum Simplification: String, CaseIterable, Sendable {
     case snapshots
     /// No client watches.
     case watches
+    /// No client locks.
+    case locks
     /// The number of clients is halved.
     case clients
     /// The request rate is halved.
@@ -95,6 +97,7 @@ public enum Simplification: String, CaseIterable, Sendable {
             scenario.settings.snapshotEntries = .max
             scenario.settings.snapshotLogBytes = .max / 2
         case .watches: scenario.work.watches = 0
+        case .locks: scenario.work.lockClients = 0
         case .clients: scenario.work.sessions = max(1, scenario.work.sessions / 2)
         case .calls: scenario.work.requestsPerSecond = max(1, scenario.work.requestsPerSecond / 2)
         }
