@@ -7,7 +7,10 @@ extension Oracle {
     func checkPermissions(_ request: SimulatedRequest) throws(Violation) {
         Check.permissions.decided()
         let first = request.isSerializable ? 0 : request.usersFloor
-        guard leasePermissions.explains(nil, of: request) ?? users.allowed(model.needs(of: request), to: request.principal, since: first) else {
+        guard
+            leasePermissions.explains(nil, of: request)
+                ?? users.allowed(model.needs(of: request), to: request.principal, since: first)
+        else {
             throw Violation(
                 "Oracle",
                 "\(request.summary) succeeded for \(request.callerName), who lacks permission")
@@ -20,7 +23,9 @@ extension Oracle {
         // A member serves `HashKV` from its local state, so its permissions may be stale.
         let first = if case .hash = request.operation { 0 } else { request.usersFloor }
         guard
-            leasePermissions.explains(error, of: request) ?? users.denied(model.needs(of: request), to: request.principal, with: error, since: first)
+            leasePermissions.explains(error, of: request)
+                ?? users.denied(
+                    model.needs(of: request), to: request.principal, with: error, since: first)
         else {
             throw Violation(
                 "Oracle",

@@ -25,7 +25,7 @@ final class Member {
         var cancelledWrites: Set<SimulatedRequestID> = []
         /// The first unapplied index that a leader reported as the majority's, and when it did.
         var missing: (index: LogIndex, since: Microseconds)?
-        /// The peers that last introduced themselves with a release that exchanges no applied indexes.
+        /// The peers whose last profile shows a release that exchanges no applied indexes.
         var olderPeers: Set<MemberID> = []
         /// When the process last followed such a peer, on its own clock.
         var followedOlderAt: Microseconds?

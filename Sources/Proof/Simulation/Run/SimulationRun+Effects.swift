@@ -41,7 +41,8 @@ extension SimulationRun {
             {
                 callback(nil)
             }
-        case .watchFailed(let stream, let error) where member.process?.watchCallbacks[stream] != nil:
+        case .watchFailed(let stream, let error)
+        where member.process?.watchCallbacks[stream] != nil:
             member.process?.watchCallbacks[stream]?(RequestFailure(error))
         case .watchFailed(let stream, .corrupt)
         where Exemption.watchEndedByAlarm.applies(if: members.contains(where: \.wasCorrupt)):
