@@ -97,7 +97,7 @@ struct HTTPConnectionTests {
         for channel in channels {
             try send(begin("/body", String(repeating: "x", count: 200_000), of: 200_001), channel)
         }
-        #expect(connections.budget.usedBytes == 800_000)
+        #expect(connections.budget.usedBytes == 4 * [UInt8](repeating: 0, count: 200_000).capacity)
         let reads: Reads = Reads()
         try channels[3].pipeline.syncOperations.addHandler(reads, position: .first)
         channels[3].pipeline.read()
