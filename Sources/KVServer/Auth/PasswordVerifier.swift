@@ -1,6 +1,8 @@
+import Glibc
 import KVCore
 import NIOCore
 import Replica
+import Synchronization
 
 /// Hashes and verifies passwords on a `FairWorker`, because each takes tens of milliseconds. Use it
 /// only on the event loop.
@@ -15,26 +17,36 @@ final class PasswordVerifier {
     private let loop: any EventLoop
     private let cost: Int
     private let worker: FairWorker<Void>
+    /// Only sleeps, for names without a password. Anybody can invent those, so they get no turns of
+    /// `worker`.
+    private let decoy: FairWorker<Void>
+    private let checkTime = CheckTime()
     private let cache: PasswordCache = PasswordCache()
 
     init(loop: any EventLoop, cost: Int) {
         (self.loop, self.cost) = (loop, cost)
         worker = FairWorker(loop: loop, makeState: {})
+        decoy = FairWorker(loop: loop, makeState: {})
     }
 
     /// Whether no password job is pending.
     var isIdle: Bool { worker.isIdle }
 
-    func close() { worker.close() }
+    func close() {
+        worker.close()
+        decoy.close()
+    }
 
     /// Verifies a user's password. The callback is not called if the client disconnects first.
     ///
-    /// - Parameter hash: Empty if the user does not exist or has no password. That check takes the same
-    ///   steps, so its time does not reveal which users exist.
+    /// - Parameter hash: Empty if the user does not exist or has no password. That check takes as long,
+    ///   and is cached in the same way.
     func verify(
         _ password: [UInt8], of user: [UInt8], hash: [UInt8], for call: DeferredRequest,
         _ response: @escaping (Bool) -> Void
     ) {
+        // bcrypt would reject it without any work.
+        let hash: [UInt8] = password.contains(0) ? [] : hash
         let check: PasswordCache.Check = cache.check(password, of: user, hash: hash)
         let byteCount: Int = user.count + password.count
         if let isRight = cache.result(of: check) {
@@ -45,11 +57,14 @@ final class PasswordVerifier {
                 if !cancellation.isCancelled { response(false) }
             }
         }
-        run(for: user, call, byteCount: byteCount, answer: response) { [cache, cost] in
+        let worker: FairWorker<Void> = hash.isEmpty ? decoy : worker
+        run(on: worker, for: user, call, byteCount: byteCount, answer: response) {
+            [cache, cost, checkTime] in
             // An earlier login may have had the same password while this one waited.
             if let isRight = cache.result(of: check) { return isRight }
-            if hash.isEmpty { _ = Bcrypt.hash(password, cost: cost) }
-            let isRight: Bool = Bcrypt.matches(password, hash)
+            if hash.isEmpty { checkTime.sleep(cost: cost) }
+            let isRight: Bool =
+                !hash.isEmpty && checkTime.measure { Bcrypt.matches(password, hash) }
             cache.insert(check, isRight: isRight)
             return isRight
         }
@@ -60,13 +75,13 @@ final class PasswordVerifier {
         _ password: [UInt8], for user: [UInt8], _ call: DeferredRequest,
         _ response: @escaping ([UInt8]?) -> Void
     ) {
-        run(for: user, call, byteCount: password.count, answer: response) { [cost] in
+        run(on: worker, for: user, call, byteCount: password.count, answer: response) { [cost] in
             Bcrypt.hash(password, cost: cost)
         }
     }
 
     private func run<Output: Sendable>(
-        for user: [UInt8], _ call: DeferredRequest, byteCount: Int,
+        on worker: FairWorker<Void>, for user: [UInt8], _ call: DeferredRequest, byteCount: Int,
         answer: @escaping (Output) -> Void,
         _ work: @escaping @Sendable () -> Output
     ) {
@@ -82,6 +97,27 @@ final class PasswordVerifier {
         } finish: { output in
             end()
             output.map(answer)
+        }
+    }
+}
+
+/// The duration of the latest password check.
+private final class CheckTime: Sendable {
+    private let nanoseconds: Atomic<Int64> = Atomic(0)
+
+    func measure(_ check: () -> Bool) -> Bool {
+        let start: NIODeadline = .now()
+        defer { nanoseconds.store((NIODeadline.now() - start).nanoseconds, ordering: .relaxed) }
+        return check()
+    }
+
+    /// Blocks the thread for that long.
+    func sleep(cost: Int) {
+        let known: Int64 = nanoseconds.load(ordering: .relaxed)
+        if known > 0 {
+            usleep(UInt32(clamping: known / 1_000))
+        } else {
+            _ = measure { Bcrypt.hash([], cost: cost) != nil }
         }
     }
 }
