@@ -1,5 +1,6 @@
 import NIOCore
 import NIOSSL
+import NIOTLS
 
 /// Adds a TLS handler between two others, which pass it one record's worth of bytes at a time.
 ///
@@ -48,6 +49,11 @@ private final class PlaintextSide: ChannelDuplexHandler {
 
     func flush(context: ChannelHandlerContext) { ciphertext.send() }
 
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if case TLSUserEvent.handshakeCompleted = event { ciphertext.isEstablished = true }
+        context.fireUserInboundEventTriggered(event)
+    }
+
     func channelReadComplete(context: ChannelHandlerContext) {
         ciphertext.incompleteRead = ciphertext.isSplittingRead ? context : nil
         if !ciphertext.isSplittingRead { context.fireChannelReadComplete() }
@@ -69,6 +75,9 @@ private final class CiphertextSide: ChannelDuplexHandler {
     @exclusivity(unchecked) private(set) var isSplittingRead: Bool = false
     /// The context of `PlaintextSide`, if its successors have yet to learn the end of the read.
     @exclusivity(unchecked) var incompleteRead: ChannelHandlerContext?
+    var isEstablished: Bool = false
+    /// The input that `postpone` holds back.
+    @exclusivity(unchecked) private var postponed: ByteBuffer?
     @exclusivity(unchecked) private var context: ChannelHandlerContext?
     @exclusivity(unchecked) private var gathered: ByteBuffer?
     @exclusivity(unchecked) private var records = RecordCounter()
@@ -81,6 +90,7 @@ private final class CiphertextSide: ChannelDuplexHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var bytes: ByteBuffer = unwrapInboundIn(data)
+        guard postponed == nil else { return _ = postponed?.writeBuffer(&bytes) }
         while let count = bytes.withUnsafeReadableBytes({ records.endOfBatch(in: $0) }),
             let batch = bytes.readSlice(length: count)
         {
@@ -89,8 +99,20 @@ private final class CiphertextSide: ChannelDuplexHandler {
             context.fireChannelReadComplete()
             isSplittingRead = false
             guard context.channel.isActive, bytes.readableBytes > 0 else { return }
+            guard isEstablished else { return postpone(bytes, context) }
         }
         context.fireChannelRead(wrapInboundOut(bytes))
+    }
+
+    /// NIOSSL continues a handshake in a later task after it has verified a certificate, and would
+    /// then decrypt all that has arrived meanwhile into one buffer.
+    private func postpone(_ bytes: ByteBuffer, _ context: ChannelHandlerContext) {
+        postponed = bytes
+        context.eventLoop.assumeIsolated().execute { [self] in
+            guard let bytes = postponed.take(), context.channel.isActive else { return }
+            channelRead(context: context, data: NIOAny(bytes))
+            channelReadComplete(context: context)
+        }
     }
 
     func channelReadComplete(context: ChannelHandlerContext) {
