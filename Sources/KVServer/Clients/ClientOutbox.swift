@@ -10,6 +10,7 @@ final class ClientOutbox {
 
     private let nodeName: String
     let requestObserver: RequestObserver
+    let dismissed = DismissedAddresses()
     @exclusivity(unchecked) private var sessions: [ClientSession] = []
     /// Swapped with `sessions` during `send`, to reuse both buffers.
     @exclusivity(unchecked) private var spare: [ClientSession] = []

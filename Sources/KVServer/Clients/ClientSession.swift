@@ -167,6 +167,7 @@ final class ClientSession {
         if failure.error == .memberBehind, let dismissal = account.dismissal, !dismissal.isAnnounced
         {
             return dismissal.afterAnnouncement { [self] in
+                guard connection.isOpen else { return }
                 reject(stream, failure)
                 outbox.send()
             }
@@ -179,7 +180,7 @@ final class ClientSession {
         guard failure.error == .memberBehind || failure.error == .useAnotherMember,
             account.dismissal == nil, let loop = account.connection?.channel?.eventLoop
         else { return }
-        account.dismissal = Dismissal(of: account, on: loop)
+        account.dismissal = Dismissal(of: account, on: loop, recent: outbox.dismissed)
     }
 }
 

@@ -30,6 +30,7 @@ final class EtcdService: GRPCService {
 
     func connectionOpened(_ connection: GRPCServerConnection) {
         sessions.open(connection, by: admission.certificatePrincipal(of: connection))
+        outbox.dismissed.opened(connection)
     }
 
     /// As in etcd, certificates do not authenticate gateway requests, because a browser presents

@@ -10,6 +10,7 @@ public final class GRPCServerConnection {
     private var context: ChannelHandlerContext?
     private var isFlushing = false
     private var isClosing = false
+    @exclusivity(unchecked) private var delaysPreface: Bool = false
     /// The service's state for this connection.
     public var attachment: AnyObject? {
         get { attached }
@@ -219,7 +220,7 @@ public final class GRPCServerConnection {
 
     /// Sends the buffered output in one write.
     public func flush() {
-        guard let context, !isFlushing else { return }
+        guard let context, !isFlushing, !delaysPreface else { return }
         isFlushing = true
         repeat {
             writeAll(context)
@@ -245,6 +246,15 @@ public final class GRPCServerConnection {
                 context.writeAndFlush(NIOAny(bytes), promise: nil)
             }
             core.engine.recycleOutbound(bytes)
+        }
+    }
+
+    /// Neither sends nor reads for this time. Call it from `connectionOpened`.
+    package func delayPreface(by delay: TimeAmount) {
+        (delaysPreface, isReadingPaused) = (true, true)
+        context?.eventLoop.assumeIsolated().scheduleTask(in: delay) { [self] in
+            (delaysPreface, isReadingPaused) = (false, false)
+            flush()
         }
     }
 

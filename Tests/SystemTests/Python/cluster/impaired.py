@@ -7,15 +7,17 @@ import json
 import os
 import shutil
 import signal
+import socket
 import subprocess
 import time
 from pathlib import Path
 
 from drill.syncs import SyncGate
-from harness import HANG_SECONDS
+from harness import HANG_SECONDS, http2
 from harness.martlet import Martlet, run_scenario
 from harness.ports import HOST, free_ports
 from harness.processes import wait_for
+from wire import field
 
 
 def encoded(text):
@@ -105,6 +107,18 @@ def hung_disk(cluster):
     refusal = cluster.send(sick, "watch", create_request={"key": KEY}).getresponse()
     assert refusal.headers["connection"] == "close" and b"behind its cluster" in refusal.read()
     assert time.monotonic() - began > 0.9, "a client with no other member would spin"
+
+    def seconds_to_connect():
+        began = time.monotonic()
+        with socket.create_connection((HOST, cluster.members[sick].port), HANG_SECONDS) as link:
+            link.sendall(http2.first_call("KV/Range", field(1, b"key")))
+            frames = http2.frames(link)
+            next(frames)
+            seconds = time.monotonic() - began
+            assert any(kind == http2.GOAWAY for kind, _, _ in frames)
+        return seconds
+
+    assert wait_for(lambda: seconds_to_connect() > 0.9), "a returning client must prefer its other connections"
     assert wait_for(lambda: queue(leader) == "1"), "the failed request blocks the queue"
 
     cluster.call(leader, "lock/unlock", key=held["key"])
