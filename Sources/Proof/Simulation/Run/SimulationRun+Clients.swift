@@ -6,9 +6,11 @@ import Replica
 
 /// Sends the clients' requests and checks their responses.
 extension SimulationRun {
-    /// The client's timeout, which is longer than a member's request timeout.
+    /// The client's timeout, which is longer than a member's request timeout on the slowest clock.
     var clientTimeoutMicroseconds: Microseconds {
-        scenario.settings.requestTimeoutMicroseconds + 1_000_000
+        let timeout: Microseconds = scenario.settings.requestTimeoutMicroseconds
+        let drift: Microseconds = timeout * scenario.machine.slowestPerMillion / 1_000_000
+        return timeout + max(1_000_000, drift + 100_000)
     }
 
     func scheduleClients() {
