@@ -272,6 +272,15 @@ struct UserTests {
         #expect(cluster.error(renewal()) == .permissionDenied)
     }
 
+    @Test("forwarded renewals share a read round, with and without a user")
+    func batchedRenewals() {
+        for principal in [nil, TestCluster.alice] {
+            let renewal = PeerMessage.LeaseRequest(
+                context: 1, purpose: .renew, lease: 1, principal: principal)
+            #expect(PeerCodec.isAboutLease(PeerCodec.encode(.leaseRequest(renewal))))
+        }
+    }
+
     @Test("only root may change members, request hashes or move the leader")
     func maintenance() throws {
         let (cluster, leader, _) = try cluster(seed: 26)

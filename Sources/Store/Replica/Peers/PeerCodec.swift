@@ -477,5 +477,6 @@ extension PeerCodec {
 
     static func isAboutLease(_ frame: [UInt8]) -> Bool {
         frame.first == Tag.leaseRequest.rawValue || frame.first == Tag.leaseResponse.rawValue
+            || frame.first == Tag.leaseRequestByUser.rawValue
     }
 }
