@@ -255,10 +255,14 @@ package struct Engine<Parsed>: ~Copyable {
     }
 
     mutating func removeStream(_ slot: Int) {
-        unsentBytes -= streams[slot].unsentBytes
-        assemblyBytes -= streams[slot].assembly.bytes.count
-        capacity.unsent -= streams[slot].unsent?.storageCapacity ?? 0
-        capacity.partial -= streams[slot].assembly.bytes.capacity
+        // Usually no stream has a buffer, which saves this copy.
+        if capacity != (0, 0) {
+            let stream: Stream = streams[slot]
+            unsentBytes -= stream.unsentBytes
+            assemblyBytes -= stream.assembly.bytes.count
+            capacity.unsent -= stream.unsent?.storageCapacity ?? 0
+            capacity.partial -= stream.assembly.bytes.capacity
+        }
         streams.remove(slot)
     }
 
