@@ -18,15 +18,14 @@ final class PasswordVerifier {
     private let cost: Int
     private let worker: FairWorker<Void>
     /// Only sleeps, for names without a password. Anybody can invent those, so they get no turns of
-    /// `worker`.
-    private let decoy: FairWorker<Void>
+    /// `worker`. Started on first use, because it costs a thread and three descriptors.
+    private var decoy: FairWorker<Void>?
     private let checkTime = CheckTime()
     private let cache: PasswordCache = PasswordCache()
 
     init(loop: any EventLoop, cost: Int) {
         (self.loop, self.cost) = (loop, cost)
         worker = FairWorker(loop: loop, makeState: {})
-        decoy = FairWorker(loop: loop, makeState: {})
     }
 
     /// Whether no password job is pending.
@@ -34,7 +33,7 @@ final class PasswordVerifier {
 
     func close() {
         worker.close()
-        decoy.close()
+        decoy?.close()
     }
 
     /// Verifies a user's password. The callback is not called if the client disconnects first.
@@ -57,7 +56,7 @@ final class PasswordVerifier {
                 if !cancellation.isCancelled { response(false) }
             }
         }
-        let worker: FairWorker<Void> = hash.isEmpty ? decoy : worker
+        let worker: FairWorker<Void> = hash.isEmpty ? startedDecoy() : worker
         run(on: worker, for: user, call, byteCount: byteCount, answer: response) {
             [cache, cost, checkTime] in
             // An earlier login may have had the same password while this one waited.
@@ -78,6 +77,12 @@ final class PasswordVerifier {
         run(on: worker, for: user, call, byteCount: password.count, answer: response) { [cost] in
             Bcrypt.hash(password, cost: cost)
         }
+    }
+
+    private func startedDecoy() -> FairWorker<Void> {
+        let started: FairWorker<Void> = decoy ?? FairWorker(loop: loop, makeState: {})
+        decoy = started
+        return started
     }
 
     private func run<Output: Sendable>(
