@@ -84,7 +84,7 @@ let package = Package(
 
         library("Sources/Support/Release", ["CRelease"]),
         library("Sources/Support/ClusterPrograms", ["KVServer", "kvctl"]),
-        library("Sources/Support/Settings"),
+        library("Sources/Support/Settings", ["TextDecoding"]),
         library("Sources/Support/ByteCoding"),
         library("Sources/Support/JSONCoding"),
         library("Sources/Support/YAMLParsing", ["CYAML", "JSONCoding", "TextDecoding"]),
@@ -126,7 +126,9 @@ let package = Package(
 
         library(
             "Sources/Network/SocketTransport", ["CEpoll", "HeapModule", "IPAddresses", "NIOCore"]),
-        library("Sources/Network/HTTP1Client", ["IPAddresses", "NIOCore", "NIOHTTP1", "NIOPosix"]),
+        library(
+            "Sources/Network/HTTP1Client",
+            ["IPAddresses", "NIOCore", "NIOHTTP1", "NIOPosix", "TextDecoding"]),
         library(
             "Sources/Network/HTTP2",
             ["CZlib", "EtcdWire", "NIOCore", "NIOHPACK", "NIOHTTP1", "TextDecoding"]),
@@ -164,7 +166,7 @@ let package = Package(
             "Sources/Client/KVConfiguration",
             [
                 "ConfigDocuments", "Configuration", "FileAccess", "JSONCoding", "KVClient",
-                "KVRollouts", "Logging", "ServiceLifecycle", "YAMLParsing",
+                "KVRollouts", "Logging", "ServiceLifecycle", "TextDecoding", "YAMLParsing",
             ]),
         library(
             "Sources/Client/KVDiscovery",
@@ -172,8 +174,9 @@ let package = Package(
                 "FileAccess", "HashTreeCollections", "IPAddresses", "JSONCoding", "KVClient",
                 "Settings", "TextDecoding",
             ]),
-        library("Sources/Client/ConsulRecords", ["JSONCoding", "KVClient"]),
-        library("Sources/Client/KVRollouts", ["EtcdWire", "JSONCoding", "KVClient"]),
+        library("Sources/Client/ConsulRecords", ["JSONCoding", "KVClient", "TextDecoding"]),
+        library(
+            "Sources/Client/KVRollouts", ["EtcdWire", "JSONCoding", "KVClient", "TextDecoding"]),
         library(
             "Sources/Client/ClientCommand",
             ["ArgumentParser", "FileAccess", "KVClient", "NIOPosix", "Settings", "TextDecoding"]),
@@ -186,7 +189,7 @@ let package = Package(
                 "FileAccess", "HTTP1Client", "IPAddresses", "JSONCoding", "KVClient", "KVCore",
                 "KVDiscovery", "KVRollouts",
                 "LineDiff", "NIOCore", "NIOPosix", "Release", "Replica", "Settings",
-                "SocketTransport", "Validation",
+                "SocketTransport", "TextDecoding", "Validation",
             ]),
 
         library("Sources/Agent/GoTemplate", ["TextDecoding"]),
@@ -254,7 +257,7 @@ let package = Package(
             [
                 "AgentCore", "ConfigDocuments", "ConsulRecords", "KVClient", "KVDiscovery",
                 "LineDiff", "Logging",
-                "NIOCore", "NIOHTTP1", "NIOPosix", "ProcessSupport", "TestSupport",
+                "NIOCore", "NIOHTTP1", "NIOPosix", "ProcessSupport", "TestSupport", "TextDecoding",
             ]),
         tests(
             "Tests/Agent/GoTemplateTests", ["GoTemplate", "TestSupport"],

@@ -1,5 +1,6 @@
 import JSONCoding
 import KVClient
+import TextDecoding
 
 extension JSONNode.Object {
     private static let maxDepth: Int = 8
@@ -24,6 +25,6 @@ extension JSONNode.Object {
 
     private static func string(_ node: JSONNode) -> String? {
         guard case .string(let bytes) = node.content else { return nil }
-        return String(decoding: bytes, as: UTF8.self)
+        return String(untrusted: bytes)
     }
 }

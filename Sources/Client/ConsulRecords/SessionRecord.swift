@@ -1,5 +1,6 @@
 import JSONCoding
 import KVClient
+import TextDecoding
 
 /// A session of the Consul API. It never changes, because a renewal affects only its lease.
 package struct SessionRecord: Equatable, Sendable {
@@ -30,7 +31,7 @@ package struct SessionRecord: Equatable, Sendable {
     /// Decodes a key below `ConsulKeys.sessions`.
     package init(_ stored: Etcd.KeyValue) {
         let fields: JSONNode.Object = JSONNode.Object(stored)
-        id = String(decoding: stored.key.dropFirst(ConsulKeys.sessions.count), as: UTF8.self)
+        id = String(untrusted: stored.key.dropFirst(ConsulKeys.sessions.count))
         name = fields.string("Name") ?? ""
         node = fields.string("Node") ?? ""
         lockDelayNanoseconds = fields.integer("LockDelay") ?? 0

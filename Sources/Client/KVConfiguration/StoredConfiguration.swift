@@ -1,6 +1,7 @@
 import ConfigDocuments
 import Configuration
 import KVClient
+import TextDecoding
 
 /// A snapshot of the configuration under a prefix. Performs no I/O.
 struct StoredConfiguration: Sendable {
@@ -27,7 +28,7 @@ struct StoredConfiguration: Sendable {
     let prefix: String
     let secrets: SecretNames
     /// Indexed by key, without the prefix.
-    private(set) var entries: [String: StoredValue] = [:]
+    private(set) var entries: [ExactText: StoredValue] = [:]
 
     private let expansion: Expansion?
     /// By their path, which is empty or ends in a slash.
@@ -60,7 +61,7 @@ struct StoredConfiguration: Sendable {
         var taken = UpdateResult()
         for (key, value) in pairs {
             guard let name = name(of: key) else { continue }
-            put(value, under: name, replacing: before[name], &taken)
+            put(value, under: name, replacing: before[name.exact], &taken)
         }
         taken.hasChanges = entries != before
         resolveFiles(&taken)
@@ -68,17 +69,17 @@ struct StoredConfiguration: Sendable {
     }
 
     mutating func replace(with pairs: [Etcd.KeyValue]) -> UpdateResult {
-        replace(with: pairs.map { ($0.keyText, Array($0.value)) })
+        replace(with: pairs.map { (String(untrusted: $0.key), Array($0.value)) })
     }
 
     /// Applies watch events.
     mutating func apply(_ events: [Etcd.Event]) -> UpdateResult {
         var taken = UpdateResult()
         for event in events {
-            guard let name = name(of: event.kv.keyText) else { continue }
+            guard let name = name(of: String(untrusted: event.kv.key)) else { continue }
             if event.type == .put {
-                put(Array(event.kv.value), under: name, replacing: entries[name], &taken)
-            } else if let removed = entries.removeValue(forKey: name) {
+                put(Array(event.kv.value), under: name, replacing: entries[name.exact], &taken)
+            } else if let removed = entries.removeValue(forKey: name.exact) {
                 noteChange(of: name, removed)
                 taken.hasChanges = true
             }
@@ -94,7 +95,7 @@ struct StoredConfiguration: Sendable {
         let entry = StoredValue(
             value, fileName: Self.fileName(of: name), expansion: expansion, replacing: before)
         noteChange(of: name, entry)
-        entries[name] = entry
+        entries[name.exact] = entry
         guard entry != before else { return }
         taken.hasChanges = true
         guard let error = entry.parseError else { return }
@@ -142,15 +143,17 @@ struct StoredConfiguration: Sendable {
 
     private func layers(_ selection: LayerSelection) -> DocumentLayers<KVConfigurationError> {
         // A reference would copy a secret key into a setting that is logged and cached.
-        let keys: [(key: String, value: StoredValue)] = entries.filter {
+        let keys: [(key: String, value: StoredValue)] = sortedEntries.filter {
             $0.value.reading == .plain
                 && (!secrets.cover($0.key) || ProfileChoice.list(named: $0.key) != nil)
-        }.sorted { $0.key < $1.key }
+        }
         return DocumentLayers(
-            files: entries.filter { $0.value.format != nil }.map { DocumentFile(path: $0.key) },
+            files: entries.filter { $0.value.format != nil }.map {
+                DocumentFile(path: $0.key.text)
+            },
             keys: keys.map { (0, $0.key, $0.value.value) }, selection: selection
         ) { (file) throws(KVConfigurationError) in
-            switch entries[file.path]?.reading {
+            switch entries[file.path.exact]?.reading {
             case .file(let sections): return sections
             case .broken(let reason): throw invalidDocument(file.path, reason)
             case .plain, .document, nil: return []
@@ -162,7 +165,11 @@ struct StoredConfiguration: Sendable {
 
     /// The key without the prefix.
     private func name(of key: String) -> String? {
-        key.hasPrefix(prefix) ? String(key.dropFirst(prefix.count)) : nil
+        key.suffix(after: prefix)
+    }
+
+    private var sortedEntries: [(key: String, value: StoredValue)] {
+        entries.sorted { $0.key < $1.key }.map { ($0.key.text, $0.value) }
     }
 
     private static func directory(of name: String) -> String {
@@ -183,7 +190,7 @@ struct StoredConfiguration: Sendable {
         for count in stride(from: name.count, through: 0, by: -1) {
             let above = name.prefix(count).joined(separator: "/")
             guard count < name.count else {
-                if let entry = entries[above] { return found(entry, above) }
+                if let entry = entries[above.exact] { return found(entry, above) }
                 continue
             }
             if let found = try find(name, from: count, in: above) { return found }
@@ -216,7 +223,7 @@ struct StoredConfiguration: Sendable {
     private func find(_ name: [String], from count: Int, in entryName: String)
         throws(KVConfigurationError) -> FoundValue?
     {
-        guard let entry = entries[entryName], entry.format == nil else { return nil }
+        guard let entry = entries[entryName.exact], entry.format == nil else { return nil }
         switch entry.reading {
         case .plain, .file: return nil
         case .broken(let reason): throw invalidDocument(entryName, reason)
@@ -228,7 +235,7 @@ struct StoredConfiguration: Sendable {
         _ name: [String], from count: Int, in document: StoredDocument, of entryName: String
     ) -> FoundValue? {
         let rest = name.dropFirst(count)
-        let format: DocumentFormat = entries[entryName]?.format ?? .yaml
+        let format: DocumentFormat = entries[entryName.exact]?.format ?? .yaml
         guard let part = document.find(rest, in: format) else { return nil }
         if case .map = part { return nil }
         let isSecretVariable =
@@ -266,7 +273,7 @@ struct StoredConfiguration: Sendable {
     /// All pairs, sorted by key. Without `withSecrets`, secret keys and the secret parts of
     /// documents are omitted. An invalid document is replaced by its last valid version.
     func pairs(withSecrets: Bool) -> [(key: String, value: [UInt8])] {
-        entries.sorted { $0.key < $1.key }.compactMap { name, entry in
+        sortedEntries.compactMap { name, entry in
             let value = entry.lastValid?.value ?? entry.value
             guard !withSecrets else { return (prefix + name, value) }
             guard !secrets.cover(name) else { return nil }

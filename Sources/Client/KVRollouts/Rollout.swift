@@ -1,6 +1,7 @@
 import EtcdWire
 import JSONCoding
 import KVClient
+import TextDecoding
 
 /// A canary rollout of staged values for the keys under a prefix.
 public struct Rollout: Equatable, Sendable {
@@ -56,7 +57,7 @@ public struct Rollout: Equatable, Sendable {
                 guard let slash = rest.lastIndex(of: UInt8(ascii: "/")) else { return nil }
                 self = .refusal(
                     prefix: Array(rest[..<slash]),
-                    instance: String(decoding: rest[(slash + 1)...], as: UTF8.self))
+                    instance: String(untrusted: rest[(slash + 1)...]))
             } else {
                 return nil
             }
@@ -107,11 +108,11 @@ public struct Rollout: Equatable, Sendable {
         var reader = JSONReader(value, maxDepth: 8)
         do throws(JSONReader.ParseError) {
             try reader.readObject { (reader, name) throws(JSONReader.ParseError) in
-                switch String(decoding: name, as: UTF8.self) {
-                case "to": target = String(decoding: try reader.readString(), as: UTF8.self)
-                case "salt": salt = String(decoding: try reader.readString(), as: UTF8.self)
+                switch String(untrusted: name) {
+                case "to": target = String(untrusted: try reader.readString())
+                case "salt": salt = String(untrusted: try reader.readString())
                 case "reason" where try reader.kind() == .string:
-                    reason = String(decoding: try reader.readString(), as: UTF8.self)
+                    reason = String(untrusted: try reader.readString())
                 case "goesOn": goesOn = try reader.readBool()
                 case "isDraft": isDraft = try reader.readBool()
                 default: try reader.skipValue()
@@ -152,10 +153,10 @@ public struct RolloutFailure: Equatable, Sendable {
         var reader = JSONReader(value, maxDepth: 8)
         do throws(JSONReader.ParseError) {
             try reader.readObject { (reader, name) throws(JSONReader.ParseError) in
-                switch String(decoding: name, as: UTF8.self) {
+                switch String(untrusted: name) {
                 case "rollout":
                     rollout = Int64(String(decoding: try reader.readNumber(), as: UTF8.self)) ?? 0
-                case "reason": reason = String(decoding: try reader.readString(), as: UTF8.self)
+                case "reason": reason = String(untrusted: try reader.readString())
                 default: try reader.skipValue()
                 }
             }

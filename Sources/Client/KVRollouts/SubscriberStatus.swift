@@ -1,6 +1,7 @@
 import EtcdWire
 import JSONCoding
 import KVClient
+import TextDecoding
 
 /// A subscriber's status: the revision that it has applied, or why it failed to apply the latest
 /// one.
@@ -71,8 +72,7 @@ public struct SubscriberStatus: Equatable, Sendable {
     /// Parses a status; nil if the pair is not one.
     public init?(_ pair: Etcd.KeyValue) {
         guard pair.key.starts(with: ReservedKeys.instances) else { return nil }
-        let name = String(
-            decoding: pair.key.dropFirst(ReservedKeys.instances.count), as: UTF8.self)
+        let name = String(untrusted: pair.key.dropFirst(ReservedKeys.instances.count))
         guard let slash = name.firstIndex(of: "/") else { return nil }
         self.init(
             subscriber: Subscriber(name: String(name[..<slash])),
@@ -81,14 +81,14 @@ public struct SubscriberStatus: Equatable, Sendable {
         var reader = JSONReader([UInt8](pair.value), maxDepth: 8)
         do throws(JSONReader.ParseError) {
             try reader.readObject { (reader, name) throws(JSONReader.ParseError) in
-                switch String(decoding: name, as: UTF8.self) {
+                switch String(untrusted: name) {
                 case "revision":
                     report.revision =
                         Int64(String(decoding: try reader.readNumber(), as: UTF8.self)) ?? 0
                 case "inRollout": report.isInRollout = try reader.readBool()
                 case "isKey": report.isKey = try reader.readBool()
                 case "reader":
-                    report.reader = String(decoding: try reader.readString(), as: UTF8.self)
+                    report.reader = String(untrusted: try reader.readString())
                 case "rollouts":
                     var revisions: [Int64] = []
                     try reader.readArray { reader throws(JSONReader.ParseError) in
@@ -97,11 +97,11 @@ public struct SubscriberStatus: Equatable, Sendable {
                     }
                     report.appliedRollouts = revisions
                 case "refusal":
-                    report.failureReason = String(decoding: try reader.readString(), as: UTF8.self)
+                    report.failureReason = String(untrusted: try reader.readString())
                 case "labels":
                     try reader.readObject { (reader, label) throws(JSONReader.ParseError) in
-                        report.subscriber.labels[String(decoding: label, as: UTF8.self)] = String(
-                            decoding: try reader.readString(), as: UTF8.self)
+                        report.subscriber.labels[String(untrusted: label)] = String(
+                            untrusted: try reader.readString())
                     }
                 default: try reader.skipValue()
                 }

@@ -64,8 +64,7 @@ struct JSONWebTokens: TokenProvider {
         do throws(JSONReader.ParseError) {
             var reader = JSONReader(text, maxDepth: maxDepth)
             try reader.readObject { reader, name throws(JSONReader.ParseError) in
-                let name = String(decoding: name, as: UTF8.self)
-                if CombiningMarks.areExcessive(in: name) { throw reader.fault("invalid name") }
+                let name = String(untrusted: name)
                 var value: Value?
                 switch try reader.kind() {
                 case .string: value = .text(try reader.readString())

@@ -119,7 +119,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
 
     private func begin(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
         hasSeenRequest = true
-        if let reason = head.excessOfCombiningMarks {
+        if let reason = head.textRefusal {
             return reject(
                 HTTPRequestHead(version: head.version, method: head.method, uri: ""), .badRequest,
                 .invalidArgument, reason, context)

@@ -211,7 +211,7 @@ enum FieldRules {
 
     static func isValid(value: String) -> Bool {
         value.utf8.allSatisfy { $0 != 0 && $0 != UInt8(ascii: "\r") && $0 != UInt8(ascii: "\n") }
-            && !CombiningMarks.areExcessive(in: value)
+            && (try? UntrustedText.accept(value)) != nil
     }
 
     /// Parses a value that consists only of digits and fits an `Int`.

@@ -38,7 +38,9 @@ extension ValidationRule {
         guard String(validating: text, as: UTF8.self) != nil else {
             throw ValidationError("the rule is not valid UTF-8; convert it to UTF-8")
         }
-        if CombiningMarks.areExcessive(in: text) { throw excessiveMarks }
+        do { try UntrustedText.decode(text) } catch {
+            throw ValidationError("the rule has \(error)")
+        }
         let first = text.drop(while: isSpace).prefix { !isSpace($0) }
         let isExact = first.elementsEqual(exactWord.utf8)
         var rule = try read(text, from: isExact ? first.endIndex : 0)
@@ -135,12 +137,11 @@ extension ValidationRule {
     ) throws(ValidationError) -> JSONNode {
         let before = text[..<argument.startIndex].map { $0 == 0x0a ? $0 : 0x20 }
         let root: JSONNode = try .read(before + argument)
-        guard let checked = try? root.checkingCombiningMarks() else { throw excessiveMarks }
-        return checked
-    }
-
-    private static var excessiveMarks: ValidationError {
-        ValidationError("the rule has \(CombiningMarks.excess)")
+        // Decodes each string, because escapes hide its text from the check of the whole rule.
+        do { _ = try YAMLNode.parseJSON(Array(argument), maxDepth: .max) } catch {
+            throw ValidationError(error.reason)
+        }
+        return root
     }
 
     // MARK: - Arguments

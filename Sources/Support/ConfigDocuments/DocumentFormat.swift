@@ -1,3 +1,5 @@
+import TextDecoding
+
 /// The syntax of a configuration file.
 package enum DocumentFormat: String, Sendable, CaseIterable {
     case json, yaml, properties, env, toml
@@ -7,7 +9,7 @@ package enum DocumentFormat: String, Sendable, CaseIterable {
     package init?(fileName path: some Collection<UInt8>) {
         let components = path.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
         guard let file = components.last else { return nil }
-        let name = String(decoding: file, as: UTF8.self).lowercased()
+        let name = String(untrusted: file).lowercased()
         let parts = name.split(separator: ".", omittingEmptySubsequences: false)
         guard parts.count > 1, let suffix = parts.last else { return nil }
         if let format = DocumentFormat(rawValue: suffix == "yml" ? "yaml" : String(suffix)) {

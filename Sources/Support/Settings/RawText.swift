@@ -1,6 +1,8 @@
+import TextDecoding
+
 // Arguments, environment variables and file names need not be UTF-8, but pass through code that
 // takes strings. Each invalid byte is therefore mapped to a private-use character, and mapped back
-// on output.
+// on output. So is every byte beyond ASCII in text that `UntrustedText` refuses.
 
 extension String {
     /// The first of the 256 scalars that represent raw bytes, at the end of Unicode's last private
@@ -12,6 +14,12 @@ extension String {
     /// Decodes arbitrary bytes losslessly: `rawBytes` returns the same bytes.
     public init(rawBytes bytes: some Sequence<UInt8>) {
         let bytes = Array(bytes)
+        guard (try? UntrustedText.decode(bytes)) != nil else {
+            self = String(
+                String.UnicodeScalarView(
+                    bytes.map { $0 < 0x80 ? Unicode.Scalar($0) : Self.rawScalar($0) }))
+            return
+        }
         if !bytes.contains(Self.rawMark), let text = String(validating: bytes, as: UTF8.self) {
             self = text
             return

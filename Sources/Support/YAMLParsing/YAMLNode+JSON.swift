@@ -1,4 +1,5 @@
 import JSONCoding
+import TextDecoding
 
 extension YAMLNode {
     /// Reads JSON into the same tree. libyaml cannot: it rejects surrogate pairs and long keys.
@@ -6,28 +7,33 @@ extension YAMLNode {
         _ text: [UInt8], maxDepth: Int, requiring requirement: JSONNode.Requirement? = nil
     ) throws(JSONReader.ParseError) -> YAMLNode {
         var (line, offset) = (1, 0)
-        func scalar(_ bytes: some Collection<UInt8>, isPlain: Bool) -> Content {
-            .scalar(String(decoding: bytes, as: UTF8.self), isPlain: isPlain, tag: nil)
+        func scalar(_ bytes: some Collection<UInt8>, isPlain: Bool) throws(JSONReader.ParseError)
+            -> Content
+        {
+            do { return .scalar(try UntrustedText.decode(bytes), isPlain: isPlain, tag: nil) } catch
+            {
+                throw JSONReader.ParseError("found \(error)", offset: offset)
+            }
         }
-        func entry(_ member: JSONNode.Object.Member) -> Entry {
-            let value = convert(member.value)
-            let key = YAMLNode(content: scalar(member.name, isPlain: false), line: value.line)
+        func entry(_ member: JSONNode.Object.Member) throws(JSONReader.ParseError) -> Entry {
+            let value = try convert(member.value)
+            let key = YAMLNode(content: try scalar(member.name, isPlain: false), line: value.line)
             return Entry(key: key, value: value)
         }
-        func convert(_ node: JSONNode) -> YAMLNode {
+        func convert(_ node: JSONNode) throws(JSONReader.ParseError) -> YAMLNode {
             line += text[offset..<node.range.lowerBound].count { $0 == 0x0a }
             offset = node.range.lowerBound
             let firstLine = line
             let content: Content =
                 switch node.content {
-                case .null, .bool, .number: scalar(text[node.range], isPlain: true)
-                case .string(let bytes): scalar(bytes, isPlain: false)
-                case .array(let elements): .sequence(elements.map(convert))
-                case .object(let object): .mapping(object.members.map(entry))
+                case .null, .bool, .number: try scalar(text[node.range], isPlain: true)
+                case .string(let bytes): try scalar(bytes, isPlain: false)
+                case .array(let elements): .sequence(try elements.map(convert))
+                case .object(let object): .mapping(try object.members.map(entry))
                 }
             return YAMLNode(content: content, line: firstLine)
         }
         let root: JSONNode = try .parse(text, maxDepth: maxDepth, requiring: requirement)
-        return convert(try root.checkingCombiningMarks())
+        return try convert(root)
     }
 }

@@ -1,4 +1,5 @@
 import CYAML
+import TextDecoding
 
 /// A wrapper around libyaml's event parser. Events include anchors, tags and whether a scalar was
 /// quoted; the caller builds the tree.
@@ -53,10 +54,14 @@ final class YAMLParser {
         case YAML_SCALAR_EVENT:
             let scalar = event.data.scalar
             let bytes = UnsafeBufferPointer(start: scalar.value, count: scalar.length)
-            return .scalar(
-                String(decoding: bytes, as: UTF8.self),
-                isPlain: scalar.style == YAML_PLAIN_SCALAR_STYLE, anchor: text(scalar.anchor),
-                tag: text(scalar.tag))
+            do {
+                return .scalar(
+                    try UntrustedText.decode(bytes),
+                    isPlain: scalar.style == YAML_PLAIN_SCALAR_STYLE, anchor: text(scalar.anchor),
+                    tag: try text(scalar.tag).map(UntrustedText.accept))
+            } catch {
+                throw YAMLError(kind: .encoding("found \(error)"), line: line, column: column)
+            }
         case YAML_SEQUENCE_START_EVENT:
             return .startOfList(anchor: text(event.data.sequence_start.anchor))
         case YAML_MAPPING_START_EVENT:

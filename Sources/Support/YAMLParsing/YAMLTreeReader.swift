@@ -1,5 +1,3 @@
-import TextDecoding
-
 /// Builds trees from libyaml's events, with bounded depth and alias expansion.
 package struct YAMLTreeReader {
     /// How aliases and merge keys are treated.
@@ -83,9 +81,6 @@ package struct YAMLTreeReader {
         case .end, .startOfDocument, .other: return nil
         case .alias(let name): return try resolve(name, depth: depth)
         case .scalar(let text, let isPlain, let name, let tag):
-            if CombiningMarks.areExcessive(in: text) || CombiningMarks.areExcessive(in: tag ?? "") {
-                throw failure(.encoding("found \(CombiningMarks.excess)"))
-            }
             anchor = name
             extent.nodeCount += (text.utf8.count + (tag?.utf8.count ?? 0)) / Self.bytesPerNode
             content = .scalar(text, isPlain: isPlain, tag: tag)

@@ -1,4 +1,5 @@
 import Settings
+import TextDecoding
 
 /// The `NAME=VALUE` lines that shells, systemd and dotenv libraries read.
 enum EnvironmentFile {
@@ -10,7 +11,7 @@ enum EnvironmentFile {
     static func variable(_ name: [UInt8]) -> [UInt8] {
         var letters: [UInt8] = name
         if name.contains(where: { $0 >= 0x80 }) {
-            letters = String(decoding: name, as: UTF8.self).uppercased().map {
+            letters = String(untrusted: name).uppercased().map {
                 $0.asciiValue ?? underscore
             }
         }

@@ -1,6 +1,7 @@
 import ClientCommand
 import ConfigDocuments
 import Settings
+import TextDecoding
 
 /// Turns the keys of ordered prefixes into settings.
 struct SettingsReader {
@@ -201,7 +202,7 @@ struct SettingsReader {
         for (index, setting) in list.settings.enumerated() {
             guard
                 let names = final[
-                    ProfileChoice.list(named: String(decoding: setting.identity, as: UTF8.self))]
+                    ProfileChoice.list(named: String(untrusted: setting.identity))]
             else { continue }
             let told: [String] = ProfileChoice.names(in: String(rawBytes: setting.value))
             guard told.allSatisfy(activeProfiles.contains) else {
@@ -216,7 +217,7 @@ struct SettingsReader {
 
     private mutating func warnOfOtherFormat(_ key: [UInt8]) {
         guard let dot = key.lastIndex(of: UInt8(ascii: ".")) else { return }
-        let suffix: String = String(decoding: key[(dot + 1)...], as: UTF8.self).lowercased()
+        let suffix: String = String(untrusted: key[(dot + 1)...]).lowercased()
         guard Self.otherFormats.contains(suffix) else { return }
         warnings.append(
             "\(String(rawBytes: key)) stays one value, because --expand does not read .\(suffix) "

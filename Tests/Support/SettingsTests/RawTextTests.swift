@@ -10,6 +10,13 @@ struct RawTextTests {
         #expect(String(rawBytes: text.utf8).rawBytes == Array(text.utf8))
     }
 
+    @Test("a long run of combining marks survives a round trip without being decoded")
+    func marks() {
+        let bytes = Array(("e" + String(repeating: "\u{301}", count: 101)).utf8)
+        let text = String(rawBytes: bytes)
+        #expect(text.rawBytes == bytes && !text.unicodeScalars.contains("\u{301}"))
+    }
+
     @Test("arbitrary bytes survive a round trip")
     func anything() {
         var generator = SystemRandomNumberGenerator()

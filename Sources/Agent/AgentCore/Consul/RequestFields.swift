@@ -1,5 +1,5 @@
 import JSONCoding
-import YAMLParsing
+import TextDecoding
 
 /// An object in a request body, read as Go does: names match in any case, and null is no value.
 struct RequestFields {
@@ -9,7 +9,7 @@ struct RequestFields {
 
     static func parse(_ body: [UInt8]) throws(ConsulError) -> JSONNode {
         do {
-            return try JSONNode.parse(body, maxDepth: maxDepth).checkingCombiningMarks()
+            return try JSONNode.parse(body, maxDepth: maxDepth)
         } catch {
             throw invalid("\(error)")
         }
@@ -26,7 +26,7 @@ struct RequestFields {
             throw Self.invalid("\(what) must be an object")
         }
         for member in object.members {
-            let name: String = String(decoding: member.name, as: UTF8.self)
+            let name: String = String(untrusted: member.name)
             guard known?.contains(name.lowercased()) ?? true else {
                 throw Self.invalid("unknown field \"\(name)\" in \(what)")
             }
@@ -48,7 +48,7 @@ struct RequestFields {
     }
 
     func string(_ name: String) throws(ConsulError) -> String? {
-        try bytes(name).map { String(decoding: $0, as: UTF8.self) }
+        try bytes(name).map { String(untrusted: $0) }
     }
 
     func unsigned(_ name: String) throws(ConsulError) -> UInt64? {
@@ -61,7 +61,7 @@ struct RequestFields {
 
     func strings(_ name: String) throws(ConsulError) -> [String] {
         try Self.elements(self[name], name).map { node throws(ConsulError) in
-            String(decoding: try Self.bytes(node, "each element of \(name)"), as: UTF8.self)
+            String(untrusted: try Self.bytes(node, "each element of \(name)"))
         }
     }
 

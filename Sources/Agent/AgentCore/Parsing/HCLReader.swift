@@ -1,4 +1,5 @@
 import ConfigDocuments
+import TextDecoding
 
 /// Parses the HCL of consul-template and Consul agent files: attributes, and blocks in braces.
 /// Blocks with the same name form a list.
@@ -13,12 +14,12 @@ struct HCLReader: TextScanner {
 
     /// Parses a whole file.
     static func read(_ bytes: [UInt8]) throws(DefinitionError) -> DocumentNode {
-        guard let text = String(validating: bytes, as: UTF8.self) else {
+        guard String(validating: bytes, as: UTF8.self) != nil else {
             throw DefinitionError(
                 cause: "the file is not valid UTF-8", remedy: "save the file as UTF-8")
         }
         // Editors on Windows add a byte order mark.
-        var reader = HCLReader(Array(text.trimmingPrefix("\u{feff}")))
+        var reader = HCLReader(Array(String(untrusted: bytes).trimmingPrefix("\u{feff}")))
         do throws(DocumentError) {
             let members = try reader.readMembers(depth: 0)
             guard reader.next == nil else { throw reader.fault("unmatched }") }
@@ -127,7 +128,7 @@ struct HCLReader: TextScanner {
             }
             position += 1
             switch character {
-            case "\"": return result
+            case "\"": return String(untrusted: result.utf8)
             case "\\": result += try readEscape()
             default: result.append(character)
             }

@@ -1,3 +1,5 @@
+import TextDecoding
+
 /// The choice of the files and sections that apply.
 package struct LayerSelection: Equatable, Sendable {
     /// The active profiles. A later one overrides an earlier one.
@@ -161,7 +163,7 @@ package struct DocumentLayers<Failure: Error> {
                 }
             }
             for key in keys where key.prefix == prefix {
-                profiles.add(variable: key.name, String(decoding: key.value, as: UTF8.self))
+                profiles.add(variable: key.name, String(untrusted: key.value))
             }
         }
     }

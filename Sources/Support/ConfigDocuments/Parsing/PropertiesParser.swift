@@ -1,3 +1,5 @@
+import TextDecoding
+
 /// Parses `.properties` files as `java.util.Properties.load(Reader)` does, and splits them at
 /// Spring's separator `#---`.
 struct PropertiesParser {
@@ -79,7 +81,8 @@ struct PropertiesParser {
             value = value.dropFirst().drop { $0.byte.isBlank }
         }
         return DocumentNode.Member(
-            name: try unescape(units.prefix(end)), text: try unescape(value), line: line)
+            name: String(untrusted: try unescape(units.prefix(end)).utf8),
+            text: try unescape(value), line: line)
     }
 
     private static func unescape(_ units: ArraySlice<Unit>) throws(DocumentError) -> String {

@@ -57,10 +57,9 @@ struct TOMLReader: TextScanner {
             skipSpace()
             if next == "\"" || next == "'" {
                 let part: String = try readString()
-                if CombiningMarks.areExcessive(in: part) {
-                    throw fault("the name has \(CombiningMarks.excess)")
+                do { parts.append(try UntrustedText.accept(part)) } catch {
+                    throw fault("the name has \(error)")
                 }
-                parts.append(part)
             } else {
                 let part = takeAll {
                     $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_" || $0 == "-")
