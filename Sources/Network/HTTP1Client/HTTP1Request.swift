@@ -9,8 +9,8 @@ package struct HTTP1Request: Sendable {
     private let body: [UInt8]
     /// A longer response body is truncated.
     let maxResponseBytes: Int
-    /// How long to wait for the body of a response with this status. By default, until the timeout.
-    package var bodyWait: @Sendable (HTTPResponseStatus) -> TimeAmount? = { _ in nil }
+    /// How long to wait for the body after the head. By default, until the timeout.
+    package var bodyWait: TimeAmount?
 
     /// Creates a request. It sets the headers `connection` and `content-length` itself.
     package init(_ head: HTTPRequestHead, body: [UInt8] = [], maxResponseBytes: Int) {
@@ -59,9 +59,7 @@ package struct HTTP1Request: Sendable {
         var configuration = HTTPRequestEncoder.Configuration()
         configuration.automaticallySetFramingHeaders = false
         let pipeline = channel.pipeline.syncOperations
-        try pipeline.addHandlers(
-            HTTPRequestEncoder(configuration: configuration), LineEndNormalizer(),
-            ByteToMessageHandler(HTTPResponseDecoder()))
+        try pipeline.addHandler(HTTPRequestEncoder(configuration: configuration))
         let promise = channel.eventLoop.makePromise(of: HTTP1Response.self)
         try pipeline.addHandler(HTTP1Exchange(self, deadline: deadline, promise))
         return promise.futureResult

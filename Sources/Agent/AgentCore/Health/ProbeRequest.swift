@@ -22,8 +22,8 @@ struct ProbeRequest {
     /// Shorter query values are options such as `full=true`.
     private static let shortestQuerySecretBytes: Int = 8
     private static let maxResponseBytes: Int = 2_048
-    /// How long a failing status waits for the body that explains it.
-    private static let bodyWait: TimeAmount = .milliseconds(500)
+    /// The status decides the check, so a body that never ends delays it only by this time.
+    private static let bodyWait: TimeAmount = .seconds(1)
 
     private(set) var url: CheckURL
     private(set) var body: String
@@ -92,7 +92,7 @@ struct ProbeRequest {
         var request = HTTP1Request(
             HTTPRequestHead(version: .http1_1, method: method, uri: url.target, headers: headers),
             body: Array(body.utf8), maxResponseBytes: Self.maxResponseBytes)
-        request.bodyWait = { $0.code < 300 ? .zero : Self.bodyWait }
+        request.bodyWait = Self.bodyWait
         return request
     }
 
