@@ -15,9 +15,9 @@ extension InstanceKeys {
 
     /// The parts of an override key.
     struct OverridePlace: Hashable, Sendable {
-        let service: String
+        @ExactText var service: String
         let kind: OverrideKind
-        let id: String
+        @ExactText var id: String
     }
 
     /// The prefix of all override keys.
@@ -42,9 +42,9 @@ extension InstanceKeys {
     func overridePlace(of key: String) -> OverridePlace? {
         let parts: [String] = key.utf8.dropFirst(overridesPrefix.utf8.count)
             .split(separator: UInt8(ascii: ":"), maxSplits: 2)
-            .map { String(decoding: PercentDecoding.decode($0), as: UTF8.self) }
+            .map { String(untrusted: PercentDecoding.decode($0)) }
         guard parts.count == 3, let kind = OverrideKind(rawValue: parts[1]),
-            key == overrideKey(kind, service: parts[0], id: parts[2])
+            key.exact == overrideKey(kind, service: parts[0], id: parts[2]).exact
         else { return nil }
         return OverridePlace(service: parts[0], kind: kind, id: parts[2])
     }

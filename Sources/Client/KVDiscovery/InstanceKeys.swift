@@ -1,3 +1,5 @@
+import TextDecoding
+
 /// The layout of service instance keys in the store.
 public struct InstanceKeys: Hashable, Sendable {
     /// The path component under which instances that are out of service are stored.
@@ -31,28 +33,34 @@ public struct InstanceKeys: Hashable, Sendable {
 
     /// The parts of an instance's key.
     package struct Place: Hashable, Sendable {
-        package let service: String
-        package let id: String
+        @ExactText package var service: String
+        @ExactText package var id: String
         package let isInService: Bool
     }
 
     /// Parses a key; nil if it is not an instance's key.
     package func place(of key: String) -> Place? {
-        guard key.hasPrefix(prefix) else { return nil }
-        var rest = key.dropFirst(prefix.count)
-        let isInService = !rest.hasPrefix(Self.outOfService + "/")
-        if !isInService { rest = rest.dropFirst(Self.outOfService.count + 1) }
-        guard let slash = rest.firstIndex(of: "/") else { return nil }
-        let id = rest[rest.index(after: slash)...]
+        guard let path = key.suffix(after: prefix) else { return nil }
+        let outside: String? = path.suffix(after: Self.outOfService + "/")
+        let rest: String.UTF8View = (outside ?? path).utf8
+        guard let slash = rest.firstIndex(of: UInt8(ascii: "/")) else { return nil }
+        let id: Substring.UTF8View = rest[slash...].dropFirst()
         guard slash != rest.startIndex, !id.isEmpty else { return nil }
-        return Place(service: String(rest[..<slash]), id: String(id), isInService: isInService)
+        return Place(
+            service: String(untrusted: rest[..<slash]), id: String(untrusted: id),
+            isInService: outside == nil)
     }
+
+    /// The prefix of the nodes' records. It has no further slash, so readers of instances skip them.
+    package var nodesPrefix: String { prefix + ".node:" }
 
     /// Explains why a string is not a valid service name or instance ID; nil if it is valid.
     public static func fault(inName name: String) -> String? {
         if name.isEmpty { return "it is empty" }
-        if name.contains("/") { return "it contains a slash, which separates the parts of a key" }
-        if name.hasPrefix(".") { return "it begins with a dot" }
+        if name.utf8.contains(UInt8(ascii: "/")) {
+            return "it contains a slash, which separates the parts of a key"
+        }
+        if name.utf8.first == UInt8(ascii: ".") { return "it begins with a dot" }
         if name.unicodeScalars.contains(where: { $0.value < 0x21 || $0.value == 0x7f }) {
             return "it contains a space or a control character"
         }

@@ -1,5 +1,6 @@
 import JSONCoding
 import Settings
+import TextDecoding
 
 /// Parses an instance's value in any of the common formats:
 ///
@@ -13,7 +14,7 @@ package enum InstanceReader {
         package let reason: String
     }
 
-    private static let maxDepth = 16
+    static let maxDepth = 16
 
     /// Parses the value of the key that `place` describes.
     package static func read(
@@ -30,7 +31,7 @@ package enum InstanceReader {
                 throw Fault(reason: "\(error)")
             }
             record.fill(&instance)
-        } else if let address = address(String(decoding: value, as: UTF8.self)) {
+        } else if let address = address(String(untrusted: value)) {
             (instance.host, instance.port) = address
         }
         if instance.host.isEmpty {
@@ -44,7 +45,10 @@ package enum InstanceReader {
         }
         // An instance under the `.critical` prefix is out of service, whatever status its value
         // has.
-        if !place.isInService, instance.status.isInService { instance.status = .critical }
+        if !place.isInService, instance.status.isInService {
+            instance.status = .critical
+            instance.nodeShare?.ownStatus = .critical
+        }
         return instance
     }
 

@@ -21,6 +21,7 @@ package struct InstanceRecord {
     private var enablesTagOverride = false
     private var taggedAddresses: [String: ServiceInstance.TaggedAddress] = [:]
     private var applied: AppliedOverride?
+    private var nodeShare: NodeShare?
 
     /// Encodes an instance as one line of JSON.
     package static func bytes(of instance: ServiceInstance) -> [UInt8] {
@@ -61,6 +62,13 @@ package struct InstanceRecord {
             members.append(("taggedEndpoints", .object(endpoints)))
         }
         if let applied = instance.applied { members.append(("appliedOverride", object(applied))) }
+        if let share = instance.nodeShare {
+            let fields: [(String, JSON)] = [
+                ("checks", .array(share.checkIDs.map(JSON.string))),
+                ("ownStatus", .string(share.ownStatus.rawValue)),
+            ]
+            members.append(("nodeShare", .object(fields)))
+        }
         var out: [UInt8] = []
         JSON.object(members).append(to: &out)
         return out
@@ -114,6 +122,16 @@ package struct InstanceRecord {
         instance.enablesTagOverride = enablesTagOverride
         instance.taggedAddresses = taggedAddresses
         instance.applied = applied
+        instance.nodeShare = nodeShare
+    }
+
+    /// Reads a node's record, whose properties have the same names as an instance's.
+    static func nodeHealth(_ bytes: [UInt8]) -> NodeHealth? {
+        var record = InstanceRecord()
+        guard (try? record.read(bytes, maxDepth: InstanceReader.maxDepth)) != nil else {
+            return nil
+        }
+        return NodeHealth(address: record.nodeAddress, checks: record.checks)
     }
 
     mutating func read(_ bytes: [UInt8], maxDepth: Int) throws(JSONReader.ParseError) {
@@ -121,7 +139,7 @@ package struct InstanceRecord {
         try reader.readObject { (reader, name) throws(JSONReader.ParseError) in
             guard try reader.kind() != .null else { return try reader.skipValue() }
             // Match names case-insensitively, like the Go programs that write most records.
-            switch boundedText(name).lowercased() {
+            switch String(untrusted: name).lowercased() {
             case "host": host = try reader.text()
             case "port": port = try reader.count(upTo: 65_535)
             case "addr", "address": address = try reader.text()
@@ -136,11 +154,12 @@ package struct InstanceRecord {
             case "taggedendpoints":
                 try reader.readObject { (reader, tag) throws(JSONReader.ParseError) in
                     let endpoint = try reader.textsByName()
-                    taggedAddresses[boundedText(tag)] = .init(
+                    taggedAddresses[String(untrusted: tag)] = .init(
                         host: endpoint["host"] ?? "",
                         port: endpoint["port"].flatMap { Int($0) } ?? 0)
                 }
             case "appliedoverride": applied = try reader.appliedOverride()
+            case "nodeshare": nodeShare = try reader.nodeShare()
             case "tags": tags = try reader.texts()
             case "metadata", "meta": metadata = try reader.textsByName()
             case "status": status = try reader.status()
@@ -155,13 +174,10 @@ package struct InstanceRecord {
     }
 }
 
-/// Excess marks must not invalidate a record, because it quotes check output and drain reasons.
-private func boundedText(_ bytes: [UInt8]) -> String {
-    CombiningMarks.truncated(String(decoding: bytes, as: UTF8.self))
-}
-
 extension JSONReader {
-    fileprivate mutating func text() throws(ParseError) -> String { boundedText(try readString()) }
+    fileprivate mutating func text() throws(ParseError) -> String {
+        String(untrusted: try readString())
+    }
 
     /// Reads a string, and tolerates the other types that foreign writers use for the property.
     fileprivate mutating func textOrEmpty() throws(ParseError) -> String {
@@ -196,7 +212,7 @@ extension JSONReader {
         }
         try readObject { (reader, name) throws(ParseError) in
             guard try reader.kind() == .string else { return try reader.skipValue() }
-            texts[boundedText(name)] = try reader.text()
+            texts[String(untrusted: name)] = try reader.text()
         }
         return texts
     }
@@ -213,7 +229,7 @@ extension JSONReader {
     fileprivate mutating func appliedOverride() throws(ParseError) -> AppliedOverride {
         var applied: AppliedOverride = AppliedOverride()
         try readObject { (reader, name) throws(ParseError) in
-            switch boundedText(name) {
+            switch String(untrusted: name) {
             case "drain": applied.override.drainReason = try reader.text()
             case "weight": applied.override.weight = try reader.count(upTo: Int(Int32.max))
             case "registeredStatus": applied.status = try reader.status()
@@ -227,10 +243,22 @@ extension JSONReader {
         return applied
     }
 
+    fileprivate mutating func nodeShare() throws(ParseError) -> NodeShare {
+        var share = NodeShare(checkIDs: [], ownStatus: .critical)
+        try readObject { (reader, name) throws(ParseError) in
+            switch String(untrusted: name) {
+            case "checks": share.checkIDs = try reader.texts()
+            case "ownStatus": share.ownStatus = try reader.status()
+            default: try reader.skipValue()
+            }
+        }
+        return share
+    }
+
     fileprivate mutating func check() throws(ParseError) -> ServiceInstance.Check {
         var check = ServiceInstance.Check(name: "", status: .passing)
         try readObject { (reader, name) throws(ParseError) in
-            switch boundedText(name) {
+            switch String(untrusted: name) {
             case "name": check.name = try reader.text()
             case "status": check.status = try reader.status()
             case "reason": check.reason = try reader.text()

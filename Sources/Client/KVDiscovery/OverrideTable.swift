@@ -1,4 +1,5 @@
 import KVClient
+import TextDecoding
 
 /// The overrides in the store, including those of instances that are not registered.
 package struct OverrideTable: Sendable {
@@ -7,7 +8,7 @@ package struct OverrideTable: Sendable {
 
     private let keys: InstanceKeys
     /// The overrides by service, then by instance ID. No entry is empty.
-    package private(set) var services: [String: [String: InstanceOverride]] = [:]
+    package private(set) var services: [ExactText: [ExactText: InstanceOverride]] = [:]
 
     /// Creates an empty table.
     package init(keys: InstanceKeys) {
@@ -16,10 +17,10 @@ package struct OverrideTable: Sendable {
 
     /// An instance's override; empty if it has none.
     package subscript(service: String, id: String) -> InstanceOverride {
-        get { services[service]?[id] ?? InstanceOverride() }
+        get { services[service.exact]?[id.exact] ?? InstanceOverride() }
         set {
-            services[service, default: [:]][id] = newValue.isEmpty ? nil : newValue
-            if services[service]?.isEmpty == true { services[service] = nil }
+            services[service.exact, default: [:]][id.exact] = newValue.isEmpty ? nil : newValue
+            if services[service.exact]?.isEmpty == true { services[service.exact] = nil }
         }
     }
 
@@ -36,7 +37,7 @@ package struct OverrideTable: Sendable {
     }
 
     private mutating func take(_ pair: Etcd.KeyValue, isDeleted: Bool) {
-        guard let place = keys.overridePlace(of: pair.keyText) else { return }
+        guard let place = keys.overridePlace(of: String(untrusted: pair.key)) else { return }
         try? set(place, to: isDeleted ? nil : Array(pair.value))
     }
 
@@ -47,7 +48,8 @@ package struct OverrideTable: Sendable {
         switch place.kind {
         case .drain:
             self[place.service, place.id].drainReason = value.map {
-                String(decoding: $0.prefix(Self.maxReasonBytes), as: UTF8.self)
+                String(
+                    untrusted: String(decoding: $0.prefix(Self.maxReasonBytes), as: UTF8.self).utf8)
             }
         case .weight:
             let weight: Int? = value.flatMap(Self.weight)

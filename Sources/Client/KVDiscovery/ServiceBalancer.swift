@@ -1,5 +1,6 @@
 import KVClient
 import Synchronization
+import TextDecoding
 
 /// A client-side load balancer that retries a failed request on another instance.
 public final class ServiceBalancer: Sendable {
@@ -76,9 +77,9 @@ public final class ServiceBalancer: Sendable {
     ) async throws -> Value {
         var pause = retries.initialBackoff
         for round in 1... {
-            var tried: Set<String> = []
+            var tried: Set<ExactText> = []
             var lastError: (any Error)?
-            while let instance = pool.withLock({ $0.take(key: key, without: tried) }) {
+            while let instance = pool.withLock({ $0.take(key: key, wasTried: tried.contains) }) {
                 defer { pool.withLock { $0.release(instance.id) } }
                 do {
                     let value = try await body(instance)
@@ -92,7 +93,7 @@ public final class ServiceBalancer: Sendable {
                         throw error
                     }
                     pool.withLock { $0.fail(instance.id) }
-                    tried.insert(instance.id)
+                    tried.insert(instance.id.exact)
                     lastError = error
                 }
             }

@@ -1,18 +1,22 @@
 import HashTreeCollections
 import KVClient
+import TextDecoding
 
 /// The service instances under a prefix, maintained from the updates of `KVClient.follow`.
 ///
-/// It returns effective instances: the overrides under the same prefix are applied.
+/// It returns effective instances: the overrides and the nodes' health under the same prefix are
+/// applied. Names and IDs are compared by their bytes.
 public struct ServiceDirectory: Sendable {
     /// The layout of the instance keys.
     public let keys: InstanceKeys
     /// The instances by service and ID. The collections are persistent, so a change is cheap while
     /// copies of the directory exist.
-    private var services: TreeDictionary<String, TreeDictionary<String, [Record]>> = [:]
+    private var services: TreeDictionary<ExactText, TreeDictionary<ExactText, [Record]>> = [:]
     /// The names of the services, by their name in lower case.
-    private var spellings: TreeDictionary<String, [String]> = [:]
-    private var faultsByKey: TreeDictionary<String, String> = [:]
+    private var spellings: TreeDictionary<ExactText, TreeSet<ExactText>> = [:]
+    private var nodes: TreeDictionary<ExactText, NodeHealth> = [:]
+    private var placesByNode: TreeDictionary<ExactText, TreeSet<InstanceKeys.Place>> = [:]
+    private var faultsByKey: TreeDictionary<ExactText, String> = [:]
     /// The overrides, including those of instances that are not registered.
     package private(set) var overrides: OverrideTable
     private var appliesOverrides: Bool = true
@@ -38,18 +42,20 @@ public struct ServiceDirectory: Sendable {
 
     /// The keys with invalid values, each with its error.
     public var faults: [String: String] {
-        Dictionary(uniqueKeysWithValues: faultsByKey.map { ($0.key, $0.value) })
+        Dictionary(faultsByKey.map { ($0.key.text, $0.value) }, uniquingKeysWith: min)
     }
 
     /// Why a key's value is invalid; nil if it is not.
-    package func fault(of key: String) -> String? { faultsByKey[key] }
+    package func fault(of key: String) -> String? { faultsByKey[key.exact] }
 
     /// The sorted names of the services that have instances, healthy or not.
-    public var names: [String] { services.keys.sorted() }
+    public var names: [String] { services.keys.sorted().map(\.text) }
 
     /// A service's instances in any status, sorted by ID.
     public func instances(of service: String) -> [ServiceInstance] {
-        (services[service] ?? [:]).sorted { $0.key < $1.key }.flatMap { $0.value.map(\.instance) }
+        (services[service.exact] ?? [:]).sorted { $0.key < $1.key }.flatMap {
+            $0.value.map { effective($0.instance) }
+        }
     }
 
     /// The instances of all services whose name equals `name` when case is ignored, as in Consul.
@@ -61,11 +67,18 @@ public struct ServiceDirectory: Sendable {
     }
 
     /// The sorted names that equal `name` when case is ignored.
-    package func names(matching name: String) -> [String] { spellings[name.lowercased()] ?? [] }
+    package func names(matching name: String) -> [String] {
+        spellings[name.lowercased().exact]?.sorted().map(\.text) ?? []
+    }
 
     /// One instance, or two if it has a key both in and out of service.
     package func instances(of service: String, id: String) -> [ServiceInstance] {
-        services[service]?[id]?.map(\.instance) ?? []
+        records(of: service, id: id).map(effective)
+    }
+
+    /// The same instances as they are stored.
+    package func records(of service: String, id: String) -> [ServiceInstance] {
+        services[service.exact]?[id.exact]?.map(\.instance) ?? []
     }
 
     /// Applies an update, and returns the names of the services that changed.
@@ -81,19 +94,19 @@ public struct ServiceDirectory: Sendable {
         _ update: RangeUpdate, changed: (_ old: [ServiceInstance], _ new: [ServiceInstance]) -> Void
     ) {
         let before: ServiceDirectory = self
-        var touched: [String: Set<String>] = [:]
+        var touched: [ExactText: Set<ExactText>] = [:]
         switch update {
         case .state(let pairs, _):
             self = ServiceDirectory(keys: keys, appliesOverrides: appliesOverrides)
-            for pair in pairs { set(pair.keyText, to: Array(pair.value)) }
+            for pair in pairs { set(String(untrusted: pair.key), to: Array(pair.value)) }
             for (name, records) in [before.services, services].joined() {
                 touched[name, default: []].formUnion(records.keys)
             }
         case .changes(let events, _):
             for event in events {
-                let key: String = event.kv.keyText
-                if let (service, id) = identity(of: key) {
-                    touched[service, default: []].insert(id)
+                let key: String = String(untrusted: event.kv.key)
+                for (service, id) in affected(by: key) {
+                    touched[service.exact, default: []].insert(id.exact)
                 }
                 set(key, to: event.type == .put ? Array(event.kv.value) : nil)
             }
@@ -101,7 +114,10 @@ public struct ServiceDirectory: Sendable {
         }
         for (name, ids) in touched {
             for id in ids {
-                let (old, new) = (before.instances(of: name, id: id), instances(of: name, id: id))
+                let (old, new) = (
+                    before.instances(of: name.text, id: id.text),
+                    instances(of: name.text, id: id.text)
+                )
                 if old != new { changed(old, new) }
             }
         }
@@ -113,44 +129,61 @@ public struct ServiceDirectory: Sendable {
         let instance: ServiceInstance
     }
 
-    /// The instance that a record's key or an override's key belongs to.
-    private func identity(of key: String) -> (service: String, id: String)? {
-        keys.place(of: key).map { ($0.service, $0.id) }
-            ?? keys.overridePlace(of: key).map { ($0.service, $0.id) }
+    /// The instances that the key of a record, a node or an override applies to.
+    private func affected(by key: String) -> [(service: String, id: String)] {
+        if let place = keys.place(of: key) { return [(place.service, place.id)] }
+        if let node = key.suffix(after: keys.nodesPrefix) {
+            return placesByNode[node.exact]?.map { ($0.service, $0.id) } ?? []
+        }
+        return keys.overridePlace(of: key).map { [($0.service, $0.id)] } ?? []
     }
 
     /// Stores a key's value; nil deletes it.
     private mutating func set(_ key: String, to value: [UInt8]?) {
-        faultsByKey[key] = nil
+        faultsByKey[key.exact] = nil
         do throws(InstanceReader.Fault) {
             if let place = keys.place(of: key) {
                 var instance: ServiceInstance?
                 defer { store(instance, at: place) }
-                if let value { instance = effective(try InstanceReader.read(place, value: value)) }
+                if let value { instance = try InstanceReader.read(place, value: value) }
+            } else if let node = key.suffix(after: keys.nodesPrefix) {
+                nodes[node.exact] = value.flatMap(InstanceRecord.nodeHealth)
             } else if keys.isOverride(key) {
                 try setOverride(key, to: value)
             }
         } catch {
-            faultsByKey[key] = error.reason
+            faultsByKey[key.exact] = error.reason
         }
     }
 
     private mutating func store(_ instance: ServiceInstance?, at place: InstanceKeys.Place) {
-        let name: String = place.service
-        var service: TreeDictionary<String, [Record]> = services.removeValue(forKey: name) ?? [:]
+        let name: ExactText = place.service.exact
+        var service: TreeDictionary<ExactText, [Record]> = services.removeValue(forKey: name) ?? [:]
         let wasEmpty: Bool = service.isEmpty
-        var records: [Record] = service[place.id] ?? []
-        records.removeAll { $0.isInService == place.isInService }
+        var records: [Record] = service[place.id.exact] ?? []
+        if let index = records.firstIndex(where: { $0.isInService == place.isInService }) {
+            let node: ExactText = records.remove(at: index).instance.node.exact
+            placesByNode[node]?.remove(place)
+            if placesByNode[node]?.isEmpty == true { placesByNode[node] = nil }
+        }
         if let instance {
+            if !instance.node.isEmpty {
+                placesByNode[instance.node.exact, default: []].insert(place)
+            }
             records.insert(
                 Record(isInService: place.isInService, instance: instance),
                 at: place.isInService ? 0 : records.count)
         }
-        service[place.id] = records.isEmpty ? nil : records
+        service[place.id.exact] = records.isEmpty ? nil : records
         if !service.isEmpty { services[name] = service }
         guard service.isEmpty != wasEmpty else { return }
-        let names: [String] = Set(names(matching: name)).symmetricDifference([name]).sorted()
-        spellings[name.lowercased()] = names.isEmpty ? nil : names
+        let lower: ExactText = name.text.lowercased().exact
+        if wasEmpty {
+            spellings[lower, default: []].insert(name)
+        } else {
+            spellings[lower]?.remove(name)
+        }
+        if spellings[lower]?.isEmpty == true { spellings[lower] = nil }
     }
 
     private mutating func setOverride(
@@ -161,18 +194,18 @@ public struct ServiceDirectory: Sendable {
             throw InstanceReader.Fault(
                 reason: "the key does not end in SERVICE:drain:ID or SERVICE:weight:ID; delete it")
         }
-        defer {
-            for record in services[place.service]?[place.id] ?? [] {
-                store(
-                    effective(record.instance),
-                    at: .init(service: place.service, id: place.id, isInService: record.isInService)
-                )
-            }
-        }
         try overrides.set(place, to: value)
     }
 
     private func effective(_ instance: ServiceInstance) -> ServiceInstance {
-        appliesOverrides ? instance.applying(overrides[instance.service, instance.id]) : instance
+        guard appliesOverrides else { return instance }
+        var instance: ServiceInstance = instance.withoutOverride
+        // With another address, the instance's writer is not the one that maintains the node.
+        if !instance.node.isEmpty, let node = nodes[instance.node.exact],
+            node.address == instance.nodeAddress
+        {
+            instance = instance.applying(nodeChecks: node.checks)
+        }
+        return instance.applying(overrides[instance.service, instance.id])
     }
 }

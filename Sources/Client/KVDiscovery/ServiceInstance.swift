@@ -12,6 +12,7 @@
 
 import IPAddresses
 import KVClient
+import TextDecoding
 
 /// One registered instance of a service.
 public struct ServiceInstance: Hashable, Sendable {
@@ -101,6 +102,21 @@ public struct ServiceInstance: Hashable, Sendable {
     public var taggedAddresses: [String: TaggedAddress] = [:]
     /// The override in effect and the values that it replaced.
     var applied: AppliedOverride?
+    /// Nil if no check is marked as a copy of the node's.
+    package var nodeShare: NodeShare?
+
+    /// Compares all properties. Names and tags are equal only if their bytes are, like keys.
+    public static func == (left: ServiceInstance, right: ServiceInstance) -> Bool {
+        func same<Value: Equatable>(_ value: (ServiceInstance) -> Value) -> Bool {
+            value(left) == value(right)
+        }
+        return same(\.id.exact) && same(\.service.exact) && same(\.host.exact) && same(\.node.exact)
+            && same(\.localID.exact) && same(\.port) && same(\.status) && same(\.weight)
+            && same(\.warningWeight) && same(\.metadata) && same(\.zone) && same(\.checks)
+            && same(\.nodeAddress) && same(\.usesNodeAddress) && same(\.enablesTagOverride)
+            && same(\.taggedAddresses) && same(\.applied) && same(\.nodeShare)
+            && left.tags.elementsEqual(right.tags) { $0.exact == $1.exact }
+    }
 
     /// An additional endpoint of an instance.
     public struct TaggedAddress: Hashable, Sendable {

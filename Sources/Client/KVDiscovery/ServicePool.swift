@@ -1,4 +1,5 @@
 import KVClient
+import TextDecoding
 
 #if canImport(Glibc)
     import Glibc
@@ -61,9 +62,10 @@ public struct ServicePool: Sendable {
     /// Replaces the instances. Unchanged instances keep their connection count and circuit breaker.
     public mutating func update(_ instances: [ServiceInstance]) {
         let before = Dictionary(
-            members.map { ($0.instance.id, $0) }, uniquingKeysWith: { first, _ in first })
+            members.map { ($0.instance.id.exact, $0) }, uniquingKeysWith: { first, _ in first })
         members = instances.filter(\.status.isInService).map { instance in
-            guard var member = before[instance.id], member.instance.address == instance.address
+            guard var member = before[instance.id.exact],
+                member.instance.address == instance.address
             else { return Member(instance: instance, breaker: CircuitBreaker(limits)) }
             member.instance = instance
             return member
@@ -75,7 +77,9 @@ public struct ServicePool: Sendable {
 
     /// An instance's connection count and circuit breaker state.
     public func condition(of id: String) -> (connections: Int, breaker: CircuitBreaker.State)? {
-        members.first { $0.instance.id == id }.map { ($0.connections, $0.breaker.state) }
+        members.first { $0.instance.id.exact == id.exact }.map {
+            ($0.connections, $0.breaker.state)
+        }
     }
 
     // MARK: - Selection
@@ -93,7 +97,14 @@ public struct ServicePool: Sendable {
     public mutating func take(
         key: String = "", without tried: Set<String> = [], at now: ContinuousClock.Instant = .now
     ) -> ServiceInstance? {
-        var candidates = members.indices.filter { !tried.contains(members[$0].instance.id) }
+        take(key: key, at: now) { tried.contains($0.text) }
+    }
+
+    /// Like `take(key:without:at:)`, whose set of strings cannot tell all IDs apart.
+    package mutating func take(
+        key: String, at now: ContinuousClock.Instant = .now, wasTried: (ExactText) -> Bool
+    ) -> ServiceInstance? {
+        var candidates = members.indices.filter { !wasTried(members[$0].instance.id.exact) }
         let preference: ZonePreference? = zonePreference
         // The zone comes last: a working remote instance is better than a failing local one.
         for isWanted in [
@@ -167,7 +178,9 @@ public struct ServicePool: Sendable {
     }
 
     private mutating func change(_ id: String, _ change: (inout Member) -> Void) {
-        guard let index = members.firstIndex(where: { $0.instance.id == id }) else { return }
+        guard let index = members.firstIndex(where: { $0.instance.id.exact == id.exact }) else {
+            return
+        }
         change(&members[index])
     }
 }

@@ -2,6 +2,7 @@ import ClientCommand
 import FoundationEssentials
 import KVClient
 import KVDiscovery
+import TextDecoding
 
 /// Sets or removes an override of the instance that a command line names.
 struct OverrideChange {
@@ -36,11 +37,11 @@ struct OverrideChange {
     var service: String { before.name }
 
     /// The instance before the change; nil if it is not registered.
-    var instance: ServiceInstance? { before.instances.first { $0.id == id } }
+    var instance: ServiceInstance? { before.instances.first { $0.id.exact == id.exact } }
 
     /// The override before the change.
     var override: InstanceOverride {
-        instance?.override ?? before.unregistered.first { $0.id == id }?.override
+        instance?.override ?? before.unregistered.first { $0.id.exact == id.exact }?.override
             ?? InstanceOverride()
     }
 

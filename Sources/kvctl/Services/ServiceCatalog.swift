@@ -2,6 +2,7 @@ import ClientCommand
 import FoundationEssentials
 import KVClient
 import KVDiscovery
+import TextDecoding
 
 /// The services and overrides in the store at one revision.
 struct ServiceCatalog {
@@ -35,7 +36,8 @@ struct ServiceCatalog {
     }
 
     private var names: [String] {
-        Set(directory.names).union(directory.overrides.services.keys).sorted()
+        Set(directory.names.map(\.exact)).union(directory.overrides.services.keys).sorted().map(
+            \.text)
     }
 
     /// All services, by name.
@@ -44,17 +46,18 @@ struct ServiceCatalog {
     /// The service with exactly this name, which may be empty.
     func service(exactly name: String) -> Service {
         let instances: [ServiceInstance] = directory.instances(of: name)
-        let ids: Set<String> = Set(instances.map(\.id))
-        let unregistered = (directory.overrides.services[name] ?? [:])
+        let ids: Set<ExactText> = Set(instances.map(\.id.exact))
+        let unregistered = (directory.overrides.services[name.exact] ?? [:])
             .filter { !ids.contains($0.key) }.sorted { $0.key < $1.key }
         return Service(
-            name: name, instances: instances, unregistered: unregistered.map { ($0.key, $0.value) })
+            name: name, instances: instances,
+            unregistered: unregistered.map { ($0.key.text, $0.value) })
     }
 
     /// The service with this name. Case is ignored, as in DNS, if that is unambiguous.
     func service(named name: String) throws(CommandFailure) -> Service {
         let matches: [String] = names.filter { $0.lowercased() == name.lowercased() }
-        if matches.contains(name) { return service(exactly: name) }
+        if matches.map(\.exact).contains(name.exact) { return service(exactly: name) }
         guard matches.count == 1 else {
             throw CommandFailure(
                 "there is no service \"\(name)\" under \(options.keys.prefix); list the services "
@@ -65,12 +68,12 @@ struct ServiceCatalog {
 
     /// The ID in the store of the instance that `id` names, which may be its Consul service ID.
     func storedID(_ id: String, in service: Service) throws(CommandFailure) -> String {
-        if service.instances.contains(where: { $0.id == id })
-            || service.unregistered.contains(where: { $0.id == id })
+        if service.instances.contains(where: { $0.id.exact == id.exact })
+            || service.unregistered.contains(where: { $0.id.exact == id.exact })
         {
             return id
         }
-        let matches: [String] = service.instances.filter { $0.localID == id }.map(\.id)
+        let matches: [String] = service.instances.filter { $0.localID.exact == id.exact }.map(\.id)
         guard matches.count == 1 else {
             let cause: String =
                 matches.isEmpty

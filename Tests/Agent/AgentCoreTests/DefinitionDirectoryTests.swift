@@ -1,5 +1,6 @@
 import Foundation
 import Testing
+import TextDecoding
 
 @testable import AgentCore
 
@@ -79,7 +80,7 @@ import Testing
     @Test("the definition cache is private and stores arbitrary bytes")
     func cache() throws {
         try write(["other": ""])
-        let contents: [String: [UInt8]] = ["/agents/a b": [0, 10, 255], "empty": []]
+        let contents: [ExactText: [UInt8]] = ["/agents/a b": [0, 10, 255], "empty": []]
         try DefinitionCache(path: "\(root)/cache").write(contents)
         #expect(DefinitionCache(path: "\(root)/cache").read() == contents)
         let attributes = try FileManager.default.attributesOfItem(atPath: "\(root)/cache")

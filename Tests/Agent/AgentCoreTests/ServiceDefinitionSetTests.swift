@@ -3,6 +3,7 @@ import KVDiscovery
 import Logging
 import NIOPosix
 import Testing
+import TextDecoding
 
 @testable import AgentCore
 
@@ -16,8 +17,8 @@ import Testing
         }
     }
 
-    private func contents(_ files: [String: String]) -> [String: DirectoryWatcher.Contents] {
-        files.mapValues { .success(Array($0.utf8)) }
+    private func contents(_ files: [String: String]) -> [ExactText: DirectoryWatcher.Contents] {
+        files.reduce(into: [:]) { $0[$1.key.exact] = .success(Array($1.value.utf8)) }
     }
 
     private func read(_ files: [String: String]) -> ParsedFile<ServiceDefinition> {

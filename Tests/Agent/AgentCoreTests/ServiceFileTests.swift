@@ -1,6 +1,7 @@
 import Foundation
 import KVDiscovery
 import Testing
+import TextDecoding
 
 @testable import AgentCore
 
@@ -147,7 +148,9 @@ import Testing
         catalog.replace([:], under: "/agents/")
         catalog.replace([:], under: "/etc/")
         #expect(catalog.content.items.isEmpty && catalog.content.errors.isEmpty)
-        let twice = ["/etc/a.yaml": content("name: web"), "/etc/b.yaml": content("name: web")]
+        let twice = [
+            "/etc/a.yaml".exact: content("name: web"), "/etc/b.yaml": content("name: web"),
+        ]
         catalog.replace(twice, under: "/etc/")
         #expect(
             catalog.content.errors.first?.cause.contains("already defined in /etc/a.yaml") == true)
@@ -163,7 +166,7 @@ import Testing
         #expect(catalog.isComplete)
         catalog.replace(["/etc/a.yaml": content("name: [")], under: "/etc/")
         #expect(catalog.isComplete)
-        let broken = ["/etc/a.yaml": content("name: web"), "/etc/b.yaml": content("name: [")]
+        let broken = ["/etc/a.yaml".exact: content("name: web"), "/etc/b.yaml": content("name: [")]
         catalog.replace(broken, under: "/etc/")
         #expect(!catalog.isComplete)
         catalog.replace(["/etc/a.yaml": content("name: web")], under: "/etc/")
@@ -179,12 +182,12 @@ import Testing
         try FileManager.default.createDirectory(
             atPath: directory, withIntermediateDirectories: false)
         try Data("name: web".utf8).write(to: URL(filePath: "\(directory)/a.yaml"))
-        #expect(await files.next()?.keys.sorted() == ["\(directory)/a.yaml"])
+        #expect(await files.next()?.keys.sorted().map(\.text) == ["\(directory)/a.yaml"])
         try FileManager.default.removeItem(atPath: directory)
         try Data("no folder".utf8).write(to: URL(filePath: directory))
         let found = try #require(await files.next())
-        #expect(found.keys.sorted() == ["\(directory)/", "\(directory)/a.yaml"])
-        guard case .failure(let fault) = found["\(directory)/"] else {
+        #expect(found.keys.sorted().map(\.text) == ["\(directory)/", "\(directory)/a.yaml"])
+        guard case .failure(let fault) = found["\(directory)/".exact] else {
             Issue.record("the directory has no error")
             return
         }

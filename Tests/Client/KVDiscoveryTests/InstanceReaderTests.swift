@@ -76,10 +76,14 @@ import Testing
         #expect(instance.service == "web" && instance.status == .critical)
     }
 
-    @Test("excess combining marks are dropped, and the instance stays", arguments: [100, 101, 900])
+    @Test(
+        "long runs of combining marks are interrupted, and the instance stays",
+        arguments: [100, 101, 900])
     func boundsCombiningMarks(count: Int) throws {
-        func instance(marks: Int) -> ServiceInstance {
-            let run = String(repeating: "\u{301}", count: marks)
+        func instance(separator: String) -> ServiceInstance {
+            let run: String = stride(from: count, to: 0, by: -100).map {
+                String(repeating: "\u{301}", count: min($0, 100))
+            }.joined(separator: separator)
             let text = "a\(run)b\(run)c"
             var instance = full()
             instance.tags = [text]
@@ -87,12 +91,14 @@ import Testing
             instance.checks[0].reason = text
             return instance.applying(InstanceOverride(drainReason: text))
         }
-        let bytes = InstanceRecord.bytes(of: instance(marks: count))
+        let bytes = InstanceRecord.bytes(of: instance(separator: ""))
         let escaped = Array(
             bytes.split(separator: "\u{301}".utf8, omittingEmptySubsequences: false).joined(
                 separator: #"\u0301"#.utf8))
         for record in [bytes, escaped] {
-            #expect(try read(String(decoding: record, as: UTF8.self)) == instance(marks: 100))
+            #expect(
+                try read(String(decoding: record, as: UTF8.self)) == instance(separator: "\u{fffd}")
+            )
         }
         let unknownName = "e" + String(repeating: #"\u0301"#, count: count)
         #expect(try read(#"{"host":"a","port":1,"\#(unknownName)":1}"#).host == "a")

@@ -19,6 +19,70 @@ import Testing
         return event
     }
 
+    @Test("keys with different bytes are different instances, with overrides of their own")
+    func bytes() {
+        let marks = String(repeating: "\u{301}\u{316}", count: 30_000)
+        var pairs: [Etcd.KeyValue] = ["caf\u{e9}", "cafe\u{301}", marks, marks + "\u{301}", "", ""]
+            .enumerated().map { pair("/services/web/" + $1, "h:\($0 + 1)") }
+        pairs[4].key.append(0xfe)
+        pairs[5].key.append(0xff)
+        var directory = ServiceDirectory()
+        _ = directory.take(
+            .state(pairs + [pair("/services/a/\u{e9}"), pair("/services/a/e\u{301}")], revision: 1))
+        #expect(!directory.faults.isEmpty)
+        for (index, instance) in directory.instances(of: "web").enumerated() {
+            #expect(directory.instances(of: "web").count(where: \.status.isInService) == 6 - index)
+            let key: String = directory.keys.overrideKey(.drain, service: "web", id: instance.id)
+            #expect(directory.take(.changes([event(key, "")], revision: 2)) == ["web"])
+        }
+        _ = directory.take(.changes([event("/services/web/caf\u{e9}", nil)], revision: 3))
+        #expect(directory.instances(of: "web").map(\.port).sorted() == [2, 3, 4, 5, 6])
+    }
+
+    private func node(_ status: String?, at address: String = "h") -> Etcd.Event {
+        let check: String? =
+            status == "maintenance"
+            ? #"{"id":"_node_maintenance","kind":"maintenance","status":"critical"}"#
+            : status.map { #"{"id":"disk","status":"\#($0)"}"# }
+        return event(
+            "/services/.node:n", #"{"nodeAddress":"\#(address)","checks":[\#(check ?? "")]}"#)
+    }
+
+    @Test(
+        "a node's record decides its health, whatever an instance's copy says",
+        arguments: ServiceInstance.Status.allCases, ServiceInstance.Status.allCases)
+    func nodeHealth(own: ServiceInstance.Status, copied: ServiceInstance.Status) throws {
+        var instance = ServiceInstance(service: "web", id: "1", host: "h", port: 1)
+        (instance.node, instance.nodeAddress, instance.status) = ("n", "h", own)
+        let health: NodeHealth = try #require(
+            InstanceRecord.nodeHealth(Array(node(copied.rawValue).kv.value)))
+        instance = instance.applying(nodeChecks: health.checks)
+        var directory = ServiceDirectory()
+        let value = String(decoding: InstanceRecord.bytes(of: instance), as: UTF8.self)
+        _ = directory.take(
+            .state(
+                [pair(directory.keys.key(of: instance), value), node(nil, at: "other").kv],
+                revision: 1))
+        #expect(directory.instances(of: "web").map(\.status) == [max(own, copied)])
+        for status: ServiceInstance.Status? in [nil, .maintenance, .warning, .critical, .passing] {
+            #expect(directory.take(.changes([node(status?.rawValue)], revision: 2)) == ["web"])
+            #expect(directory.instances(of: "web").map(\.status) == [max(own, status ?? .passing)])
+            #expect(directory.instances(of: "web").map(\.checks.count) == [status == nil ? 0 : 1])
+        }
+    }
+
+    @Test("an earlier release's unmarked copy counts unless the node's record has that check")
+    func unmarkedCopy() {
+        let value: String =
+            #"{"Addr":"h:1","node":"n","nodeAddress":"h","status":"critical","checks":[{"id":"disk","status":"critical"}]}"#
+        var directory = ServiceDirectory()
+        _ = directory.take(
+            .state([pair("/services/.critical/web/1", value), node(nil).kv], revision: 1))
+        #expect(directory.instances(of: "web").map(\.status) == [.critical])
+        _ = directory.take(.changes([node("passing")], revision: 2))
+        #expect(directory.instances(of: "web").map(\.status) == [.passing])
+    }
+
     @Test("applying an update returns the services that changed")
     func changes() {
         var directory = ServiceDirectory()

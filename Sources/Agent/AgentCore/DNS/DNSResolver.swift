@@ -1,5 +1,6 @@
 import KVClient
 import Logging
+import TextDecoding
 
 /// Resolves DNS queries from the stored records and the service directory.
 actor DNSResolver {
@@ -34,10 +35,12 @@ actor DNSResolver {
             case .state(let pairs, _):
                 awaitsRecords = false
                 records.removeAll()
-                for pair in pairs { records.set(pair.keyText, Array(pair.value)) }
+                for pair in pairs { records.set(String(untrusted: pair.key), Array(pair.value)) }
             case .changes(let events, _):
                 for event in events {
-                    records.set(event.kv.keyText, event.type == .put ? Array(event.kv.value) : nil)
+                    records.set(
+                        String(untrusted: event.kv.key),
+                        event.type == .put ? Array(event.kv.value) : nil)
                 }
             case .interrupted(let error):
                 // An agent without permission for the records serves none.

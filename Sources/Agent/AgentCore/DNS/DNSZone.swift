@@ -1,6 +1,7 @@
 import HashTreeCollections
 import IPAddresses
 import KVDiscovery
+import TextDecoding
 
 /// Resolves services and nodes under the names that Consul uses:
 ///
@@ -118,9 +119,9 @@ package struct DNSZone: Sendable {
             return answer
         }
         let isParent: Bool = catalog.directory.names(matching: name).contains { service in
-            catalog.names[.tags(service: service)].lazy.map { $0.lowercased() }.contains {
+            catalog.names[.tags(service: service.exact)].lazy.map { $0.lowercased() }.contains {
                 $0.hasSuffix("." + tag)
-                    && catalog.names.contains(service, under: .servicesBelow("", tag: $0))
+                    && catalog.names.contains(service, under: .servicesBelow("", tag: $0.exact))
             }
         }
         return isParent ? DNSResponse() : nil
@@ -139,7 +140,8 @@ package struct DNSZone: Sendable {
         }
         // A service whose own name begins with an underscore takes precedence.
         guard !name.isEmpty || catalog.directory.names(matching: last).isEmpty else { return nil }
-        return catalog.names.contains(.servicesBelow(name, tag: tag)) ? DNSResponse() : nil
+        return catalog.names.contains(.servicesBelow(name.exact, tag: tag?.exact))
+            ? DNSResponse() : nil
     }
 
     private func resolve(
@@ -147,7 +149,7 @@ package struct DNSZone: Sendable {
     ) -> DNSResponse? {
         // The preferred instances, then the others.
         let groups: [InstanceCatalog.Selection] = [true, false]
-            .map { .init(service: service.lowercased(), tag: tag, isPreferred: $0) }
+            .map { .init(service: service.lowercased().exact, tag: tag?.exact, isPreferred: $0) }
             .filter(catalog.targets.contains)
         guard !groups.isEmpty else { return nil }
         let limit: Int = maxResponseBytes / Self.minRecordBytes
@@ -201,8 +203,8 @@ package struct DNSZone: Sendable {
         _ name: String, _ kind: DNSRequest.Kind?, _ catalog: InstanceCatalog
     ) -> DNSResponse? {
         if name == machine.node.lowercased() { return resolve(hosts: [machine.address], kind) }
-        let nodes: [String] = catalog.names[.spellings(node: name)]
-        let recorded: [String] = nodes.compactMap { catalog.records[$0]?.address }
+        let nodes: [String] = catalog.names[.spellings(node: name.exact)]
+        let recorded: [String] = nodes.compactMap { catalog.records[$0.exact]?.address }
             .filter { !$0.isEmpty }
         guard recorded.isEmpty else { return resolve(hosts: recorded, kind) }
         let instances: [ServiceInstance] = nodes.flatMap(catalog.instances).filter {
@@ -215,7 +217,7 @@ package struct DNSZone: Sendable {
         }
         let isParent: Bool =
             machine.node.lowercased().hasSuffix("." + name)
-            || catalog.names.contains(.nodesBelow(name))
+            || catalog.names.contains(.nodesBelow(name.exact))
         return isParent ? DNSResponse() : nil
     }
 

@@ -1,4 +1,5 @@
 import JSONCoding
+import TextDecoding
 
 /// A record in the SkyDNS format, which CoreDNS and external-dns also use: a JSON object under a
 /// key that has the name's labels in reverse order, such as `/skydns/com/example/web/1`.
@@ -25,16 +26,16 @@ struct StoredRecord: Hashable, Sendable {
             try reader.readObject { (reader, name) throws(JSONReader.ParseError) in
                 // Go, in which these records are usually written and read, ignores null and case.
                 guard try !reader.skipNull() else { return }
-                switch String(decoding: name, as: UTF8.self).lowercased() {
+                switch String(untrusted: name).lowercased() {
                 case "mail": isMail = try reader.readBool()
-                case "host": host = String(decoding: try reader.readString(), as: UTF8.self)
+                case "host": host = String(untrusted: try reader.readString())
                 case "port": port = try Self.number(&reader)
                 case "priority": priority = try Self.number(&reader)
                 case "weight": weight = try Self.number(&reader)
                 case "ttl": seconds = try Self.number(&reader)
-                case "text": text = String(decoding: try reader.readString(), as: UTF8.self)
+                case "text": text = String(untrusted: try reader.readString())
                 case "targetstrip": strippedLabels = try Self.number(&reader)
-                case "group": group = String(decoding: try reader.readString(), as: UTF8.self)
+                case "group": group = String(untrusted: try reader.readString())
                 default: try reader.skipValue()
                 }
             }

@@ -1,35 +1,37 @@
 import IPAddresses
+import TextDecoding
 
 /// Resolves the names that have SkyDNS records in the store.
 package struct StoredRecords: Sendable {
     /// A name in the tree of keys.
     private struct Node: Sendable {
         /// The node's records by key, because several keys may differ only in case.
-        var records: [String: StoredRecord] = [:]
-        var children: [String: Node] = [:]
+        var records: [ExactText: StoredRecord] = [:]
+        var children: [ExactText: Node] = [:]
 
         var isEmpty: Bool { records.isEmpty && children.isEmpty }
 
         mutating func set(_ record: StoredRecord?, key: String, at path: ArraySlice<String>) {
-            guard let label = path.first else { return records[key] = record }
-            children[label, default: Node()].set(record, key: key, at: path.dropFirst())
-            if children[label]?.isEmpty == true { children[label] = nil }
+            guard let label = path.first else { return records[key.exact] = record }
+            children[label.exact, default: Node()].set(record, key: key, at: path.dropFirst())
+            if children[label.exact]?.isEmpty == true { children[label.exact] = nil }
         }
 
         /// The nodes at a path, in which `*` and `any` match every label.
         func find(_ path: ArraySlice<String>, name: [String]) -> [(name: [String], node: Node)] {
             guard let label = path.first else { return [(name, self)] }
             guard label == "*" || label == "any" else {
-                return children[label]?.find(path.dropFirst(), name: [label] + name) ?? []
+                return children[label.exact]?.find(path.dropFirst(), name: [label] + name) ?? []
             }
-            return children.flatMap { $1.find(path.dropFirst(), name: [$0] + name) }
+            return children.flatMap { $1.find(path.dropFirst(), name: [$0.text] + name) }
         }
 
         func entries(name: [String]) -> [Entry] { records.values.map { (name, $0) } }
 
         func descendants(name: [String]) -> [Entry] {
             children.flatMap { label, child in
-                child.entries(name: [label] + name) + child.descendants(name: [label] + name)
+                child.entries(name: [label.text] + name)
+                    + child.descendants(name: [label.text] + name)
             }
         }
     }
@@ -50,9 +52,10 @@ package struct StoredRecords: Sendable {
 
     /// Stores the value of a key; nil deletes it.
     package mutating func set(_ key: String, _ value: [UInt8]?) {
-        guard key.hasPrefix(prefix) else { return }
-        let path: [String] = key.dropFirst(prefix.count).lowercased().split(separator: "/")
-            .map(String.init)
+        guard let name = key.suffix(after: prefix) else { return }
+        let path: [String] = name.lowercased().utf8.split(separator: UInt8(ascii: "/")).map {
+            String(untrusted: $0)
+        }
         guard path.count <= Self.maxLabels else { return }
         root.set(value.flatMap(StoredRecord.init), key: key, at: path[...])
     }

@@ -1,6 +1,7 @@
 import FileAccess
 import FoundationEssentials
 import KVDiscovery
+import TextDecoding
 
 /// The files from which an agent serves instances when it starts during an outage.
 struct CatalogCache: Sendable {
@@ -22,8 +23,10 @@ struct CatalogCache: Sendable {
         func text(_ path: String) -> String {
             String(decoding: (try? FileBytes.read(path, maxBytes: 32)) ?? [], as: UTF8.self)
         }
-        var nodes: [String: NodeRecord] = [:]
-        for (name, payload) in nodesFile.read() ?? [] { nodes[name] = NodeRecord(payload) }
+        var nodes: [ExactText: NodeRecord] = [:]
+        for (name, payload) in nodesFile.read() ?? [] {
+            nodes[String(untrusted: name.utf8).exact] = NodeRecord(payload)
+        }
         let attributes = try? FileManager.default.attributesOfItem(atPath: instancesPath)
         let written: Date = attributes?[.modificationDate] as? Date ?? Date()
         known.load(
@@ -38,7 +41,9 @@ struct CatalogCache: Sendable {
         let services: ServiceDirectory = known.directory
         let cache: InstanceCache = InstanceCache(path: instancesPath, keys: services.keys)
         let instances = cache.records(services.names.flatMap { services.instances(of: $0) })
-        let nodes: [LocalCacheFile.Record] = known.catalog.records.map { ($0.key, $0.value.bytes) }
+        let nodes: [LocalCacheFile.Record] = known.catalog.records.map {
+            ($0.key.text, $0.value.bytes)
+        }
         if (try? cache.file.write(instances)) != nil {
             try? nodesFile.write(nodes)
             let cluster: String = known.clusterID.map { String($0, radix: 16) } ?? ""

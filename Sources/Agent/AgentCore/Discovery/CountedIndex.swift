@@ -1,4 +1,5 @@
 import HashTreeCollections
+import TextDecoding
 
 /// Maps each term to a set of values. A value stays until it is removed as often as it was added.
 struct CountedIndex<Term: Hashable & Sendable, Value: Hashable & Sendable>: Sendable {
@@ -32,5 +33,24 @@ struct CountedIndex<Term: Hashable & Sendable, Value: Hashable & Sendable>: Send
             offsets.insert(last)
         }
         return offsets.map { values[values.index(values.startIndex, offsetBy: $0)].key }
+    }
+}
+
+/// A counted index of names, which it tells apart by their bytes.
+struct NameIndex<Term: Hashable & Sendable>: Sendable {
+    private var index: CountedIndex<Term, ExactText> = CountedIndex()
+
+    /// The names in order.
+    subscript(term: Term) -> [String] { index[term].sorted().map(\.text) }
+
+    func contains(_ term: Term) -> Bool { index.contains(term) }
+
+    func contains(_ name: String, under term: Term) -> Bool {
+        index.contains(name.exact, under: term)
+    }
+
+    @discardableResult
+    mutating func count(_ name: String, under term: Term, _ delta: Int32) -> Bool {
+        index.count(name.exact, under: term, delta)
     }
 }

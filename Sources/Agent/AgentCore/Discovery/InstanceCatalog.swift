@@ -2,6 +2,7 @@ import HashTreeCollections
 import IPAddresses
 import KVClient
 import KVDiscovery
+import TextDecoding
 
 /// All instances and nodes, with the indexes that DNS, templates and Consul's API read.
 ///
@@ -10,8 +11,8 @@ import KVDiscovery
 package struct InstanceCatalog: Sendable {
     /// A part of the catalog that a reader can depend on. Names are in lower case.
     enum Topic: Hashable, Sendable {
-        case service(String)
-        case node(String)
+        case service(ExactText)
+        case node(ExactText)
         /// The names and tags of all services.
         case services
         /// All nodes, regardless of their health.
@@ -26,19 +27,19 @@ package struct InstanceCatalog: Sendable {
     /// What `names` can list.
     enum Term: Hashable, Sendable {
         case services
-        case tags(service: String)
+        case tags(service: ExactText)
         case nodes
         /// The nodes that have this name in lower case.
-        case spellings(node: String)
+        case spellings(node: ExactText)
         /// Each is `SERVICE/ID`.
-        case instances(node: String)
+        case instances(node: ExactText)
         case nodesIn(ServiceInstance.Status)
         case nodesAt([UInt8])
         case servicesAt([UInt8])
         /// The nodes whose names in lower case end in these labels.
-        case nodesBelow(String)
+        case nodesBelow(ExactText)
         /// Likewise the services that have an instance in service. All are below the empty name.
-        case servicesBelow(String, tag: String?)
+        case servicesBelow(ExactText, tag: ExactText?)
     }
 
     /// Selects instances that are in service. Names are in lower case.
@@ -46,8 +47,8 @@ package struct InstanceCatalog: Sendable {
         /// All but `servers` have each host once, without its ports.
         enum Kind: Sendable { case servers, ipv4, ipv6, hostNames }
 
-        let service: String
-        let tag: String?
+        let service: ExactText
+        let tag: ExactText?
         var kind: Kind = .servers
         /// Whether the instances are those of the preferred zone, or the others.
         var isPreferred: Bool = false
@@ -60,8 +61,8 @@ package struct InstanceCatalog: Sendable {
     }
 
     private(set) var directory: ServiceDirectory
-    private(set) var records: TreeDictionary<String, NodeRecord> = [:]
-    private(set) var names: CountedIndex<Term, String> = CountedIndex()
+    private(set) var records: TreeDictionary<ExactText, NodeRecord> = [:]
+    private(set) var names = NameIndex<Term>()
     private(set) var targets: CountedIndex<Selection, Target> = CountedIndex()
     let preference: ZonePreference?
     private var changed: Set<Topic> = []
@@ -81,18 +82,19 @@ package struct InstanceCatalog: Sendable {
 
     /// The instances of the node with exactly this name, ordered by their ID on it.
     func instances(onNode name: String) -> [ServiceInstance] {
-        names[.instances(node: name)].flatMap { path -> [ServiceInstance] in
-            let service: Substring = path.prefix { $0 != "/" }
+        names[.instances(node: name.exact)].flatMap { path -> [ServiceInstance] in
+            let service: Substring.UTF8View = path.utf8.prefix { $0 != UInt8(ascii: "/") }
             return directory.instances(
-                of: String(service), id: String(path[service.endIndex...].dropFirst()))
+                of: String(untrusted: service),
+                id: String(untrusted: path.utf8[service.endIndex...].dropFirst()))
         }
-        .filter { $0.nodeName == name }
+        .filter { $0.nodeName.exact == name.exact }
         .sorted { ($0.consulID, $0.service) < ($1.consulID, $1.service) }
     }
 
     /// A node's record, or else what its instances say about it.
     func record(ofNode name: String) -> NodeRecord? {
-        if let record = records[name] { return record }
+        if let record = records[name.exact] { return record }
         // Only some writers record the node's own address.
         let instances: [ServiceInstance] = instances(onNode: name)
         return (instances.first { !$0.nodeAddress.isEmpty } ?? instances.first).map {
@@ -116,37 +118,37 @@ package struct InstanceCatalog: Sendable {
     }
 
     mutating func setRecord(_ new: NodeRecord?, ofNode name: String) {
-        let old: NodeRecord? = records[name]
+        let old: NodeRecord? = records[name.exact]
         guard old != new else { return }
-        records[name] = new
+        records[name.exact] = new
         if let new { count(node: name, new, isInDNS: true, 1) }
         touch(node: name)
         if let old { count(node: name, old, isInDNS: true, -1) }
-        // A change of health reaches a service through its instances' copies of the checks.
+        // A change of health reaches a service through the directory, which applies it.
         guard old?.withoutHealth != new?.withoutHealth else { return }
         changed.formUnion([.nodes, .registrations])
-        changed.formUnion(instances(onNode: name).map { .service($0.service.lowercased()) })
+        changed.formUnion(instances(onNode: name).map { .service($0.service.lowercased().exact) })
     }
 
     /// Adds before it removes, so that what both versions have never leaves an index.
     private mutating func replace(_ old: [ServiceInstance], with new: [ServiceInstance]) {
         for instance in new { count(instance, 1) }
         for instance in old + new {
-            changed.insert(.service(instance.service.lowercased()))
+            changed.insert(.service(instance.service.lowercased().exact))
             touch(node: instance.nodeName)
         }
         for instance in old { count(instance, -1) }
         guard old.map(\.withoutHealth) != new.map(\.withoutHealth) else { return }
         changed.insert(.registrations)
-        let unrecorded: [[[String]]] = [old, new].map { instances in
-            instances.filter { records[$0.nodeName] == nil }
-                .map { [$0.nodeName, $0.nodeHost, $0.nodeAddress, $0.consulID] }
+        let unrecorded: [[[ExactText]]] = [old, new].map { instances in
+            instances.filter { records[$0.nodeName.exact] == nil }
+                .map { [$0.nodeName, $0.nodeHost, $0.nodeAddress, $0.consulID].map(\.exact) }
         }
         if unrecorded[0] != unrecorded[1] { changed.insert(.nodes) }
     }
 
     private mutating func touch(node name: String) {
-        changed.formUnion([.node(name.lowercased()), .everything])
+        changed.formUnion([.node(name.lowercased().exact), .everything])
         for status: ServiceInstance.Status in [.warning, .critical]
         where names.contains(name, under: .nodesIn(status)) {
             changed.insert(.state(status))
@@ -157,7 +159,7 @@ package struct InstanceCatalog: Sendable {
         node name: String, _ record: NodeRecord, isInDNS: Bool, _ delta: Int32
     ) {
         if names.count(name, under: .nodes, delta) {
-            names.count(name, under: .spellings(node: name.lowercased()), delta)
+            names.count(name, under: .spellings(node: name.lowercased().exact), delta)
         }
         for check in record.checks where check.status != .passing {
             names.count(name, under: .nodesIn(min(check.status, .critical)), delta)
@@ -177,9 +179,10 @@ package struct InstanceCatalog: Sendable {
             address: instance.nodeAddress,
             checks: instance.checks + [.init(name: "", status: instance.status)])
         count(node: node, implied, isInDNS: !instance.node.isEmpty, delta)
-        names.count(service + "/" + instance.id, under: .instances(node: node), delta)
+        names.count(service + "/" + instance.id, under: .instances(node: node.exact), delta)
         if names.count(service, under: .services, delta) { changed.insert(.services) }
-        for tag in instance.tags where names.count(tag, under: .tags(service: service), delta) {
+        for tag in instance.tags where names.count(tag, under: .tags(service: service.exact), delta)
+        {
             changed.insert(.services)
         }
         let address: [UInt8]? = IPAddress(instance.host)?.bytes
@@ -188,9 +191,9 @@ package struct InstanceCatalog: Sendable {
         let server: Target = Target(
             host: instance.host, port: UInt16(clamping: instance.port),
             weight: UInt16(clamping: instance.currentWeight))
-        for tag: String? in [nil] + instance.tags.map({ $0.lowercased() }) {
+        for tag: ExactText? in [nil] + instance.tags.map({ $0.lowercased().exact }) {
             var selection: Selection = Selection(
-                service: service.lowercased(), tag: tag,
+                service: service.lowercased().exact, tag: tag,
                 isPreferred: preference?.prefers(instance) ?? false)
             targets.count(server, under: selection, delta)
             selection.kind = address.map { $0.count == 4 ? .ipv4 : .ipv6 } ?? .hostNames
@@ -202,10 +205,10 @@ package struct InstanceCatalog: Sendable {
     }
 
     /// What follows each dot of a name, in lower case, as far as DNS can ask for it.
-    private static func parents(of name: String) -> [String] {
+    private static func parents(of name: String) -> [ExactText] {
         let bytes: [UInt8] = Array(name.lowercased().utf8.suffix(DNSName.maxNameBytes))
         return bytes.indices.filter { bytes[$0] == UInt8(ascii: ".") }
-            .map { String(decoding: bytes[($0 + 1)...], as: UTF8.self) }
+            .map { String(decoding: bytes[($0 + 1)...], as: UTF8.self).exact }
     }
 }
 
@@ -218,7 +221,7 @@ extension ServiceInstance {
 
     fileprivate var withoutHealth: ServiceInstance {
         var instance: ServiceInstance = self
-        (instance.status, instance.checks) = (.passing, [])
+        (instance.status, instance.checks, instance.nodeShare) = (.passing, [], nil)
         return instance
     }
 }

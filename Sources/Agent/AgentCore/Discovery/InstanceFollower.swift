@@ -4,6 +4,7 @@ import KVDiscovery
 import Logging
 import NIOPosix
 import Synchronization
+import TextDecoding
 
 /// Follows the instances in the store, and keeps the local cache for a start during an outage.
 actor InstanceFollower {
@@ -37,10 +38,12 @@ actor InstanceFollower {
         self.log = log
         cache = CatalogCache(directory: settings.stateDirectory)
         let machine: ServiceDefinition.Machine = settings.machine
-        let empty: KnownInstances = KnownInstances(
+        var initial: KnownInstances = KnownInstances(
             keys: settings.instances, preferring: machine.prefersZone ? machine.zone : nil)
-        known = empty
-        published = Mutex(empty)
+        // Before any server listens, so that the first query finds the instances.
+        cache.load(into: &initial)
+        known = initial
+        published = Mutex(initial)
     }
 
     /// The latest view. A reader does not wait while the next one is built.
@@ -55,6 +58,7 @@ actor InstanceFollower {
 
     /// Runs until the task is cancelled.
     func run(events: @escaping @Sendable ([Etcd.Event]) async -> Void, observer: Observer) async {
+        if known.source == .cache { report([]) }
         async let following: Void = follow(events: events)
         async let caching: Void = keepCache()
         // Changes that arrive while the observer is busy reach it together, and never out of order.
@@ -87,9 +91,7 @@ actor InstanceFollower {
                         "the watch is interrupted; using the last known instances until it resumes",
                         metadata: ["cause": "\(error)"])
                 }
-                loadCache()
             case .state(_, let revision):
-                loadCache()
                 cluster = try? await client.range(.keys(.key(settings.instances.prefix))).header
                     .clusterID
                 if known.isRestore(revision: revision, of: cluster) { beginRecovery() }
@@ -99,7 +101,7 @@ actor InstanceFollower {
             let earlier: KnownInstances = known
             report(known.update(with: notice, of: cluster))
             if case .changes(let changes, _) = notice {
-                logFaults(of: changes.map(\.kv.keyText), since: earlier)
+                logFaults(of: changes.map { String(untrusted: $0.kv.key) }, since: earlier)
             } else {
                 logFaults(of: known.directory.faults.keys.sorted(), since: earlier)
                 scheduleEndOfOutage()
@@ -143,12 +145,6 @@ actor InstanceFollower {
             report(known.endRecovery())
             scheduleCacheWrite()
         }
-    }
-
-    private func loadCache() {
-        guard known.source == .nothing else { return }
-        cache.load(into: &known)
-        published.withLock { [known] in $0 = known }
     }
 
     private func scheduleCacheWrite() {

@@ -3,6 +3,7 @@ import FoundationEssentials
 import HashTreeCollections
 import KVClient
 import KVDiscovery
+import TextDecoding
 
 /// The agent's view of all instances, and whether that view is complete.
 struct KnownInstances: Sendable {
@@ -37,7 +38,7 @@ struct KnownInstances: Sendable {
     /// Instances that a restore removed, which stay visible during the recovery.
     private var retained: TreeDictionary<ServiceDefinition.QualifiedID, Etcd.KeyValue> = [:]
     /// The nodes whose records are retained likewise.
-    private var retainedNodes: TreeSet<String> = []
+    private var retainedNodes: TreeSet<ExactText> = []
 
     init(keys: InstanceKeys, preferring zone: ZonePreference? = nil) {
         catalog = InstanceCatalog(keys: keys, preferring: zone)
@@ -47,6 +48,14 @@ struct KnownInstances: Sendable {
 
     /// Whether an instance that is missing from the directory is known not to exist.
     var isComplete: Bool { source == .store && !isRecovering }
+
+    /// True until the first attempt to read the store has succeeded or failed.
+    var isStarting: Bool { source != .store && interruption == nil }
+
+    /// The topics of the services with instances that the store no longer has.
+    var retainedTopics: Set<InstanceCatalog.Topic> {
+        Set(retained.keys.map { .service($0.service.lowercased().exact) })
+    }
 
     /// The error for a query that finds nothing while the view is incomplete.
     var incompleteReason: String {
@@ -68,12 +77,12 @@ struct KnownInstances: Sendable {
 
     /// - Parameter age: the time since the cache was written.
     mutating func load(
-        cached instances: [ServiceInstance], nodes: [String: NodeRecord] = [:], revision: Int64,
+        cached instances: [ServiceInstance], nodes: [ExactText: NodeRecord] = [:], revision: Int64,
         of cluster: UInt64? = nil, age: Duration = .zero
     ) {
         (clusterID, lastContact) = (cluster, .now - age)
         catalog = InstanceCatalog(instances, keys: directory.keys, preferring: catalog.preference)
-        for (name, record) in nodes { catalog.setRecord(record, ofNode: name) }
+        for (name, record) in nodes { catalog.setRecord(record, ofNode: name.text) }
         self.revision = revision
         source = .cache
     }
@@ -97,7 +106,7 @@ struct KnownInstances: Sendable {
 
     /// Drops the retained instances that have not been registered again.
     mutating func endRecovery() -> Set<InstanceCatalog.Topic> {
-        for name in retainedNodes { catalog.setRecord(nil, ofNode: name) }
+        for name in retainedNodes { catalog.setRecord(nil, ofNode: name.text) }
         catalog.apply(.changes(retained.values.map(Self.deletion), revision: revision))
         (isRecovering, retained, retainedNodes) = (false, [:], [])
         return catalog.takeChanges()
@@ -116,12 +125,12 @@ struct KnownInstances: Sendable {
         }
         (source, revision, keyCount, interruption) = (.store, next, Int64(pairs.count), nil)
         (clusterID, lastContact) = (cluster, nil)
-        var removed: Set<String> = Set(catalog.records.keys).subtracting(retainedNodes)
+        var removed: Set<ExactText> = Set(catalog.records.keys).subtracting(retainedNodes)
         for pair in pairs {
             if let name = noteNode(pair, isPresent: true) { removed.remove(name) }
-            _ = release(pair.keyText)
+            _ = release(String(untrusted: pair.key))
         }
-        for name in removed { catalog.setRecord(nil, ofNode: name) }
+        for name in removed { catalog.setRecord(nil, ofNode: name.text) }
         catalog.apply(.state(pairs + retained.values, revision: next))
     }
 
@@ -135,7 +144,7 @@ struct KnownInstances: Sendable {
             }
             _ = noteNode(event.kv, isPresent: event.type == .put)
         }
-        let replaced: [Etcd.KeyValue] = events.compactMap { release($0.kv.keyText) }
+        let replaced: [Etcd.KeyValue] = events.compactMap { release(String(untrusted: $0.kv.key)) }
         catalog.apply(.changes(replaced.map(Self.deletion) + events, revision: revision))
     }
 
@@ -146,10 +155,12 @@ struct KnownInstances: Sendable {
     }
 
     /// Returns the node's name; nil if the key is no node's record.
-    private mutating func noteNode(_ pair: Etcd.KeyValue, isPresent: Bool) -> String? {
-        guard let name = NodeRecord.name(inKey: pair.keyText, directory.keys) else { return nil }
+    private mutating func noteNode(_ pair: Etcd.KeyValue, isPresent: Bool) -> ExactText? {
+        guard
+            let name = String(untrusted: pair.key).suffix(after: directory.keys.nodesPrefix)?.exact
+        else { return nil }
         retainedNodes.remove(name)
-        catalog.setRecord(isPresent ? NodeRecord(Array(pair.value)) : nil, ofNode: name)
+        catalog.setRecord(isPresent ? NodeRecord(Array(pair.value)) : nil, ofNode: name.text)
         return name
     }
 

@@ -5,7 +5,6 @@ import KVDiscovery
 /// A node's record in the store, so that a node without services is listed too. The key has no
 /// second slash, which makes readers of instances ignore it.
 struct NodeRecord: Hashable, Sendable {
-    private static let marker: String = ".node:"
 
     var address: String
     var metadata: [String: String] = [:]
@@ -22,12 +21,7 @@ struct NodeRecord: Hashable, Sendable {
         var definitions: [String: [String: String]] = [:]
     }
 
-    static func key(of node: String, _ keys: InstanceKeys) -> String { keys.prefix + marker + node }
-
-    static func name(inKey key: String, _ keys: InstanceKeys) -> String? {
-        let start = Self.key(of: "", keys)
-        return key.hasPrefix(start) ? String(key.dropFirst(start.count)) : nil
-    }
+    static func key(of node: String, _ keys: InstanceKeys) -> String { keys.nodesPrefix + node }
 
     /// The record without the results of its checks.
     var withoutHealth: NodeRecord {

@@ -4,6 +4,7 @@ import FoundationEssentials
 import JSONCoding
 import KVDiscovery
 import Logging
+import TextDecoding
 
 /// Saves the state of TTL checks. Unlike other checks, the agent cannot run them again after a
 /// restart, and the store forgets them when the agent's lease expires.
@@ -29,27 +30,28 @@ package struct TTLStateFile: Sendable {
     /// A file at this path, which need not exist.
     package init(path: String) { file = LocalCacheFile(path: path, isPrivate: true) }
 
-    static func key(_ check: CheckDefinition, of place: ServiceDefinition.QualifiedID) -> String {
-        "\(place.service)/\(place.id)/\(check.id)"
+    static func key(_ check: CheckDefinition, of place: ServiceDefinition.QualifiedID) -> ExactText
+    {
+        "\(place.service)/\(place.id)/\(check.id)".exact
     }
 
     /// The states by key, without malformed ones.
-    func read() -> [String: State] {
-        var states: [String: State] = [:]
+    func read() -> [ExactText: State] {
+        var states: [ExactText: State] = [:]
         for (key, payload) in file.read() ?? [] {
             guard var object = try? FileObject(DocumentNode.definitions(payload), "a state"),
                 let status = (try? object.string("status")).flatMap(ServiceInstance.Status.init),
                 let output = try? object.string("output"),
                 let milliseconds = try? object.integer("updatedMilliseconds", 0...Int.max)
             else { continue }
-            states[key] = State(
+            states[key.exact] = State(
                 result: CheckResult(status, output),
                 updated: Date(timeIntervalSince1970: Double(milliseconds) / 1_000))
         }
         return states
     }
 
-    func write(_ states: [String: State], _ log: Logger) {
+    func write(_ states: [ExactText: State], _ log: Logger) {
         let records = states.sorted { $0.key < $1.key }.map { key, state -> LocalCacheFile.Record in
             let output = state.result.reason.utf8.prefix(Self.maxOutputBytes)
             let json: JSON = .object([
@@ -60,7 +62,7 @@ package struct TTLStateFile: Sendable {
                     .integer(Int64(state.updated.timeIntervalSince1970 * 1_000))
                 ),
             ])
-            return (key, Array(json.text.utf8))
+            return (key.text, Array(json.text.utf8))
         }
         do {
             try file.write(records)

@@ -1,12 +1,13 @@
 import FoundationEssentials
 import Logging
+import TextDecoding
 
 /// The last state of each TTL check, in memory and in its file.
 struct TTLStates {
     private let file: TTLStateFile?
-    private var states: [String: TTLStateFile.State]
+    private var states: [ExactText: TTLStateFile.State]
     /// The keys whose states come from before the restart, and have not been resumed.
-    private var unclaimed: Set<String>
+    private var unclaimed: Set<ExactText>
     /// Whether the file lacks a change.
     private(set) var isDirty: Bool = false
 
@@ -17,17 +18,17 @@ struct TTLStates {
     }
 
     /// The state from before the restart. Only the first call for a check returns it.
-    mutating func resume(_ key: String) -> TTLStateFile.State? {
+    mutating func resume(_ key: ExactText) -> TTLStateFile.State? {
         unclaimed.remove(key).flatMap { states[$0] }
     }
 
-    subscript(key: String) -> TTLStateFile.State? {
+    subscript(key: ExactText) -> TTLStateFile.State? {
         get { states[key] }
         set { (states[key], isDirty) = (newValue, true) }
     }
 
     /// Drops the states of all other checks.
-    mutating func keep(_ keys: Set<String>) {
+    mutating func keep(_ keys: Set<ExactText>) {
         for key in states.keys where !keys.contains(key) { self[key] = nil }
     }
 

@@ -1,6 +1,7 @@
 import KVDiscovery
 import Logging
 import NIOCore
+import TextDecoding
 
 /// Starts and stops this node's TCP proxies, and keeps their instances up to date.
 package actor ProxyManager {
@@ -68,7 +69,9 @@ package actor ProxyManager {
         let isFirst: Bool = self.directory == nil
         self.directory = directory
         for open in proxies.values
-        where isFirst || changed.contains(.service(open.proxy.definition.service.lowercased())) {
+        where isFirst
+            || changed.contains(.service(open.proxy.definition.service.lowercased().exact))
+        {
             open.proxy.update(directory.instances(matching: open.proxy.definition.service))
         }
     }

@@ -4,6 +4,7 @@ import NIOCore
 import NIOPosix
 import SocketTransport
 import Synchronization
+import TextDecoding
 
 /// Listens on a local port and forwards connections to a service's healthy instances.
 package final class TCPProxy: Sendable {
@@ -11,7 +12,7 @@ package final class TCPProxy: Sendable {
         var pool: ServicePool
         var budget: ConnectionBudget
         /// Open connections to each instance.
-        var channels: [String: [ObjectIdentifier: any Channel]] = [:]
+        var channels: [ExactText: [ObjectIdentifier: any Channel]] = [:]
         var instances: [ServiceInstance] = []
     }
 
@@ -68,11 +69,11 @@ package final class TCPProxy: Sendable {
         for index in wanted.indices where wanted[index].service != definition.service {
             wanted[index].id = "\(wanted[index].service)/\(wanted[index].id)"
         }
-        let left = state.withLock { state -> [String] in
+        let left = state.withLock { state -> [ExactText] in
             guard wanted != state.instances else { return [] }
             state.instances = wanted
             state.pool.update(wanted)
-            let staying = Set(state.pool.instances.map(\.id))
+            let staying = Set(state.pool.instances.map(\.id.exact))
             return state.channels.keys.filter { !staying.contains($0) }
         }
         guard !left.isEmpty else { return }
@@ -82,9 +83,9 @@ package final class TCPProxy: Sendable {
         }
     }
 
-    private func abandonedChannels(of ids: [String]) -> [any Channel] {
+    private func abandonedChannels(of ids: [ExactText]) -> [any Channel] {
         state.withLock { state in
-            let staying = Set(state.pool.instances.map(\.id))
+            let staying = Set(state.pool.instances.map(\.id.exact))
             return ids.filter { !staying.contains($0) }.flatMap {
                 (state.channels[$0] ?? [:]).values
             }
@@ -106,8 +107,9 @@ package final class TCPProxy: Sendable {
     }
 
     /// Tries the instances in turn until one accepts the connection.
-    private func connect(_ client: any Channel, _ key: String, tried: Set<String>) {
-        guard let instance = state.withLock({ $0.pool.take(key: key, without: tried) }) else {
+    private func connect(_ client: any Channel, _ key: String, tried: Set<ExactText>) {
+        guard let instance = state.withLock({ $0.pool.take(key: key, wasTried: tried.contains) })
+        else {
             log.warning(
                 "closed a client connection, because no instance is reachable",
                 metadata: ["service": "\(definition.service)", "tried": "\(tried.count)"])
@@ -129,7 +131,7 @@ package final class TCPProxy: Sendable {
                         state.pool.release(id)
                     }
                     guard client.isActive else { return }
-                    self.connect(client, key, tried: tried.union([id]))
+                    self.connect(client, key, tried: tried.union([id.exact]))
                 }
             }
     }
@@ -138,13 +140,13 @@ package final class TCPProxy: Sendable {
         let identity = ObjectIdentifier(server)
         state.withLock { state in
             state.pool.succeed(id)
-            state.channels[id, default: [:]][identity] = server
+            state.channels[id.exact, default: [:]][identity] = server
         }
         server.closeFuture.whenComplete { _ in
             self.state.withLock { state in
                 state.pool.release(id)
-                state.channels[id]?[identity] = nil
-                if state.channels[id]?.isEmpty == true { state.channels[id] = nil }
+                state.channels[id.exact]?[identity] = nil
+                if state.channels[id.exact]?.isEmpty == true { state.channels[id.exact] = nil }
             }
         }
         do {

@@ -17,7 +17,7 @@ struct AgentRouter: Sendable {
     let agent: Agent
 
     func respond(_ request: NIOHTTPServerRequestFull) async -> Response {
-        if let reason = request.head.excessOfCombiningMarks {
+        if let reason = request.head.textRefusal {
             return Response(text: reason, .badRequest)
         }
         let (path, query) = Self.split(request.head.uri)
@@ -74,7 +74,7 @@ struct AgentRouter: Sendable {
     /// restarted.
     func respondToOverflow(_ request: NIOHTTPServerRequestFull) async -> Response {
         let path: String = Self.split(request.head.uri).path
-        if request.head.excessOfCombiningMarks != nil || Self.isReport(path)
+        if request.head.textRefusal != nil || Self.isReport(path)
             || Self.monitoringPaths.contains(path)
         {
             return await respond(request)
@@ -109,7 +109,7 @@ struct AgentRouter: Sendable {
     private func services() async -> Response {
         var services: [JSON] = []
         let known = agent.instances.current
-        guard known.source != .nothing else { return Self.unknown(known) }
+        guard known.source != .nothing, !known.isStarting else { return Self.unknown(known) }
         let directory = known.directory
         for name in directory.names {
             let instances = directory.instances(of: name)

@@ -1,4 +1,5 @@
 import KVDiscovery
+import TextDecoding
 
 /// The definition of a service instance on this node.
 package struct ServiceDefinition: Definition {
@@ -44,17 +45,16 @@ package struct ServiceDefinition: Definition {
 
     /// The service name and instance ID, which together identify an instance.
     package struct QualifiedID: Hashable, Comparable, Sendable {
-        package let service: String
-        package let id: String
+        @ExactText package var service: String
+        @ExactText package var id: String
 
         package init(service: String, id: String) {
-            self.service = service
-            self.id = id
+            (_service, _id) = (service.exact, id.exact)
         }
 
         /// Orders by service name, then by ID.
         package static func < (left: QualifiedID, right: QualifiedID) -> Bool {
-            (left.service, left.id) < (right.service, right.id)
+            (left._service, left._id) < (right._service, right._id)
         }
     }
 
@@ -94,14 +94,18 @@ package struct ServiceDefinition: Definition {
         instance.warningWeight = warningWeight
         instance.node = machine.node
         instance.zone = zone ?? machine.zone?.zone ?? ""
-        instance.checks = checks + maintenanceChecks
+        let nodeIDs: [String] =
+            self.checks.filter(\.isOfNode).map(\.id) + [ServiceInstance.Check.nodeMaintenanceID]
+        let all: [ServiceInstance.Check] = checks + maintenanceChecks
+        instance.checks = all.filter { !nodeIDs.contains($0.id) }
         instance.nodeAddress = machine.address
         instance.usesNodeAddress = address == nil
         instance.localID = localID.isEmpty ? id : localID
         instance.enablesTagOverride = enablesTagOverride
         instance.taggedAddresses = taggedAddresses
-        let worst = checks.map(\.status).max() ?? .passing
-        instance.status = isInMaintenance || !maintenanceChecks.isEmpty ? .maintenance : worst
-        return instance
+        let worst = instance.checks.map(\.status).max() ?? .passing
+        let hasOwnMode: Bool = maintenanceChecks.contains { !nodeIDs.contains($0.id) }
+        instance.status = isInMaintenance || hasOwnMode ? .maintenance : worst
+        return instance.applying(nodeChecks: all.filter { nodeIDs.contains($0.id) })
     }
 }

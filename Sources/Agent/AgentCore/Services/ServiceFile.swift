@@ -1,4 +1,5 @@
 import ConfigDocuments
+import TextDecoding
 
 /// A file of service definitions in Consul's format, with `service`, `services`, `check` and
 /// `checks`. It can also hold a single service at the top level.
@@ -140,7 +141,7 @@ package struct ServiceFile {
     private mutating func rejectChecks(mentionedIn bytes: [UInt8]) {
         let pattern = /(?i)service_?id["']?[ \t]*[:=][ \t]*["']?([^\s"',}]+)/
         var ids: Set<String> = []
-        for line in String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isNewline) {
+        for line in String(untrusted: bytes).split(whereSeparator: \.isNewline) {
             let code = line.prefix { $0 != "#" }
             guard FileObject.normalized(String(code)).contains("serviceid") else { continue }
             ids.formUnion(code.matches(of: pattern).map { String($0.1) })

@@ -1,4 +1,5 @@
 import KVDiscovery
+import TextDecoding
 
 /// A check outside a service. It belongs to the service that its `service_id` names, in any file,
 /// or else to the node, and thereby to all services.
@@ -65,7 +66,7 @@ extension ServiceDefinition {
 
     /// Prefers Consul's ID to the ID in the store and to the name, which released versions accept.
     static func index(of id: String, in services: [ServiceDefinition]) -> Int? {
-        services.firstIndex { $0.localID == id }
+        services.firstIndex { $0.localID.exact == id.exact }
             ?? services.firstIndex { $0.id == id || $0.name == id }
     }
 

@@ -1,4 +1,5 @@
 import FileAccess
+import TextDecoding
 
 /// Yields the definition files of a directory, and again whenever one of them changes.
 ///
@@ -27,7 +28,7 @@ package struct DirectoryWatcher: AsyncSequence, Sendable {
     package struct Iterator: AsyncIteratorProtocol {
         private let follower: DirectoryWatcher
         private var known: DefinitionDirectory.Listing?
-        private var contents: [String: Contents] = [:]
+        private var contents: [ExactText: Contents] = [:]
         private var fault: DefinitionError?
         private let notices: InotifyWatcher
         private var wakeups: AsyncStream<Void>.Iterator
@@ -42,22 +43,24 @@ package struct DirectoryWatcher: AsyncSequence, Sendable {
 
         /// Waits for a change and returns all files by path; nil if the task is cancelled. An
         /// unreadable directory appears as a failed entry, next to the files that were read before.
-        package mutating func next() async -> [String: Contents]? {
+        package mutating func next() async -> [ExactText: Contents]? {
             while !Task.isCancelled {
                 do throws(DefinitionError) {
                     let listing = try follower.directory.scan(visit: notices.add)
                     if listing != known || fault != nil {
                         (known, fault) = (listing, nil)
-                        contents = listing.skipped.mapValues { .failure($0) }
+                        contents = listing.skipped.reduce(into: [:]) {
+                            $0[$1.key.exact] = .failure($1.value)
+                        }
                         for path in listing.files.keys {
-                            contents[path] = DirectoryWatcher.read(path)
+                            contents[path.exact] = DirectoryWatcher.read(path)
                         }
                         return contents
                     }
                 } catch {
                     if error != fault {
                         fault = error
-                        return contents.merging([error.file + "/": .failure(error)]) { $1 }
+                        return contents.merging([(error.file + "/").exact: .failure(error)]) { $1 }
                     }
                 }
                 timer.wake(at: .now + DirectoryWatcher.pollInterval)

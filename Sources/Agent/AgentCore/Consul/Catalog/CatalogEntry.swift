@@ -2,6 +2,7 @@ import Crypto
 import FoundationEssentials
 import JSONCoding
 import KVDiscovery
+import TextDecoding
 
 /// A node as Consul's clients see it.
 struct CatalogNode: Sendable {
@@ -76,16 +77,19 @@ struct CatalogEntry: Sendable {
     /// Builds an object of entries by ID. Clients that bypass the Consul API can use one ID for two
     /// services.
     static func byID(_ entries: [CatalogEntry], _ json: (CatalogEntry) -> JSON) -> JSON {
-        var seen: Set<String> = []
+        var seen: Set<ExactText> = []
         return .object(
             entries.map {
-                (seen.insert($0.id).inserted ? $0.id : "\($0.instance.service):\($0.id)", json($0))
+                (
+                    seen.insert($0.id.exact).inserted ? $0.id : "\($0.instance.service):\($0.id)",
+                    json($0)
+                )
             })
     }
 
     // MARK: - Checks
 
-    /// The instance's copies of its node's checks, which agree with its status.
+    /// The node's checks, as the directory has applied them to the instance.
     var nodeChecks: [ServiceInstance.Check] { node.agentChecks + instance.checks.filter(isOfNode) }
 
     /// Released versions have no checks in their node records.
@@ -165,7 +169,6 @@ struct CatalogEntry: Sendable {
 }
 
 extension ServiceInstance.Check {
-    static let nodeMaintenanceID: String = "_node_maintenance"
 
     /// A node is listed only while its lease lasts, so this check always passes.
     static var serfHealth: Self {

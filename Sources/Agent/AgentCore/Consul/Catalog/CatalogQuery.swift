@@ -1,6 +1,7 @@
 import HashTreeCollections
 import JSONCoding
 import KVDiscovery
+import TextDecoding
 
 /// A read of the health or catalog routes, without its blocking options.
 struct CatalogQuery: Hashable, Sendable {
@@ -32,7 +33,7 @@ struct CatalogQuery: Hashable, Sendable {
 
     private let route: Route
     /// A service, node or state, in lower case.
-    private let name: String
+    @ExactText private var name: String
     private let tags: [String]
     /// Each is `key:value`.
     private let nodeMetadata: [String]
@@ -49,7 +50,8 @@ struct CatalogQuery: Hashable, Sendable {
         guard let route else { return nil }
         try request.require(.GET)
         self.route = route
-        name = path.dropFirst(route.rawValue.count).lowercased()
+        let name: String = path.dropFirst(route.rawValue.count).lowercased()
+        _name = name.exact
         guard !route.takesName || !name.isEmpty else {
             throw ConsulError(.badRequest, "Missing name after \(route.rawValue)")
         }
@@ -67,8 +69,8 @@ struct CatalogQuery: Hashable, Sendable {
     /// The topic that the response depends on.
     var topic: CatalogIndex.Topic {
         switch route {
-        case .healthService, .healthChecks, .service: .service(name)
-        case .healthNode, .node, .nodeServices: .node(name)
+        case .healthService, .healthChecks, .service: .service(_name)
+        case .healthNode, .node, .nodeServices: .node(_name)
         case .services: nodeMetadata.isEmpty && filter == nil ? .services : .registrations
         case .nodes: .nodes
         case .healthState where name == "warning": .state(.warning)
@@ -84,7 +86,7 @@ struct CatalogQuery: Hashable, Sendable {
         if isEmpty, isFiltered || route == .services { return true }
         return switch topic {
         case .service: view.known.directory.names(matching: name).isEmpty
-        case .node: !view.catalog.names.contains(.spellings(node: name))
+        case .node: !view.catalog.names.contains(.spellings(node: _name))
         case .services, .nodes, .registrations, .state, .everything: false
         }
     }
@@ -144,7 +146,7 @@ struct CatalogQuery: Hashable, Sendable {
     }
 
     private func checks(in view: CatalogView) -> [UInt8] {
-        var term: InstanceCatalog.Term = route == .healthNode ? .spellings(node: name) : .nodes
+        var term: InstanceCatalog.Term = route == .healthNode ? .spellings(node: _name) : .nodes
         if case .state(let status) = topic { term = .nodesIn(status) }
         let nodes: [CatalogNode] = view.nodes(term).filter(selects)
         func isWanted(_ check: ServiceInstance.Check) -> Bool {
@@ -153,9 +155,12 @@ struct CatalogQuery: Hashable, Sendable {
         return list(
             nodes.lazy.flatMap { node -> [JSON] in
                 let entries = view.entries(on: node)
-                let recorded = node.agentChecks + node.record.checks
-                let own =
-                    node.record.checks.isEmpty ? entries.first?.nodeChecks ?? recorded : recorded
+                // Without a record, or with that of an earlier release, only copies tell of maintenance.
+                var seen: Set<String> = []
+                let own: [ServiceInstance.Check] =
+                    (node.agentChecks + node.record.checks + entries.flatMap(\.nodeChecks)).filter {
+                        seen.insert($0.id).inserted
+                    }
                 return own.filter(isWanted).map { node.json($0) }
                     + entries.flatMap { entry in
                         entry.serviceChecks.filter(isWanted).map { node.json($0, of: entry) }
@@ -165,9 +170,9 @@ struct CatalogQuery: Hashable, Sendable {
 
     private func services(in view: CatalogView) -> JSON {
         .object(
-            view.catalog.names[.services].sorted().compactMap { service -> (String, JSON)? in
+            view.catalog.names[.services].compactMap { service -> (String, JSON)? in
                 guard topic != .services else {
-                    return (service, .strings(view.catalog.names[.tags(service: service)].sorted()))
+                    return (service, .strings(view.catalog.names[.tags(service: service.exact)]))
                 }
                 let entries: [CatalogEntry] = view.known.directory.instances(of: service)
                     .map(view.entry).filter { selects($0.node) && accepts($0.catalogJSON) }
@@ -177,7 +182,7 @@ struct CatalogQuery: Hashable, Sendable {
     }
 
     private func node(in view: CatalogView) -> JSON {
-        let nodes: [CatalogNode] = view.nodes(.spellings(node: name))
+        let nodes: [CatalogNode] = view.nodes(.spellings(node: _name))
         let entries: [CatalogEntry] = nodes.flatMap(view.entries(on:))
         guard let node = nodes.first
         else { return route == .node ? .null : .object([("Node", .null), ("Services", .null)]) }
@@ -198,13 +203,14 @@ struct CatalogView: Sendable {
 
     init(known: KnownInstances, ownNode: CatalogNode) {
         (self.known, self.ownNode, catalog) = (known, ownNode, known.catalog)
-        guard catalog.records[ownNode.name] == nil else { return }
+        guard catalog.records[ownNode.name.exact] == nil else { return }
         catalog.setRecord(ownNode.record, ofNode: ownNode.name)
     }
 
     func entry(_ instance: ServiceInstance) -> CatalogEntry {
         CatalogEntry(
-            instance, node: catalog.records[instance.nodeName], datacenter: ownNode.datacenter)
+            instance, node: catalog.records[instance.nodeName.exact], datacenter: ownNode.datacenter
+        )
     }
 
     /// The instances of a service, ordered by node and ID.
@@ -219,7 +225,7 @@ struct CatalogView: Sendable {
 
     /// The nodes that an index lists, ordered by name.
     func nodes(_ term: InstanceCatalog.Term) -> [CatalogNode] {
-        catalog.names[term].sorted().compactMap { name in
+        catalog.names[term].compactMap { name in
             catalog.record(ofNode: name).map {
                 CatalogNode(name: name, datacenter: ownNode.datacenter, record: $0)
             }

@@ -4,6 +4,7 @@ import JSONCoding
 import KVClient
 import KVDiscovery
 import NIOCore
+import TextDecoding
 
 /// Serves `catalog/register` and `catalog/deregister`, and stores external nodes without a lease.
 ///
@@ -53,12 +54,14 @@ struct ExternalCatalog: Sendable {
         }
         let record: NodeRecord? = pair.flatMap { NodeRecord(Array($0.value)) }
         // The view can be newer than the record, and then its instances do not belong to it.
-        guard view.spelling(ofNode: change.node) == name, view.known.catalog.records[name] == record
+        guard view.spelling(ofNode: change.node) == name,
+            view.known.catalog.records[name.exact] == record
         else {
             return false
         }
-        let before = view.catalog.instances(onNode: name).filter { $0.node == name }.map(
-            \.withoutOverride)
+        let before: [ServiceInstance] = view.catalog.instances(onNode: name)
+            .flatMap { view.known.directory.records(of: $0.service, id: $0.id) }
+            .filter { $0.node.exact == name.exact }.map(\.withoutOverride)
         guard name != view.ownNode.name,
             record?.external != nil || pair == nil && before.isEmpty
         else {
@@ -69,7 +72,7 @@ struct ExternalCatalog: Sendable {
         }
         var node = ExternalNode(name: name, record: record, instances: before)
         try node.apply(change.action)
-        let claimed: Set<String> = try newKeys(of: node.instances, in: view.known.directory)
+        let claimed: Set<ExactText> = try newKeys(of: node.instances, in: view.known.directory)
         let batches: [[Etcd.RequestOp]] = batches(from: before, to: node.instances)
         guard node.record != record || batches.contains(where: { !$0.isEmpty }) else { return true }
         // The record changes last, so that a request that fails halfway can be repeated.
@@ -81,7 +84,7 @@ struct ExternalCatalog: Sendable {
             request.compare += operations.map {
                 Array($0.requestPut.key) + $0.requestDeleteRange.key
             }
-            .filter { claimed.contains(String(decoding: $0, as: UTF8.self)) }
+            .filter { claimed.contains(String(decoding: $0, as: UTF8.self).exact) }
             .map { .unchanged($0, since: 0) }
             request.success =
                 [next.map { .put(Array(key.utf8), $0.bytes) } ?? .deletion(.key(key))] + operations
@@ -98,9 +101,9 @@ struct ExternalCatalog: Sendable {
     /// The keys of the instances that are new. `ID@NODE` can also be the plain ID of another node's
     /// instance, which must not be overwritten.
     private func newKeys(of instances: [ServiceInstance], in directory: ServiceDirectory)
-        throws(ConsulError) -> Set<String>
+        throws(ConsulError) -> Set<ExactText>
     {
-        var new: Set<String> = []
+        var new: Set<ExactText> = []
         for instance in instances {
             let stored: [ServiceInstance] = directory.instances(
                 of: instance.service, id: instance.id)
@@ -112,7 +115,7 @@ struct ExternalCatalog: Sendable {
                 throw ConsulError(
                     .conflict, "another instance has the key \(own[0]); use another service ID")
             }
-            new.formUnion(own)
+            new.formUnion(own.map(\.exact))
         }
         return new
     }
@@ -126,7 +129,7 @@ struct ExternalCatalog: Sendable {
             keys.key(service: instance.service, id: instance.id, isInService: isInService)
         }
         let unchanged: Set<ServiceInstance> = Set(before)
-        let kept: Set<String> = Set(after.map { key($0, isInService: true) })
+        let kept: Set<ExactText> = Set(after.map { key($0, isInService: true).exact })
         var writes: [[Etcd.RequestOp]] = after.filter { !unchanged.contains($0) }.map {
             let isInService: Bool = $0.status.isInService
             return [
@@ -134,7 +137,7 @@ struct ExternalCatalog: Sendable {
                 .deletion(.key(key($0, isInService: !isInService))),
             ]
         }
-        for instance in before where !kept.contains(key(instance, isInService: true)) {
+        for instance in before where !kept.contains(key(instance, isInService: true).exact) {
             writes.append([true, false].map { .deletion(.key(key(instance, isInService: $0))) })
         }
         var (batches, bytes): ([[Etcd.RequestOp]], Int) = ([[]], 0)
@@ -154,7 +157,7 @@ struct ExternalCatalog: Sendable {
 extension CatalogView {
     /// The name under which a node is stored. As in Consul, letter case does not distinguish nodes.
     fileprivate func spelling(ofNode name: String) -> String {
-        let names: [String] = catalog.names[.spellings(node: name.lowercased())]
+        let names: [String] = catalog.names[.spellings(node: name.lowercased().exact)]
         return names.contains(name) ? name : names.min() ?? name
     }
 }

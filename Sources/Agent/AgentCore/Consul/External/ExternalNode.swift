@@ -1,4 +1,5 @@
 import KVDiscovery
+import TextDecoding
 
 /// A node without an agent, whose services and checks a client maintains through the catalog.
 struct ExternalNode {
@@ -10,14 +11,15 @@ struct ExternalNode {
     /// Nil if the node is not registered.
     private(set) var record: NodeRecord?
     /// The instances by their ID on the node, without their copies of the node's checks.
-    private var services: [String: ServiceInstance] = [:]
+    private var services: [ExactText: ServiceInstance] = [:]
 
     init(name: String, record: NodeRecord?, instances: [ServiceInstance]) {
         (self.name, self.record) = (name, record)
         let nodeChecks: Set<String> = Set(record?.checks.map(\.id) ?? [])
         for var instance in instances {
+            instance = instance.applying(nodeChecks: [])
             instance.checks.removeAll { nodeChecks.contains($0.id) }
-            services[instance.consulID] = instance
+            services[instance.consulID.exact] = instance
         }
     }
 
@@ -28,9 +30,8 @@ struct ExternalNode {
             var instance: ServiceInstance = instance
             instance.nodeAddress = record.address
             if instance.usesNodeAddress { instance.host = record.address }
-            instance.checks += record.checks
             instance.status = instance.checks.map(\.status).max() ?? .passing
-            return instance
+            return instance.applying(nodeChecks: record.checks)
         }
     }
 
@@ -38,7 +39,9 @@ struct ExternalNode {
         switch action {
         case .register(let registration): try register(registration)
         case .deregisterService(let id):
-            for check in services.removeValue(forKey: id)?.checks ?? [] { remove(check: check.id) }
+            for check in services.removeValue(forKey: id.exact)?.checks ?? [] {
+                remove(check: check.id)
+            }
         case .deregisterCheck(let id): remove(check: id)
         case .deregisterNode: (record, services) = (nil, [:])
         }
@@ -62,15 +65,15 @@ struct ExternalNode {
             var instance = service.instance(on: .init(node: name, address: ""), [])
             // No agent would restore the key if another node took it.
             instance.id = OverrideOwner.qualified(service.id, node: name)
-            instance.checks = services[service.localID]?.checks ?? []
-            services[service.localID] = instance
+            instance.checks = services[service.localID.exact]?.checks ?? []
+            services[service.localID.exact] = instance
         }
         for check in registration.checks { try register(check) }
         try validate()
     }
 
     private mutating func register(_ check: CatalogChange.Check) throws(ConsulError) {
-        guard check.service.isEmpty || services[check.service] != nil else {
+        guard check.service.isEmpty || services[check.service.exact] != nil else {
             throw ConsulError(
                 .internalServerError,
                 "failed inserting check: Missing service registration on node \"\(name)\"")
@@ -84,7 +87,7 @@ struct ExternalNode {
             ((checks ?? []) + [check.result]).sorted { $0.id < $1.id }
         }
         let checks = adding(
-            to: check.service.isEmpty ? record?.checks : services[check.service]?.checks)
+            to: check.service.isEmpty ? record?.checks : services[check.service.exact]?.checks)
         guard checks.count <= ServiceDefinition.maxChecks else {
             throw ConsulError(
                 .badRequest,
@@ -94,7 +97,7 @@ struct ExternalNode {
         if check.service.isEmpty {
             record?.checks = checks
         } else {
-            services[check.service]?.checks = checks
+            services[check.service.exact]?.checks = checks
         }
     }
 

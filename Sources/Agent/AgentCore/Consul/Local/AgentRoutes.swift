@@ -1,5 +1,6 @@
 import JSONCoding
 import KVDiscovery
+import TextDecoding
 
 /// The routes below `/v1/agent/`, which read and change this node's services.
 struct AgentRoutes: Sendable {
@@ -46,7 +47,7 @@ struct AgentRoutes: Sendable {
         let example = CatalogEntry.example
         if let id {
             guard request["hash"] == nil else { throw .unsupported("blocking on a content hash") }
-            guard let entry = entries.first(where: { $0.id == id }) else {
+            guard let entry = entries.first(where: { $0.id.exact == id.exact }) else {
                 throw ConsulError(.notFound, "unknown service ID: \(id)")
             }
             return HTTPReply(entry.serviceJSON)
@@ -62,8 +63,8 @@ struct AgentRoutes: Sendable {
             entry.serviceChecks.map { ($0.id, entry.node.json($0, of: entry)) }
         }
         // An alias repeats the checks of its target.
-        var seen: Set<String> = []
-        checks.removeAll { !seen.insert($0.0).inserted }
+        var seen: Set<ExactText> = []
+        checks.removeAll { !seen.insert($0.0.exact).inserted }
         return HTTPReply(.object(checks.filter { filter?.accepts($1) ?? true }))
     }
 
@@ -90,11 +91,11 @@ struct AgentRoutes: Sendable {
         let directory: ServiceDirectory = view.known.directory
         return entries.map { entry in
             let name: String = entry.instance.service
-            let stored: [ServiceInstance] = (directory.overrides.services[name] ?? [:]).keys
-                .flatMap { directory.instances(of: name, id: $0) }
+            let stored: [ServiceInstance] = (directory.overrides.services[name.exact] ?? [:]).keys
+                .flatMap { directory.instances(of: name, id: $0.text) }
             guard
                 let override = stored.first(where: {
-                    $0.node == node.name && $0.localID == entry.id
+                    $0.node == node.name && $0.localID.exact == entry.id.exact
                 })?.override
             else { return entry }
             return CatalogEntry(
@@ -186,7 +187,7 @@ struct AgentRoutes: Sendable {
     private static func checkRegistration(_ request: ConsulRequest) throws(ConsulError) -> Edit {
         let check = try RegistrationBody.check(request.body)
         return { (registrations, all) throws(ConsulError) in
-            guard all.contains(where: { $0.consulID == check.service }) else {
+            guard all.contains(where: { $0.consulID.exact == check.service.exact }) else {
                 throw ConsulError(
                     .internalServerError, "ServiceID \"\(check.service)\" does not exist")
             }
@@ -196,7 +197,9 @@ struct AgentRoutes: Sendable {
 
     private static func deregistration(service id: String) -> Edit {
         { (registrations, all) throws(ConsulError) in
-            guard registrations.services[id] != nil || !all.contains(where: { $0.consulID == id })
+            guard
+                registrations.services[id.exact] != nil
+                    || !all.contains(where: { $0.consulID.exact == id.exact })
             else {
                 throw ConsulError(
                     .conflict,
@@ -212,7 +215,7 @@ struct AgentRoutes: Sendable {
             registrations.deregister(check: id)
             guard
                 registrations.records.count < count
-                    || !all.flatMap(\.checks).contains(where: { $0.id == id })
+                    || !all.flatMap(\.checks).contains(where: { $0.id.exact == id.exact })
             else { throw ConsulError(.conflict, "a file defines the check \(id); remove it there") }
         }
     }
@@ -230,18 +233,10 @@ struct AgentRoutes: Sendable {
             ? String(decoding: text.utf8.prefix(maxReasonBytes), as: UTF8.self) : nil
         return { (registrations, all) throws(ConsulError) in
             guard let service else { return registrations.nodeMaintenance = reason }
-            guard all.contains(where: { $0.consulID == service }) else {
+            guard all.contains(where: { $0.consulID.exact == service.exact }) else {
                 throw ConsulError(.notFound, "No service registered with ID \"\(service)\"")
             }
-            registrations.maintenance[service] = reason
+            registrations.maintenance[service.exact] = reason
         }
-    }
-}
-
-extension String {
-    /// The rest of the string after a prefix; nil if it does not have that prefix.
-    func suffix(after prefix: String) -> String? {
-        utf8.starts(with: prefix.utf8)
-            ? String(decoding: utf8.dropFirst(prefix.utf8.count), as: UTF8.self) : nil
     }
 }

@@ -1,6 +1,7 @@
 import JSONCoding
 import KVDiscovery
 import NIOHTTP1
+import TextDecoding
 
 /// A read of `agent/health/service/`. Its status code shows the health of this node's instances to a
 /// load balancer.
@@ -22,7 +23,7 @@ struct LocalHealthQuery {
     }
 
     func response(from entries: [CatalogEntry]) -> HTTPReply {
-        let selected = entries.filter { (isByID ? $0.id : $0.instance.service) == name }
+        let selected = entries.filter { (isByID ? $0.id : $0.instance.service).exact == name.exact }
         let worst: ServiceInstance.Status? = selected.map(\.instance.status).max()
         let status: HTTPResponseStatus =
             switch worst {

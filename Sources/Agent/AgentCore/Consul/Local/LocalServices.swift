@@ -1,5 +1,6 @@
 import FileAccess
 import Logging
+import TextDecoding
 
 /// Combines the services from definition files with those from the Consul API for the monitor.
 actor LocalServices {
@@ -87,7 +88,7 @@ actor LocalServices {
         for (_, health) in await monitor.state {
             let id = health.definition.consulID
             guard let removal = health.deregistrationTime, now >= removal,
-                registrations.services[id] != nil
+                registrations.services[id.exact] != nil
             else { continue }
             log.warning("deregistering a service that stayed critical", metadata: ["id": "\(id)"])
             // A failure is retried in the next round.

@@ -1,6 +1,7 @@
 import FileAccess
 import JSONCoding
 import KVDiscovery
+import TextDecoding
 
 /// The services and checks that applications have registered through the Consul API. Services are
 /// identified by their local ID.
@@ -21,10 +22,10 @@ struct Registrations: Sendable {
 
     private static let maxServices: Int = 1_000
 
-    private(set) var services: [String: Service] = [:]
+    private(set) var services: [ExactText: Service] = [:]
     private var checks: [Check] = []
     /// The reasons for maintenance mode, by service.
-    var maintenance: [String: String] = [:]
+    var maintenance: [ExactText: String] = [:]
     var nodeMaintenance: String?
     /// The IDs of the checks that the current change has registered, even if they are unchanged.
     var registeredChecks: Set<String> = []
@@ -34,28 +35,29 @@ struct Registrations: Sendable {
     func merged(with defined: [ServiceDefinition], nodeChecks: [CheckDefinition])
         -> [ServiceDefinition]
     {
-        let definedChecks = Dictionary(defined.map { ($0.consulID, $0.checks) }) { first, _ in first
+        let definedChecks = Dictionary(defined.map { ($0.consulID.exact, $0.checks) }) { first, _ in
+            first
         }
         let registered = services.values.map(\.definition).sorted {
             $0.qualifiedID < $1.qualifiedID
         }.map {
             var service = $0
-            service.checks = definedChecks[service.localID] ?? nodeChecks
+            service.checks = definedChecks[service.localID.exact] ?? nodeChecks
             return service
         }
         let places = Set(registered.map(\.qualifiedID))
-        let added = Dictionary(grouping: checks, by: \.service)
+        let added = Dictionary(grouping: checks, by: \.service.exact)
         let kept = defined.filter {
-            services[$0.consulID] == nil && !places.contains($0.qualifiedID)
+            services[$0.consulID.exact] == nil && !places.contains($0.qualifiedID)
         }
         return (kept + registered).map { service in
             var service = service
             let id = service.consulID
-            let own = ((added[id] ?? []) + (added[""] ?? [])).map(\.definition)
+            let own = ((added[id.exact] ?? []) + (added[""] ?? [])).map(\.definition)
             service.checks = service.checks.filter { !own.map(\.id).contains($0.id) } + own
             service.maintenanceChecks = [
                 nodeMaintenance.map { .nodeMaintenance(reason: $0) },
-                maintenance[id].map { .serviceMaintenance(id, reason: $0) },
+                maintenance[id.exact].map { .serviceMaintenance(id, reason: $0) },
             ].compactMap { $0 }
             return service
         }
@@ -78,30 +80,33 @@ struct Registrations: Sendable {
         let id = service.definition.localID
         let place = service.definition.qualifiedID
         if let other = services.first(where: {
-            $0.key != id && $0.value.definition.qualifiedID == place
+            $0.key != id.exact && $0.value.definition.qualifiedID == place
         }) {
             throw ConsulError(
-                .conflict, "the instance \(other.key) has the same key in the store; use another ID"
+                .conflict,
+                "the instance \(other.key.text) has the same key in the store; use another ID"
             )
         }
-        guard services[id] != nil || services.count < Self.maxServices else {
+        guard services[id.exact] != nil || services.count < Self.maxServices else {
             throw ConsulError(
                 .tooManyRequests,
                 "a node can register at most \(Self.maxServices) services; deregister some")
         }
-        services[id] = service
-        if replacesChecks { checks.removeAll { $0.service == id } }
+        services[id.exact] = service
+        if replacesChecks { checks.removeAll { $0.service.exact == id.exact } }
         for check in new { try register(check) }
     }
 
     mutating func register(_ check: Check) throws(ConsulError) {
         registeredChecks.insert(check.definition.id)
-        if let index = checks.firstIndex(where: { $0.definition.id == check.definition.id }) {
+        if let index = checks.firstIndex(where: {
+            $0.definition.id.exact == check.definition.id.exact
+        }) {
             checks[index] = check
         } else {
             checks.append(check)
         }
-        let own = checks.filter { $0.service == check.service }
+        let own = checks.filter { $0.service.exact == check.service.exact }
         guard own.count <= ServiceDefinition.maxChecks,
             own.map(\.source.count).reduce(0, +) <= RegistrationBody.maxBytes
         else {
@@ -113,11 +118,13 @@ struct Registrations: Sendable {
     }
 
     mutating func deregister(service id: String) {
-        (services[id], maintenance[id]) = (nil, nil)
-        checks.removeAll { $0.service == id }
+        (services[id.exact], maintenance[id.exact]) = (nil, nil)
+        checks.removeAll { $0.service.exact == id.exact }
     }
 
-    mutating func deregister(check id: String) { checks.removeAll { $0.definition.id == id } }
+    mutating func deregister(check id: String) {
+        checks.removeAll { $0.definition.id.exact == id.exact }
+    }
 
     // MARK: - The state file
 
@@ -130,10 +137,12 @@ struct Registrations: Sendable {
             ("\(kind.rawValue):\(id)", payload)
         }
         func quoted(_ text: String) -> [UInt8] { Array(JSON.quoted(text).utf8) }
-        var records = services.sorted { $0.key < $1.key }.map { record(.service, $0, $1.source) }
+        var records = services.sorted { $0.key < $1.key }.map {
+            record(.service, $0.text, $1.source)
+        }
         records += checks.map { record(.check, $0.definition.id, $0.source) }
         records += maintenance.sorted { $0.key < $1.key }.map {
-            record(.maintenance, $0, quoted($1))
+            record(.maintenance, $0.text, quoted($1))
         }
         return records + (nodeMaintenance.map { [record(.nodeMaintenance, "", quoted($0))] } ?? [])
     }
@@ -147,7 +156,7 @@ struct Registrations: Sendable {
         switch Kind(rawValue: String(kind)) {
         case .service:
             let (service, _) = try RegistrationBody.service(record.payload, node: node)
-            services[service.definition.localID] = service
+            services[service.definition.localID.exact] = service
         case .check:
             do {
                 checks.append(try RegistrationBody.check(record.payload))
@@ -157,7 +166,8 @@ struct Registrations: Sendable {
                 }
                 throw error
             }
-        case .maintenance: maintenance[String(record.key.dropFirst(kind.count + 1))] = try reason()
+        case .maintenance:
+            maintenance[String(record.key.dropFirst(kind.count + 1)).exact] = try reason()
         case .nodeMaintenance: nodeMaintenance = try reason()
         case nil: throw DefinitionError(cause: "unknown kind of record")
         }
