@@ -43,6 +43,8 @@ check etcd_api/round_trip.py "$programs" "$etcd" 100000 1000000
 
 check consul_api/contract.py consul "$consul/bin/consul"
 check consul_api/contract.py martlet "$programs"
+check consul_api/check_contract.py consul "$consul/bin/consul"
+check consul_api/on_etcd.py "$programs" "$etcd/etcd"
 check consul_api/lock_contract.py consul "$consul/bin/consul"
 check consul_api/lock_contract.py martlet "$programs"
 python=.build/test-consul-venv/bin/python check consul_api/lock_programs.py "$programs" "$consul/bin/consul" \

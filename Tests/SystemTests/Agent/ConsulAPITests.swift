@@ -16,6 +16,14 @@ struct ConsulAPITests {
         arguments: ["sharing", "overrides", "access", "outages", "consistency"])
     func agent(scenario: String) throws { try check("consul_api/extensions.py", scenario) }
 
+    @Test("an HTTP check accepts the responses that Consul's accepts")
+    func checks() throws { try check("consul_api/check_contract.py", "martlet") }
+
+    @Test(
+        "readers are right after a restart or a restore, and tell keys apart by their bytes",
+        arguments: ["cached_dns", "guarded_file", "encodings", "reused_revisions"])
+    func readers(scenario: String) throws { try check("agent/readers.py", scenario) }
+
     @Test("bad input and rejected records affect nothing else", arguments: ["invalid", "rejected"])
     func input(scenario: String) throws { try check("agent/bad_input.py", scenario) }
 

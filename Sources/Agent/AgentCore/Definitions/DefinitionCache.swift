@@ -1,5 +1,6 @@
 import FileAccess
 import JSONCoding
+import TextDecoding
 
 /// The last valid definitions, for a restart during an outage or while a file is invalid.
 ///
@@ -10,14 +11,16 @@ struct DefinitionCache: Sendable {
     init(path: String) { file = LocalCacheFile(path: path, isPrivate: true) }
 
     /// The contents by key or file name.
-    func read() -> [String: [UInt8]] {
-        (file.read() ?? []).reduce(into: [:]) { $0[$1.key] = Base64.decode($1.payload) }
+    func read() -> [ExactText: [UInt8]] {
+        (file.read() ?? []).reduce(into: [:]) {
+            $0[String(untrusted: $1.key.utf8).exact] = Base64.decode($1.payload)
+        }
     }
 
-    func write(_ contents: [String: [UInt8]]) throws(FileError) {
+    func write(_ contents: [ExactText: [UInt8]]) throws(FileError) {
         try file.write(
             contents.sorted { $0.key < $1.key }.map {
-                (key: $0.key, payload: Array(Base64.encode($0.value).utf8))
+                (key: $0.key.text, payload: Array(Base64.encode($0.value).utf8))
             })
     }
 }

@@ -1,6 +1,7 @@
 import FileAccess
 import KVClient
 import Logging
+import TextDecoding
 
 /// Watches the definitions of one kind, in directories and in the store, and delivers them whenever
 /// they change.
@@ -10,7 +11,7 @@ package actor DefinitionLoader<Item: Definition> {
     private let storedPrefix: String?
     private let cache: DefinitionCache?
     /// The contents of the cache file.
-    private var cached: [String: [UInt8]] = [:]
+    private var cached: [ExactText: [UInt8]] = [:]
     private var warnings: Set<DefinitionError> = []
     private let log: Logger
     private let use: Consumer
@@ -19,6 +20,8 @@ package actor DefinitionLoader<Item: Definition> {
     private var fragments: [Item.Fragment] = []
     private var coverage = LoadProgress.partial
     private var hasChanges = false
+    /// Set while the store refuses the watch of definitions that it has served before.
+    private var rejection: DefinitionError?
     private var isDelivering = false
     /// The directories and key prefixes that have not been read yet.
     private var unread: Set<String>
@@ -69,25 +72,31 @@ package actor DefinitionLoader<Item: Definition> {
     }
 
     private func followStore(_ prefix: String) async {
-        var contents: [String: DirectoryWatcher.Contents] = [:]
+        var contents: [ExactText: DirectoryWatcher.Contents] = [:]
         for await update in client.followForever(prefix, log: log) {
             switch update {
             case .state(let pairs, _):
-                contents = [:]
-                for pair in pairs { contents[pair.keyText] = .success(Array(pair.value)) }
+                (contents, rejection) = ([:], nil)
+                for pair in pairs {
+                    contents[String(untrusted: pair.key).exact] = .success(Array(pair.value))
+                }
             case .changes(let events, _):
                 for event in events {
-                    contents[event.kv.keyText] =
+                    contents[String(untrusted: event.kv.key).exact] =
                         event.type == .put ? .success(Array(event.kv.value)) : nil
                 }
             case .interrupted(let error) where unread.contains(prefix):
-                contents = cached.filter { $0.key.hasPrefix(prefix) }.mapValues { .success($0) }
+                contents = cached.filter { $0.key.text.hasPrefix(prefix) }.mapValues {
+                    .success($0)
+                }
                 // During an outage the prefix stays unread. Without permission, nothing more can
                 // be known.
                 guard !error.isRetryable else {
                     await take(contents, under: prefix)
                     continue
                 }
+            case .interrupted(let error) where !error.isRetryable && !contents.isEmpty:
+                rejection = DefinitionError(file: prefix, cause: "may be stale: \(error)")
             case .interrupted, .resumed: continue
             }
             unread.remove(prefix)
@@ -95,13 +104,15 @@ package actor DefinitionLoader<Item: Definition> {
         }
     }
 
-    private func take(_ contents: [String: DirectoryWatcher.Contents], under prefix: String) async {
+    private func take(_ contents: [ExactText: DirectoryWatcher.Contents], under prefix: String)
+        async
+    {
         definitions.replace(contents, under: prefix)
         if unread.isEmpty { definitions.restored = [:] }
         updateCache()
         let content = definitions.content
         for fault in content.errors where !errors.contains(fault) { log.error("\(fault)") }
-        errors = content.errors
+        errors = content.errors + [rejection].compactMap { $0 }
         // Until all directories are read, a skipped file may turn out to be a template's source.
         if unread.isSubset(of: [storedPrefix ?? ""]) {
             for warning in content.warnings where !warnings.contains(warning) {

@@ -1,3 +1,5 @@
+import TextDecoding
+
 /// All definitions of one kind, from directories and from the store. While a file is invalid, its
 /// last valid definitions stay in effect.
 package struct DefinitionSet<Item: Definition>: Sendable {
@@ -19,11 +21,11 @@ package struct DefinitionSet<Item: Definition>: Sendable {
 
     private let read: Read
     private let storedPrefix: String?
-    private var files: [String: File] = [:]
+    private var files: [ExactText: File] = [:]
     /// The file names of each directory and of the store. Directories can overlap.
-    private var sources: [String: Set<String>] = [:]
+    private var sources: [String: Set<ExactText>] = [:]
     /// The `snapshot` from before a restart. It replaces files that are invalid when first read.
-    package var restored: [String: [UInt8]] = [:]
+    package var restored: [ExactText: [UInt8]] = [:]
 
     /// Creates an empty set.
     ///
@@ -37,10 +39,10 @@ package struct DefinitionSet<Item: Definition>: Sendable {
     package var isComplete: Bool { files.values.allSatisfy(\.isKnown) }
 
     /// The contents to restore after a restart, by file name.
-    package var snapshot: [String: [UInt8]] {
+    package var snapshot: [ExactText: [UInt8]] {
         files.reduce(into: [:]) { snapshot, entry in
             let (name, file) = entry
-            snapshot[name] = file.validBytes ?? (isStored(name) ? file.bytes : nil)
+            snapshot[name] = file.validBytes ?? (isStored(name.text) ? file.bytes : nil)
         }
     }
 
@@ -48,7 +50,7 @@ package struct DefinitionSet<Item: Definition>: Sendable {
 
     /// Replaces the files of one source: a directory or the key prefix.
     package mutating func replace(
-        _ contents: [String: DirectoryWatcher.Contents], under source: String
+        _ contents: [ExactText: DirectoryWatcher.Contents], under source: String
     ) {
         let previous = sources.updateValue(Set(contents.keys), forKey: source) ?? []
         for name in previous where !sources.values.contains(where: { $0.contains(name) }) {
@@ -56,9 +58,9 @@ package struct DefinitionSet<Item: Definition>: Sendable {
         }
         for (name, content) in contents {
             var file = files[name] ?? File()
-            if let bytes = restored.removeValue(forKey: name) { update(&file, name, bytes) }
+            if let bytes = restored.removeValue(forKey: name) { update(&file, name.text, bytes) }
             switch content {
-            case .success(let bytes): update(&file, name, bytes)
+            case .success(let bytes): update(&file, name.text, bytes)
             case .failure(let notice) where notice.isWarning:
                 file = File(isKnown: true)
                 file.content.warnings = [notice]
@@ -95,7 +97,7 @@ package struct DefinitionSet<Item: Definition>: Sendable {
     package var content: ParsedFile<Item> {
         var content = ParsedFile<Item>()
         var origins: [Item.Identity: String] = [:]
-        let ordered = files.sorted { $0.key < $1.key }
+        let ordered = files.sorted { $0.key < $1.key }.map { (key: $0.key.text, value: $0.value) }
         let (stored, local) = (
             ordered.filter { isStored($0.key) }, ordered.filter { !isStored($0.key) }
         )

@@ -1,4 +1,5 @@
 import KVDiscovery
+import TextDecoding
 
 /// Keeps a service's last instances in a rendered file when it has none in service. The rest of the
 /// file stays up to date.
@@ -14,7 +15,11 @@ package struct EmptyServiceGuard: Sendable {
 
     /// The instances of the services that the last rendering read, if one was in service. Names are
     /// in lower case.
-    private var serving: [String: [ServiceInstance]] = [:]
+    private(set) var serving: [ExactText: [ServiceInstance]]
+
+    init(serving instances: [ServiceInstance] = []) {
+        serving = Dictionary(grouping: instances) { $0.service.lowercased().exact }
+    }
 
     /// The catalog to render.
     func apply(_ policy: Policy, to catalog: TemplateCatalog, isAfterOutage: Bool)
@@ -22,13 +27,15 @@ package struct EmptyServiceGuard: Sendable {
     {
         var catalog: TemplateCatalog = catalog
         for (name, earlier) in serving where policy != .never {
-            let current: [ServiceInstance] = catalog.instances(matching: name)
+            let current: [ServiceInstance] = catalog.instances(matching: name.text)
             guard !current.contains(where: \.status.isInService) else { continue }
-            let ids: Set<String> = Set(current.map(\.id))
-            let hasVanished = earlier.contains { $0.status.isInService && !ids.contains($0.id) }
+            let ids: Set<ExactText> = Set(current.map(\.id.exact))
+            let hasVanished = earlier.contains {
+                $0.status.isInService && !ids.contains($0.id.exact)
+            }
             if isAfterOutage, hasVanished {
                 catalog.retained[name] = earlier
-                catalog.retainedNames.formUnion(earlier.map(\.service))
+                catalog.retainedNames.formUnion(earlier.map(\.service.exact))
             } else if policy == .always {
                 catalog.retained[name] = earlier
             }
@@ -42,11 +49,11 @@ package struct EmptyServiceGuard: Sendable {
     ) -> [String] {
         serving = [:]
         for case .catalog(.service(let name)) in dependencies {
-            let instances: [ServiceInstance] = catalog.instances(matching: name)
+            let instances: [ServiceInstance] = catalog.instances(matching: name.text)
             if instances.contains(where: \.status.isInService) {
                 serving[name] = instances
             }
         }
-        return serving.keys.filter { catalog.retained[$0] != nil }.sorted()
+        return serving.keys.filter { catalog.retained[$0] != nil }.sorted().map(\.text)
     }
 }

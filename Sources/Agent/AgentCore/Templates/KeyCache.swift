@@ -56,7 +56,9 @@ struct KeyCache: Sendable {
     }
 
     private func range(covering key: [UInt8]) -> Range? {
-        ranges.first { key.starts(with: $0.key) }?.value
+        // A denied prefix keeps its last keys, while a longer one may be current.
+        let covering = ranges.lazy.filter { key.starts(with: $0.key) }
+        return (covering.first { $0.value.interruption == nil } ?? covering.first)?.value
     }
 
     /// The index of a key, or its insertion point.
@@ -89,8 +91,10 @@ struct KeyCache: Sendable {
             ranges[prefix] = range
             denied.remove(prefix)
             let keys = Set(before.keys).union(range.pairs.keys)
+            // After a restore, one revision can have another value.
             return keys.filter {
                 before[$0]?.modificationRevision != range.pairs[$0]?.modificationRevision
+                    || before[$0]?.value != range.pairs[$0]?.value
             }
         case .changes(let events, _):
             var changed: Set<[UInt8]> = []

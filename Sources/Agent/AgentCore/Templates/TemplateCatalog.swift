@@ -1,31 +1,34 @@
 import HashTreeCollections
 import KVDiscovery
 import TemplateFunctions
+import TextDecoding
 
 /// The services and nodes that a template sees.
 struct TemplateCatalog {
     var current: InstanceCatalog
     /// Earlier instances that replace those of a service, by its name in lower case.
-    var retained: [String: [KVDiscovery.ServiceInstance]] = [:]
+    var retained: [ExactText: [KVDiscovery.ServiceInstance]] = [:]
     /// The services that are listed even though the directory may lack them.
-    var retainedNames: Set<String> = []
+    var retainedNames: Set<ExactText> = []
 
     var services: [ServiceSummary] {
-        retainedNames.union(current.names[.services]).map { name in
-            let kept: [String]? = retained[name.lowercased()]?.filter { $0.service == name }
+        retainedNames.union(current.names[.services].map(\.exact)).sorted().map(\.text).map {
+            name in
+            let kept: [String]? = retained[name.lowercased().exact]?.filter { $0.service == name }
                 .flatMap(\.tags)
             return ServiceSummary(
-                name: name, tags: Set(kept ?? current.names[.tags(service: name)]).sorted())
+                name: name, tags: Set(kept ?? current.names[.tags(service: name.exact)]).sorted())
         }
     }
 
     func instances(matching name: String) -> [KVDiscovery.ServiceInstance] {
-        retained[name.lowercased()] ?? current.directory.instances(matching: name)
+        retained[name.lowercased().exact] ?? current.directory.instances(matching: name)
     }
 
     func node(of instance: KVDiscovery.ServiceInstance) -> ServiceNode {
         ServiceNode(
-            CatalogEntry(instance, node: current.records[instance.nodeName], datacenter: "").node)
+            CatalogEntry(instance, node: current.records[instance.nodeName.exact], datacenter: "")
+                .node)
     }
 
     /// A node, and the services that it has instances of.
@@ -39,9 +42,9 @@ struct TemplateCatalog {
 
     /// The nodes that have a record or an instance.
     var allNodes: [ServiceNode] {
-        var seen: Set<String> = []
+        var seen: Set<ExactText> = []
         return (current.names[.nodes].compactMap(currentNode) + listedRetained.map(node(of:)))
-            .filter { seen.insert($0.name).inserted }
+            .filter { seen.insert($0.name.exact).inserted }
     }
 
     private func currentNode(_ name: String) -> ServiceNode? {
@@ -52,7 +55,7 @@ struct TemplateCatalog {
 
     private var listedRetained: [KVDiscovery.ServiceInstance] {
         retained.values.joined().filter {
-            retainedNames.contains($0.service)
+            retainedNames.contains($0.service.exact)
                 || current.names.contains($0.service, under: .services)
         }
     }
@@ -64,7 +67,7 @@ extension TemplateCatalog {
         self.init(current: known.catalog)
         guard !labels.isEmpty else { return }
         var record: NodeRecord =
-            current.records[machine.node] ?? NodeRecord(address: machine.address)
+            current.records[machine.node.exact] ?? NodeRecord(address: machine.address)
         record.metadata = labels
         current.setRecord(record, ofNode: machine.node)
     }

@@ -26,7 +26,8 @@ package actor TemplateEngine {
         var definition: TemplateDefinition
         var template: LoadedTemplate
         var dependencies: Set<TemplateDependency> = []
-        var emptyServices = EmptyServiceGuard()
+        /// Nil until the first rendering loads it.
+        var emptyServices: EmptyServiceGuard?
         /// The services whose earlier instances the file has.
         var retained: [String] = []
         var problem: Problem? {
@@ -60,6 +61,9 @@ package actor TemplateEngine {
     /// Why the catalog may be stale.
     private var catalogInterruption: KVClientError?
     private var isAfterOutage: Bool = false
+    /// The view, while it keeps instances from before a restore.
+    private var recovering: KnownInstances?
+    private var guardedFiles: GuardedInstanceFiles?
     private let labels: [String: String]
     private var followers: [[UInt8]: Task<Void, Never>] = [:]
     private var deployers: [TemplateDefinition.Action?: (FileDeployer, Task<Void, Never>)] = [:]
@@ -88,13 +92,19 @@ package actor TemplateEngine {
     }
 
     /// Runs until the task is cancelled.
-    package func run() async {
+    ///
+    /// - Parameter isOneShot: ignores the instances of earlier runs, with which a file would never
+    ///   be up to date.
+    package func run(isOneShot: Bool = false) async {
+        if !isOneShot { guardedFiles = GuardedInstanceFiles(directory: stateDirectory, log: log) }
         hosts = HostAddresses { host in Task { await self.addressesChanged(host: host) } }
         await withTaskGroup { group in
             group.addTask { await self.renderAll() }
             group.addTask { await self.watchFiles() }
             group.addTask { await self.reportStatuses() }
+            group.addTask { await self.guardedFiles?.run() }
         }
+        await guardedFiles?.flush()
         for task in followers.values { task.cancel() }
         for (_, task) in deployers.values { task.cancel() }
     }
@@ -108,6 +118,7 @@ package actor TemplateEngine {
         for (path, watched) in templates where wanted[path] == nil {
             setDependencies([], of: path)
             templates[path] = nil
+            guardedFiles?.save(EmptyServiceGuard(), of: path)
             await deployers[watched.definition.reload]?.0.forget(path)
         }
         for (path, definition) in wanted where templates[path]?.definition != definition {
@@ -115,7 +126,11 @@ package actor TemplateEngine {
                 await deployers[earlier.reload]?.0.forget(path)
             }
             setDependencies([], of: path)
-            templates[path] = Watched(definition: definition, template: LoadedTemplate(definition))
+            var next = Watched(definition: definition, template: LoadedTemplate(definition))
+            if templates[path]?.definition.keepsLastInstances == definition.keepsLastInstances {
+                next.emptyServices = templates[path]?.emptyServices
+            }
+            templates[path] = next
             markDirty(path)
         }
     }
@@ -127,6 +142,7 @@ package actor TemplateEngine {
         let hasSettled: Bool = isAfterOutage && !known.isAfterOutage
         (catalog, isAfterOutage) = (next, known.isAfterOutage)
         catalogInterruption = known.interruption
+        recovering = known.isRecovering ? known : nil
         for path in Set(changed.flatMap { readers[$0] }) { markDirty(path) }
         guard isFirst || hasSettled else { return }
         for (path, watched) in templates where isFirst || !watched.retained.isEmpty {
@@ -212,8 +228,11 @@ package actor TemplateEngine {
         templates[path]?.dirtySince = nil
         templates[path]?.isRendering = true
         defer { templates[path]?.isRendering = false }
+        var emptyServices: EmptyServiceGuard =
+            watched.emptyServices ?? loadGuard(of: watched.definition)
+        templates[path]?.emptyServices = emptyServices
         let catalog: TemplateCatalog? = catalog.map {
-            watched.emptyServices.apply(
+            emptyServices.apply(
                 watched.definition.keepsLastInstances, to: $0, isAfterOutage: isAfterOutage)
         }
         let view = TemplateView(
@@ -234,8 +253,13 @@ package actor TemplateEngine {
         case .complete(let contents, let files):
             var retained: [String] = []
             if let catalog {
-                retained =
-                    templates[path]?.emptyServices.record(view.dependencies, of: catalog) ?? []
+                retained = emptyServices.record(view.dependencies, of: catalog)
+                if watched.definition.keepsLastInstances == .always,
+                    emptyServices.serving != templates[path]?.emptyServices?.serving
+                {
+                    guardedFiles?.save(emptyServices, of: path)
+                }
+                templates[path]?.emptyServices = emptyServices
             }
             if !retained.isEmpty, retained != watched.retained {
                 log.warning("\(Self.retentionText(retained))", metadata: ["file": "\(path)"])
@@ -250,6 +274,15 @@ package actor TemplateEngine {
                 await deployer(for: definition).deploy(file.contents, definition)
             }
         }
+    }
+
+    private func loadGuard(of definition: TemplateDefinition) -> EmptyServiceGuard {
+        // A file that is no longer kept up to date must not come back into use.
+        guard definition.keepsLastInstances == .always else {
+            guardedFiles?.save(EmptyServiceGuard(), of: definition.destination)
+            return EmptyServiceGuard()
+        }
+        return guardedFiles?.load(definition.destination) ?? EmptyServiceGuard()
     }
 
     private static func retentionText(_ services: [String]) -> String {
@@ -299,7 +332,8 @@ package actor TemplateEngine {
             client.follow(.prefix(prefix), as: subscriber, reports: reports) { [log] in
                 log.info("cannot read rollouts, so templates use the stable values: \($0)")
             }.retryingRejections { [log] in log.error("cannot watch \(name): \($0)") }
-        for await update in updates {
+        // A late update would bring a forgotten prefix back, without a watch.
+        for await update in updates where !Task.isCancelled {
             switch update {
             case .state(_, let revision), .changes(_, let revision):
                 reporting[prefix]?.values.recordUpdate(revision)
@@ -374,8 +408,11 @@ package actor TemplateEngine {
     }
 
     /// Why an installed file may differ from the store; nil if it does not.
-    private func doubt(about watched: Watched) -> String? {
+    private func doubt(about watched: Watched, unconfirmed: [TemplateDependency]) -> String? {
         guard watched.retained.isEmpty else { return Self.retentionText(watched.retained) }
+        guard watched.dependencies.isDisjoint(with: unconfirmed) else {
+            return "may be stale: the store was restored, and instances are registering again"
+        }
         return watched.dependencies
             .compactMap { $0.readsCatalog ? catalogInterruption : keys.interruption(of: $0) }
             .map { "may be stale: \($0)" }.min()
@@ -385,6 +422,8 @@ package actor TemplateEngine {
     package var status: [Status] {
         get async {
             var status: [Status] = []
+            let unconfirmed: [TemplateDependency] =
+                recovering?.retainedTopics.map { .catalog($0) } ?? []
             for (path, watched) in templates.sorted(by: { $0.key < $1.key }) {
                 if let trouble = watched.problem {
                     status.append(Status(path: path, isUpToDate: false, text: trouble.text))
@@ -392,7 +431,7 @@ package actor TemplateEngine {
                 }
                 let condition =
                     await deployers[watched.definition.reload]?.0.condition(of: path).0 ?? .waiting
-                let doubt: String? = doubt(about: watched)
+                let doubt: String? = doubt(about: watched, unconfirmed: unconfirmed)
                 let text: String
                 switch condition {
                 case .waiting: text = "not rendered yet"

@@ -2,6 +2,7 @@ import FoundationEssentials
 import Glibc
 import KVDiscovery
 import TemplateFunctions
+import TextDecoding
 
 /// The data of one rendering: a consistent state of the keys and services. It records the
 /// template's dependencies.
@@ -182,7 +183,7 @@ final class TemplateView: TemplateData {
     }
 
     func instances(of service: String) -> LookupResult<[TemplateFunctions.ServiceInstance]> {
-        dependencies.insert(.catalog(.service(service.lowercased())))
+        dependencies.insert(.catalog(.service(service.lowercased().exact)))
         guard let catalog else { return .notYet }
         return .known(
             catalog.instances(matching: service).map {
@@ -196,7 +197,7 @@ final class TemplateView: TemplateData {
     }
 
     func node(_ name: String) -> LookupResult<(node: ServiceNode?, services: Set<String>)> {
-        dependencies.insert(.catalog(.node(name.lowercased())))
+        dependencies.insert(.catalog(.node(name.lowercased().exact)))
         return catalog.map { .known($0.node(named: name)) } ?? .notYet
     }
 

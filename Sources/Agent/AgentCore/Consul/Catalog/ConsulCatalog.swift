@@ -1,3 +1,4 @@
+import EtcdWire
 import KVClient
 import NIOCore
 
@@ -23,6 +24,8 @@ actor ConsulCatalog {
     private var cachedBytes: Int = 0
     /// The latest revisions that are known to have left the catalog as it was.
     private var unchanged: (cluster: UInt64, after: Int64, through: Int64)?
+    /// Whether a cluster is known to be Martlet; nil until a member is asked, or if none responds.
+    private var server: (cluster: UInt64, isMartlet: Bool)?
 
     init(_ client: KVClient, _ view: CatalogView) {
         self.client = client
@@ -32,6 +35,7 @@ actor ConsulCatalog {
 
     func update(_ known: KnownInstances, changed: Set<InstanceCatalog.Topic>) {
         let topics = index.note(changed, from: view.known, to: known)
+        if known.revision < view.known.revision { signals.fireAll() }
         view = CatalogView(known: known, ownNode: view.ownNode)
         if let topics {
             for topic in topics {
@@ -52,26 +56,30 @@ actor ConsulCatalog {
     func respond(
         to query: CatalogQuery, _ options: BlockingOptions, isConsistent: Bool
     ) async throws(ConsulError) -> HTTPReply {
-        if view.known.source == .nothing, view.known.interruption == nil {
-            await updated.wait(until: .now() + Self.startWait)
+        let patience: NIODeadline = .now() + Self.startWait
+        while view.known.isStarting, .now() < patience, !Task.isCancelled {
+            await updated.wait(until: patience)
         }
         if isConsistent { try await catchUp(until: .now() + Self.startWait) }
         var after = options.index
         // An index from another agent can be ahead of this view. One that is ahead of the store
         // comes from another cluster, and must neither block nor be echoed.
         var isVerified = after <= max(view.known.revision, index[query.indexTopic])
-        if !isVerified, view.known.interruption == nil,
+        if !isVerified, view.known.lastContact == nil,
             let revision = try? await client.range(.keys(.key(prefix))).header.revision
         {
             isVerified = true
             if after > revision { after = 0 }
         }
         while view.known.source != .nothing, index[query.indexTopic] <= after, options.mayWait {
+            let revision: Int64 = view.known.revision
             await signals.next(query.indexTopic).wait(until: options.deadline)
+            // A restored store may take long to reach the client's index again.
+            if view.known.revision < revision { after = 0 }
         }
         var response = HTTPReply(body: try body(for: query)).indexed(
             max(index[query.indexTopic], isVerified ? after : 0),
-            hasLeader: view.known.interruption == nil)
+            hasLeader: view.known.lastContact == nil)
         if let contact = view.known.lastContact {
             let milliseconds = Int64((ContinuousClock.now - contact) / .milliseconds(1))
             response.headers.replaceOrAdd(name: "X-Consul-LastContact", value: "\(milliseconds)")
@@ -121,16 +129,14 @@ actor ConsulCatalog {
     private func isCurrent(_ known: KnownInstances, at target: Etcd.ResponseHeader)
         async throws(ConsulError) -> Bool
     {
-        guard known.clusterID ?? target.clusterID == target.clusterID else {
-            return try await matchesKeys(known)
-        }
+        guard known.clusterID ?? target.clusterID == target.clusterID else { return false }
         var verified: Int64 = known.revision
         if let unchanged, (unchanged.cluster, unchanged.after) == (target.clusterID, verified) {
             verified = unchanged.through
         }
         guard verified < target.revision else { return true }
         var hasChanged: Bool?
-        if known.keyCount > Self.maxScannedKeys {
+        if known.keyCount > Self.maxScannedKeys, trustsProgress(of: target.clusterID) {
             hasChanged = await client.hasChanged(
                 .prefix(prefix), at: (verified + 1)...target.revision)
         }
@@ -138,6 +144,23 @@ actor ConsulCatalog {
         guard hasChanged == false else { return false }
         unchanged = (target.clusterID, known.revision, target.revision)
         return true
+    }
+
+    /// Some releases of etcd, such as 3.5.1, answer a progress request ahead of the watch's events.
+    /// No query waits for the server to identify itself.
+    private func trustsProgress(of cluster: UInt64) -> Bool {
+        if let server, server.cluster == cluster { return server.isMartlet }
+        server = (cluster, false)
+        Task {
+            for endpoint in client.endpoints.indices {
+                guard let status = try? await client.status(at: endpoint),
+                    status.header.clusterID == cluster
+                else { continue }
+                return server = (cluster, status.report != MemberDetails())
+            }
+            server = nil
+        }
+        return false
     }
 
     /// No newer key and an equal count mean no put and no delete since the view's revision.

@@ -1,7 +1,7 @@
 import KVClient
 
 extension KVClient {
-    /// The pauses before the progress requests. A server ignores them while the watch catches up.
+    /// The pauses before the progress requests. Martlet ignores them while the watch catches up.
     private static let progressPauses: [Duration] = (0..<9).map { .milliseconds(1 << $0) }
 
     /// Whether a range has changed at one of these revisions; nil if the history does not tell

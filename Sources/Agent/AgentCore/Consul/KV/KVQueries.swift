@@ -330,7 +330,7 @@ actor KVQueries {
                 if let header, let last,
                     (header.clusterID, header.memberID) != (last.clusterID, last.memberID)
                 {
-                    if header.clusterID != last.clusterID { forgetCluster() }
+                    if header.clusterID != last.clusterID { await forgetCluster() }
                     // A probe vouches only for the watches on its own member.
                     await watches.cancelAll()
                     signals.fireAll()
@@ -348,9 +348,10 @@ actor KVQueries {
     }
 
     /// After a restore, the revisions of the previous cluster mean nothing.
-    private func forgetCluster() {
+    private func forgetCluster() async {
         index.reset()
         (contact, lastEndRevision) = (StoreContact(), 0)
+        await subscriptions?.forgetRevisions()
     }
 }
 

@@ -71,17 +71,26 @@ actor KVSubscriptions {
         return Subscription(reporter: reporter, status: status, readRevision: 0)
     }
 
+    /// Lets reads of a restored store replace the statuses, whatever their revision.
+    func forgetRevisions() {
+        for selection in Array(subscriptions.keys) { subscriptions[selection]?.readRevision = 0 }
+    }
+
     /// Publishes the statuses until the task is cancelled.
     func run() async {
         while !Task.isCancelled {
             var pause: Duration = Self.reportInterval
-            do throws(KVClientError) {
-                for selection in Array(subscriptions.keys) { try await report(selection) }
-            } catch {
-                if !Task.isCancelled {
-                    warn("cannot report Consul clients' rollout status: \(error)")
+            for selection in Array(subscriptions.keys) where !Task.isCancelled {
+                do throws(KVClientError) {
+                    try await report(selection)
+                } catch {
+                    if !Task.isCancelled {
+                        warn("cannot report Consul clients' rollout status: \(error)")
+                    }
+                    pause = Self.retryInterval
+                    // A rejection may concern only this key.
+                    if error.isRetryable { break }
                 }
-                pause = Self.retryInterval
             }
             try? await Task.sleep(for: pause)
         }

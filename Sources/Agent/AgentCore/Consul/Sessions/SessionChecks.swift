@@ -8,7 +8,7 @@ import Logging
 /// Such a session also ends with this agent, so it cannot outlast the only one who can judge it.
 actor SessionChecks {
     private static let interval: Duration = .milliseconds(250)
-    /// Sessions that have ended otherwise are forgotten at this interval.
+    /// At this interval, ended sessions are forgotten, and those that a restore revived are found.
     private static let reloadInterval: Duration = .seconds(300)
     private static let retryInterval: Duration = .seconds(2)
     /// How long a failure stays unpublished while the store does not confirm its sessions' end.
@@ -86,22 +86,24 @@ actor SessionChecks {
     /// Runs until the task is cancelled.
     func run() async {
         await monitor.observeFailures { await self.handleFailure(of: $0) }
-        var loaded: ContinuousClock.Instant?
+        var nextLoad: ContinuousClock.Instant = .now
+        var denials: Backoff = .afterUsualRejection
         var pause: Duration = Self.interval
         while (try? await Task.sleep(for: pause)) != nil {
             await endFailed()
             pause = failed.isEmpty ? Self.interval : Self.retryInterval
-            let isDue: Bool =
-                loaded.map { !watched.isEmpty && .now - $0 > Self.reloadInterval } ?? true
-            guard isDue, let agent = await sessions.ownAgent, await statuses != nil else {
+            guard .now >= nextLoad, let agent = await sessions.ownAgent, await statuses != nil
+            else {
                 continue
             }
             do throws(ConsulError) {
                 try await ConsulError.onStore { try await load(of: agent) }
-                loaded = .now
+                (nextLoad, denials) = (.now + Self.reloadInterval, .afterUsualRejection)
             } catch {
-                // Without permission for sessions, the agent has none.
-                if error.status == .forbidden { (loaded, earlyFailures) = (.now, nil) }
+                // Many agents never get the permission for sessions, but it may also come back.
+                if error.status == .forbidden {
+                    (nextLoad, earlyFailures) = (.now + denials.next(), nil)
+                }
                 pause = Self.retryInterval
             }
         }

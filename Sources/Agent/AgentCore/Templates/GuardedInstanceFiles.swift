@@ -1,0 +1,69 @@
+import FileAccess
+import Glibc
+import KVClient
+import KVDiscovery
+import Logging
+import NIOPosix
+import Synchronization
+
+/// Keeps each template's `EmptyServiceGuard` across a restart of the agent.
+final class GuardedInstanceFiles: Sendable {
+    /// The average rate of writes stays below this.
+    private static let maxBytesPerSecond: Int = 20_000
+
+    private let directory: String
+    private let log: Logger
+    /// By the template's destination.
+    private let unsaved: Mutex<[String: EmptyServiceGuard]> = Mutex([:])
+    private let wakeups = Wakeups()
+
+    init(directory: String, log: Logger) { (self.directory, self.log) = (directory, log) }
+
+    func load(_ destination: String) -> EmptyServiceGuard {
+        unsaved.withLock { $0[destination] }
+            ?? EmptyServiceGuard(serving: InstanceCache(path: path(destination)).read() ?? [])
+    }
+
+    /// A guard without instances has no file.
+    func save(_ state: EmptyServiceGuard, of destination: String) {
+        unsaved.withLock { $0[destination] = state }
+        wakeups.wake()
+    }
+
+    /// Writes the files until the task is cancelled. Call `flush` after the last `save`.
+    func run() async {
+        for await _ in wakeups { try? await Task.sleep(for: await flush()) }
+    }
+
+    /// Returns the time that must pass before the next write.
+    @discardableResult
+    func flush() async -> Duration {
+        let states: [String: EmptyServiceGuard] = unsaved.withLock { exchange(&$0, with: [:]) }
+        let bytes: Int = await withCheckedContinuation { continuation in
+            NIOThreadPool.singleton.submit { _ in
+                continuation.resume(
+                    returning: states.reduce(0) { $0 + self.write($1.value, to: self.path($1.key)) }
+                )
+            }
+        }
+        return .seconds(bytes) / Self.maxBytesPerSecond
+    }
+
+    private func path(_ destination: String) -> String {
+        directory + "/guarded-" + String(StableHash.of(destination), radix: 16)
+    }
+
+    /// Returns the number of bytes.
+    private func write(_ state: EmptyServiceGuard, to path: String) -> Int {
+        let cache = InstanceCache(path: path)
+        let records: [LocalCacheFile.Record] = cache.records(Array(state.serving.values.joined()))
+        do {
+            if records.isEmpty { unlink(path) } else { try cache.file.write(records) }
+        } catch {
+            log.warning(
+                "cannot save a template's instances, so a restart may render it without any; check --state",
+                metadata: ["file": "\(path)", "cause": "\(error.reason)"])
+        }
+        return records.reduce(0) { $0 + $1.key.utf8.count + $1.payload.count }
+    }
+}
