@@ -1,6 +1,7 @@
 import FoundationEssentials
 import KVDiscovery
 import Logging
+import TextDecoding
 
 /// Runs the health checks of all services on this node, and publishes the resulting instances.
 ///
@@ -30,7 +31,7 @@ package actor HealthMonitor {
     private var publishedNode: [ServiceInstance.Check]?
     private var services: [QualifiedID: Watched] = [:]
     /// The TTL checks, by their IDs and their legacy IDs.
-    private var ttlChecks: [String: [(place: QualifiedID, check: CheckDefinition)]] = [:]
+    private var ttlChecks: [ExactText: [(place: QualifiedID, check: CheckDefinition)]] = [:]
     /// The services, by their names and by their IDs in Consul's API.
     private var placesByName: [String: Set<QualifiedID>] = [:]
     /// From then on, the instances can differ from the published ones without a new status.
@@ -127,7 +128,7 @@ package actor HealthMonitor {
     private func takeOver(_ place: QualifiedID) {
         guard
             let index = earlier.firstIndex(where: {
-                $0.service == place.service && $0.id == place.id
+                QualifiedID(service: $0.service, id: $0.id) == place
             })
         else { return }
         let checks: [ServiceInstance.Check] = earlier.remove(at: index).checks
@@ -204,7 +205,7 @@ package actor HealthMonitor {
         for place in services.keys {
             for (_, check) in ownChecks(of: place) where check.ttl != nil {
                 for id in Set([check.id, check.legacyID]) {
-                    ttlChecks[id, default: []].append((place, check))
+                    ttlChecks[id.exact, default: []].append((place, check))
                 }
             }
         }
@@ -229,7 +230,7 @@ package actor HealthMonitor {
 
     // MARK: - The state of TTL checks
 
-    private var ttlKeys: Set<String> {
+    private var ttlKeys: Set<ExactText> {
         Set(
             services.flatMap { place, service in
                 service.health.definition.checks.filter { $0.ttl != nil }
@@ -339,7 +340,7 @@ package actor HealthMonitor {
 
     /// Records a result for the one TTL check that `id` names.
     package func report(_ result: CheckResult, check id: String) async -> ReportOutcome {
-        var matches: [(place: QualifiedID, check: CheckDefinition)] = ttlChecks[id] ?? []
+        var matches: [(place: QualifiedID, check: CheckDefinition)] = ttlChecks[id.exact] ?? []
         let copies = matches.filter { $0.check.isShared && $0.check.id == id }
         matches.removeAll { $0.check.isShared }
         for (place, check) in copies {
