@@ -4,7 +4,7 @@ import NIOPosix
 import Settings
 
 /// The flags that select a cluster and the credentials for it.
-package struct ConnectionOptions: ParsableArguments {
+package struct ConnectionOptions: ParsableArguments, Sendable {
     package init() {}
 
     package static let defaultEndpoints = "127.0.0.1:2379"
@@ -63,12 +63,26 @@ package struct ConnectionOptions: ParsableArguments {
         endpoints: [Endpoint]? = nil, program: String, reason: String? = nil
     ) throws(KVClientError) -> KVClient {
         let servers = if let endpoints { endpoints } else { try endpointList() }
-        return KVClient(
-            KVClientConfiguration(
-                endpoints: servers, dialTimeout: dialTimeout.duration,
-                commandTimeout: commandTimeout.duration, userAgent: program, tls: try tls(),
-                user: try user(), reason: reason),
-            eventLoops: Self.eventLoops)
+        var configuration = KVClientConfiguration(
+            endpoints: servers, dialTimeout: dialTimeout.duration,
+            commandTimeout: commandTimeout.duration, userAgent: program, tls: try tls(),
+            user: try user(), reason: reason)
+        configuration.reloadCredentials = { try reloadCredentials() }
+        return KVClient(configuration, eventLoops: Self.eventLoops)
+    }
+
+    /// Reads the profile again, and never prompts.
+    private func reloadCredentials() throws -> KVClientCredentials {
+        let defaults: EnvironmentDefaults = try environmentDefaults()
+        let user: KVClientUser? = try login.identity(defaults) { (_) throws(CommandFailure) in
+            throw CommandFailure("the password is missing")
+        }
+        let tls: KVClientTLS = try tls(defaults)
+        // The profile is missing or empty while it is being replaced.
+        guard user != nil || tls != KVClientTLS() else {
+            throw CommandFailure("there are no credentials")
+        }
+        return KVClientCredentials(user: user, tls: tls)
     }
 
     /// Shared, because a command that retries makes a client for each attempt.

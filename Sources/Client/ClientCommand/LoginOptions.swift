@@ -3,7 +3,7 @@ import KVClient
 import Synchronization
 
 /// The credential flags, compatible with etcdctl.
-package struct LoginOptions: ParsableArguments {
+package struct LoginOptions: ParsableArguments, Sendable {
     package init() {}
 
     @Option(

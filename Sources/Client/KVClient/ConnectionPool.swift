@@ -34,9 +34,12 @@ actor ConnectionPool {
     private let logger: Logger?
     private let dialTimeout: Duration
     private let userAgent: String
-    private let tls: KVClientTLS
+    nonisolated let credentials: CredentialSource
     /// Created when the first TLS endpoint is dialed.
-    private var tlsSource: TLSSource?
+    private var tls: (settings: KVClientTLS, source: TLSSource)?
+    /// The endpoints that were last dialed before the TLS files changed.
+    private var outdated: Set<Int> = []
+    private var lastRenewal: ContinuousClock.Instant?
     private let eventLoops: any EventLoopGroup
     private var slots: [Slot]
     private var isShutDown = false
@@ -51,7 +54,7 @@ actor ConnectionPool {
         logger = configuration.logger
         dialTimeout = configuration.dialTimeout
         userAgent = configuration.userAgent
-        tls = configuration.tls
+        credentials = CredentialSource(configuration)
         self.eventLoops = eventLoops
         slots = Array(repeating: .empty, count: configuration.endpoints.count)
     }
@@ -72,6 +75,7 @@ actor ConnectionPool {
         case .open, .empty:
             let endpoint = endpoints[index]
             let material = try material(endpoint)
+            outdated.remove(index)
             var configuration = configuration(endpoint, isSecure: material != nil)
             let timeout = TimeAmount(dialTimeout)
             let eventLoops = self.eventLoops
@@ -135,6 +139,17 @@ actor ConnectionPool {
         connection.drain()
     }
 
+    /// Removes a connection that was made with earlier TLS files, whose certificate may name an
+    /// earlier user. Returns whether the next request uses a newer connection than it did at `time`.
+    func renewCertificate(_ index: Int, usedAt time: ContinuousClock.Instant) -> Bool {
+        guard (try? material(endpoints[index])) != nil else { return false }
+        if outdated.contains(index), case .open(let connection, _) = slots[index] {
+            (slots[index], lastRenewal) = (.empty, .now)
+            connection.drain()
+        }
+        return lastRenewal.map { $0 >= time } ?? false
+    }
+
     /// Makes requests try this endpoint first.
     func prefer(_ index: Int) {
         if index != announced {
@@ -173,17 +188,24 @@ actor ConnectionPool {
 
     /// The TLS material for an endpoint; nil for plaintext.
     private func material(_ endpoint: Endpoint) throws(KVClientError) -> TLSMaterial? {
-        guard endpoint.isSecure ?? tls.isConfigured else { return nil }
-        if let tlsSource { return tlsSource.current }
-        do throws(TLSFileError) {
-            let source = try TLSSource(tls.options(), isServer: false)
-            tlsSource = source
-            return source.current
-        } catch {
-            throw KVClientError(
-                .unreachable, endpoint: endpoint.description, cause: error.cause,
-                remedy: error.remedy)
+        let settings: KVClientTLS = credentials.reload().tls
+        guard endpoint.isSecure ?? settings.isConfigured else { return nil }
+        var hasChanged: Bool = false
+        defer { if hasChanged { outdated = Set(endpoints.indices) } }
+        if settings != tls?.settings {
+            do throws(TLSFileError) {
+                tls = (settings, try TLSSource(settings.options(), isServer: false))
+                hasChanged = true
+            } catch {
+                guard tls != nil else {
+                    throw KVClientError(
+                        .unreachable, endpoint: endpoint.description, cause: error.cause,
+                        remedy: error.remedy)
+                }
+            }
         }
+        tls?.source.changed = { if case .reloaded = $0 { hasChanged = true } }
+        return tls?.source.current
     }
 
     /// Connects and waits for the server's first frame. A request sent to a frozen server would be

@@ -221,13 +221,31 @@ extension KVClient {
         request.lease = lease
         request.value = Data(value)
         var reported: Set<String> = []
-        // A retry is safe: the same lease maps to the same place in the queue.
-        let response: V3electionpb_CampaignResponse = try await call(
-            .campaign, request, effect: .reads, timeout: Self.longWait
-        ) { if reported.insert($0.cause).inserted { onInterruption($0) } }
-        return LockHandle(
-            name: name, key: Array(response.leader.key), fencingToken: response.leader.rev,
-            leaseID: lease)
+        func report(_ error: KVClientError) {
+            if reported.insert(error.cause).inserted { onInterruption(error) }
+        }
+        var backoff = Backoff()
+        // A retry is safe: the same lease maps to the same place in the queue. The end of the lease
+        // cancels this task.
+        while true {
+            do throws(KVClientError) {
+                let response: V3electionpb_CampaignResponse = try await call(
+                    .campaign, request, effect: .reads, timeout: Self.longWait, onRetry: report)
+                return LockHandle(
+                    name: name, key: Array(response.leader.key), fencingToken: response.leader.rev,
+                    leaseID: lease)
+            } catch {
+                if error.kind == .refused(.permissionDenied) {
+                    // Only a waiter that has had the permission has a key.
+                    let own = try? await leaseTimeToLive(lease, keys: true)
+                    guard own?.keys.isEmpty != true else { throw error }
+                } else if error.kind != .unreachable, !error.isLoginFailure {
+                    throw error
+                }
+                report(error)
+                try? await Task.sleep(for: backoff.next())
+            }
+        }
     }
 
     private static let longWait = Duration.seconds(365 * 86_400)
@@ -255,7 +273,10 @@ extension KVClient {
                 pause = life / 3
             } catch {
                 guard !Task.isCancelled else { throw error }
-                guard error.isRetryable else { return LockLostError(name: name, cause: error) }
+                // A password or a role may be repaired before the lease ends.
+                guard error.isRetryable || error.isDenial || error.isLoginFailure else {
+                    return LockLostError(name: name, cause: error)
+                }
                 lastError = error
                 pause = life / 10
             }

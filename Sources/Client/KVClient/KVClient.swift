@@ -111,6 +111,10 @@ public struct KVClientConfiguration: Sendable {
     public var tls: KVClientTLS
     /// The credentials, used if authentication is enabled.
     public var user: KVClientUser?
+    /// Supplies the credentials before each login and each new connection, so that they can be
+    /// rotated without a restart. If it throws, or its result does not work, the client keeps the
+    /// last ones that did.
+    public var reloadCredentials: (@Sendable () throws -> KVClientCredentials)?
     /// The reason recorded with each write, of at most 256 bytes. Any reason, even an empty one,
     /// marks the writes as manual changes, which the change history retains after compaction.
     public var reason: String?
@@ -139,7 +143,7 @@ public final class KVClient: Sendable {
     /// The settings that the client was created with.
     public let configuration: KVClientConfiguration
     let pool: ConnectionPool
-    /// Nil for a client without a user.
+    /// Nil for a client that can never have a user.
     let login: Login?
 
     /// Creates a client. It connects on the first request.
@@ -154,9 +158,8 @@ public final class KVClient: Sendable {
         precondition(!configuration.endpoints.isEmpty, "a client requires at least one endpoint")
         self.configuration = configuration
         pool = ConnectionPool(configuration, eventLoops: eventLoops)
-        login = configuration.user.map { [pool] in
-            Login($0, pool, timeout: configuration.commandTimeout)
-        }
+        let mayLogIn: Bool = configuration.user != nil || configuration.reloadCredentials != nil
+        login = mayLogIn ? Login(pool, timeout: configuration.commandTimeout) : nil
     }
 
     /// Closes all connections. Pending and later requests fail.

@@ -8,11 +8,14 @@ actor Login {
     /// The result of one login.
     struct Token: Equatable, Sendable {
         fileprivate let number: Int
-        /// Nil if authentication is disabled.
+        /// The credentials that were configured at that time.
+        fileprivate let user: KVClientUser?
+        /// Nil without a user, or if authentication is disabled.
         let text: String?
     }
 
-    private let user: KVClientUser
+    /// The credentials of the last successful login.
+    private var accepted: KVClientUser?
     private let pool: ConnectionPool
     private let timeout: Duration
     /// The most recently issued token.
@@ -21,8 +24,7 @@ actor Login {
     /// The logins in progress, by endpoint. Concurrent requests share one.
     private var running: [Int: Task<Token, any Error>] = [:]
 
-    init(_ user: KVClientUser, _ pool: ConnectionPool, timeout: Duration) {
-        self.user = user
+    init(_ pool: ConnectionPool, timeout: Duration) {
         self.pool = pool
         self.timeout = timeout
     }
@@ -56,9 +58,10 @@ actor Login {
     private func begin(at endpoint: Int) -> Task<Token, any Error> {
         let task = Task {
             defer { running[endpoint] = nil }
-            let text = try await logIn(preferring: endpoint)
+            let user: KVClientUser? = pool.credentials.reload().user
+            let text: String? = try await logIn(asNewest: user, preferring: endpoint)
             count += 1
-            let token = Token(number: count, text: text)
+            let token = Token(number: count, user: user, text: text)
             newest = token
             return token
         }
@@ -66,20 +69,47 @@ actor Login {
         return task
     }
 
-    /// A member that is behind refuses logins, but accepts another's token for its status.
-    private func logIn(preferring endpoint: Int) async throws(FailedAttempt) -> String? {
+    /// A new password can reach the client before the cluster has it.
+    private func logIn(asNewest user: KVClientUser?, preferring endpoint: Int)
+        async throws(FailedAttempt) -> String?
+    {
+        guard let user else { return nil }
         do throws(FailedAttempt) {
-            return try await logIn(at: endpoint)
+            let text: String? = try await logIn(as: user, preferring: endpoint)
+            accepted = user
+            return text
+        } catch {
+            guard let accepted, accepted != user, error.cause.isLoginFailure else { throw error }
+            return try await logIn(as: accepted, preferring: endpoint)
+        }
+    }
+
+    /// Whether a new login may get past a denial. A request without a token runs as the
+    /// certificate's user, so it lacks permissions instead of a login.
+    func mayHelp(after denial: KVClientError, with token: Token) -> Bool {
+        let user: KVClientUser? = pool.credentials.reload().user
+        return user != token.user
+            || user != nil && (denial.requiresLogin || token.text == nil || user != accepted)
+    }
+
+    /// A member that is behind refuses logins, but accepts another's token for its status.
+    private func logIn(as user: KVClientUser, preferring endpoint: Int) async throws(FailedAttempt)
+        -> String?
+    {
+        do throws(FailedAttempt) {
+            return try await logIn(as: user, at: endpoint)
         } catch {
             for other in pool.endpoints.indices
             where other != endpoint && error.cause.isMemberBehind {
-                if let token = try? await logIn(at: other) { return token }
+                if let token = try? await logIn(as: user, at: other) { return token }
             }
             throw error
         }
     }
 
-    private func logIn(at endpoint: Int) async throws(FailedAttempt) -> String? {
+    private func logIn(as user: KVClientUser, at endpoint: Int) async throws(FailedAttempt)
+        -> String?
+    {
         var request = Etcdserverpb_AuthenticateRequest()
         request.name = user.name
         request.password = user.password
@@ -110,15 +140,21 @@ extension KVClientError {
             $0.message == cause && kind == .refused($0.code)
         }
     }
+
+    var isLoginFailure: Bool { requiresLogin || cause == EtcdError.authenticationFailed.message }
+
+    /// Whether other credentials might be allowed the request, which was not executed.
+    var isDenial: Bool { requiresLogin || kind == .refused(.permissionDenied) }
 }
 
 extension KVClient {
-    /// Makes one attempt at one endpoint. If the token is rejected, logs in and tries once more.
+    /// Makes one attempt at one endpoint. After a denial, renews the credentials and tries once more.
     func attempt(
         _ method: RPCMethod, _ message: [UInt8], effect: CallEffect, at index: Int,
         timeout: Duration, waitLimit: Duration, requiresLeader: Bool
     ) async throws(FailedAttempt) -> [UInt8] {
-        let deadline = ContinuousClock.now + timeout
+        let start: ContinuousClock.Instant = .now
+        let deadline: ContinuousClock.Instant = start + timeout
         var token = try await login?.token(at: index, waitLimit: min(timeout, waitLimit))
         var isRenewed = false
         while true {
@@ -127,10 +163,15 @@ extension KVClient {
                     method, message, token: token?.text, effect: effect, at: index,
                     timeout: deadline - .now, waitLimit: waitLimit, requiresLeader: requiresLeader)
             } catch {
-                guard let login, !isRenewed, error.cause.requiresLogin else { throw error }
-                isRenewed = true
-                token = try await login.token(
-                    at: index, insteadOf: token, waitLimit: deadline - .now)
+                guard !isRenewed, error.cause.isDenial else { throw error }
+                isRenewed = await pool.renewCertificate(index, usedAt: start)
+                if let login, let used = token, await login.mayHelp(after: error.cause, with: used)
+                {
+                    isRenewed = true
+                    token = try await login.token(
+                        at: index, insteadOf: used, waitLimit: deadline - .now)
+                }
+                guard isRenewed else { throw error }
             }
         }
     }
@@ -140,7 +181,7 @@ extension KVClient {
     func streamMetadata(
         at index: Int, reading key: [UInt8]
     ) async throws(KVClientError) -> [(name: String, value: String)] {
-        guard let login else { return [] }
+        guard let login, pool.credentials.reload().user != nil else { return [] }
         var request = Etcd.RangeRequest.keys(.key(key))
         request.countOnly = true
         request.serializable = true

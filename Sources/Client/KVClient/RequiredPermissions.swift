@@ -97,7 +97,7 @@ extension KVClient {
             return error
         }
         let user: String =
-            configuration.user.map { "user \($0.name.debugDescription)" } ?? "the user"
+            pool.credentials.current.user.map { "user \($0.name.debugDescription)" } ?? "the user"
         return KVClientError(
             error.kind, endpoint: error.endpoint, cause: error.cause, detail: error.detail,
             remedy: "\(user) needs \(needs); ask an administrator to grant what is missing")

@@ -29,8 +29,8 @@ where Base.Element == RangeUpdate, Base.Failure == KVClientError {
                 }
                 do throws(KVClientError) {
                     let update: RangeUpdate? = try await updates?.next(isolation: nil)
-                    // A state does not show that the server accepts the watch too.
-                    if case .changes = update { backoff = range.backoff }
+                    // A range that has been readable is expected to be so again soon.
+                    if case .state = update { backoff = .afterRejection }
                     return update
                 } catch {
                     updates = nil

@@ -54,6 +54,8 @@ public actor Watch {
     /// reported.
     private var isInterrupted = false
     private var needsPause = false
+    /// Once for each time that the watch was established.
+    private var mayRenewCredentials: Bool = false
     /// Set if the last `compacted` update was caused by a rebuilt cluster. All cached keys are then
     /// invalid, even if the revisions look plausible.
     public private(set) var rebuilt: KVClientError?
@@ -79,7 +81,15 @@ public actor Watch {
                 if let update = try take(response) { return update }
             } catch {
                 if Task.isCancelled { throw .cancelledByCaller }
-                guard error.isRetryable || client.login != nil && error.requiresLogin else {
+                // The credentials may have been rotated. Opening the watch again renews them.
+                if error.isDenial, mayRenewCredentials {
+                    mayRenewCredentials = false
+                    cancel()
+                    _ = await client.pool.renewCertificate(endpointIndex, usedAt: .now)
+                    continue
+                }
+                let hasUser: Bool = client.pool.credentials.current.user != nil
+                guard error.isRetryable || hasUser && error.requiresLogin else {
                     throw client.explain(
                         error, needs: RequiredPermissions.describe("read", options.range))
                 }
@@ -193,7 +203,7 @@ public actor Watch {
     {
         switch resumption.take(response) {
         case .established(let revision):
-            isInterrupted = false
+            (isInterrupted, mayRenewCredentials) = (false, true)
             backoff = Backoff()
             return .established(endpoint: endpoint, revision: revision)
         case .deliver(let update): return update

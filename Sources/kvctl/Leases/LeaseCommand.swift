@@ -66,14 +66,16 @@ struct LeaseCommand: AsyncParsableCommand {
 
         func run() async throws {
             let client = try globals.makeClient()
+            var hasRenewed: Bool = false
             while true {
                 var ttlSeconds: Int64?
                 do throws(KVClientError) {
                     let response = try await client.leaseKeepAlive(id.id)
                     Output.write(globals.printer.leaseKeepAlive(response))
-                    ttlSeconds = response.ttl
+                    (ttlSeconds, hasRenewed) = (response.ttl, true)
                 } catch {
-                    guard error.isRetryable, !once else { throw error }
+                    let mayPass: Bool = hasRenewed && error.kind != .refused(.notFound)
+                    guard error.isRetryable || mayPass, !once else { throw error }
                     Output.printError("\(error); retrying")
                 }
                 if ttlSeconds == 0 { throw CommandFailure("") }

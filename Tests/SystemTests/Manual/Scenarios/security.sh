@@ -60,6 +60,10 @@ scenario() {
     unset MARTLET_CACERT MARTLET_CERT MARTLET_KEY
     block default.conf >.config/martlet/default.conf
     MARTLET_ENDPOINTS='' MARTLET_PASSWORD=secret has_value /app/greeting hello
+    example rotation-start
+    sed -i s/alice/alice-2/ .config/martlet/default.conf
+    example rotation-end
+    MARTLET_PASSWORD=secret has_value /app/greeting hello
     stop n1 n2 n3
     # Users can be added only once, so each round secures a new cluster.
     rm -r .config/martlet/default.conf /var/lib/martlet{1,2,3}
