@@ -272,7 +272,7 @@ let package = Package(
             "Tests/Client/KVClientTests",
             [
                 "Crypto", "EtcdMessages", "EtcdWire", "HTTP2", "KVClient", "NIOCore", "NIOPosix",
-                "ProcessSupport",
+                "ProcessSupport", "TestSupport",
             ]),
         tests(
             "Tests/Client/KVConfigurationTests",

@@ -7,8 +7,8 @@ public actor SubscriberStatusReporter {
 
     private let client: KVClient
     private var report: SubscriberStatus
-    private var session: LeaseSession?
-    private var renewalTask: Task<Void, Never>?
+    /// Nil until the first report.
+    private var publisher: (keys: KeyReconciler, task: Task<Void, Never>)?
     /// A revision that was delivered to the subscriber, and the rollouts that contributed to it.
     private struct Delivery {
         var revision: Int64
@@ -44,7 +44,7 @@ public actor SubscriberStatusReporter {
         report = status
     }
 
-    deinit { renewalTask?.cancel() }
+    deinit { publisher?.task.cancel() }
 
     /// Records what the subscriber follows, so that no operator waits for it to apply other keys.
     func recordRange(_ range: KeyRange) {
@@ -69,7 +69,7 @@ public actor SubscriberStatusReporter {
             report.revision >= deliveries[0].revision,
             report.failureReason.isEmpty
         else { return }
-        // Ignore a failure, because the next change reports the status again.
+        // A failure is retried in the background.
         try? await reportApplied(revision: revision)
     }
 
@@ -139,32 +139,17 @@ public actor SubscriberStatusReporter {
 
     /// Removes the status immediately. Call this when the subscriber shuts down.
     public func end() async {
-        renewalTask?.cancel()
-        try? await session?.end()
-        session = nil
+        guard let (keys, task) = publisher.take() else { return }
+        task.cancel()
+        await task.value
+        try? await keys.end()
     }
 
     private func publish() async throws(KVClientError) {
-        if let session {
-            switch await session.state {
-            case .active(let lease, _), .unsure(let lease, _):
-                do throws(KVClientError) {
-                    try await client.put(report.key, report.stored, lease: lease)
-                } catch {
-                    guard error.kind == .refused(.notFound) else { throw error }
-                }
-            case .idle, .lost, .reestablishing, .ended: break
-            }
-            // If the lease was lost, the session registers again with the latest status.
-            return
-        }
-        let session = LeaseSession(client, ttlSeconds: Self.ttlSeconds) {
-            [weak self] (client, lease) throws(KVClientError) in
-            guard let report = await self?.report else { return }
-            try await client.put(report.key, report.stored, lease: lease)
-        }
-        try await session.start()
-        self.session = session
-        renewalTask = Task { try? await session.run() }
+        let keys: KeyReconciler =
+            publisher?.keys ?? KeyReconciler(client, ttlSeconds: Self.ttlSeconds, isManaged: nil)
+        if publisher == nil { publisher = (keys, Task { await keys.run() }) }
+        keys.declare([(report.key, KeyDeclaration(report.stored, isAuxiliary: true))])
+        try await keys.settle()
     }
 }

@@ -18,198 +18,117 @@ struct RegistrationOptions: ParsableArguments {
     }
 }
 
-/// Keeps keys registered under a lease.
-///
-/// Only the first registration overwrites existing keys, so that a restarted service replaces its
-/// predecessor at once. Later, only missing keys are written. Of two copies that run at the same
-/// time, the newer one therefore owns the key until it exits, and neither fights for it.
+/// Keeps the keys of `--put` registered, and reports on standard error.
 actor KeyRegistration {
-    private static let retryPause: Duration = .milliseconds(500)
-    /// Limits the rate of writes if another client keeps deleting a key.
-    private static let restorePause: Duration = .milliseconds(100)
-
     private let client: KVClient
     private let options: RegistrationOptions
-    private var hasRegistered: Bool = false
-    private lazy var session: LeaseSession = makeSession()
-    private var task: Task<Void, Never>?
+    private let keys: KeyReconciler
+    private let events: AsyncStream<KeyReconciler.Event>
+    private var reconciliation: Task<Void, Never>?
+    private var reports: Task<Void, Never>?
+    private var observation: Task<Void, Never>?
+    private var isDeclared: Bool = false
 
     init(_ client: KVClient, _ options: RegistrationOptions) {
-        self.client = client
-        self.options = options
+        let (events, log) = AsyncStream<KeyReconciler.Event>.makeStream()
+        let names: Set<[UInt8]> = Set(options.put.map(\.key))
+        (self.client, self.options, self.events) = (client, options, events)
+        keys = KeyReconciler(
+            client, ttlSeconds: options.ttl.seconds, isManaged: { names.contains($0) },
+            report: { log.yield($0) })
     }
 
     /// Grants the lease and writes the keys.
-    func start() async throws(KVClientError) { try await session.start() }
+    func start() async throws(KVClientError) {
+        declare(true)
+        try await keys.settle()
+    }
 
-    /// Keeps the keys registered in the background, or withdraws them. Both outlast an outage.
+    /// Keeps the keys registered in the background, or withdraws them. Both outlast any error.
     ///
-    /// - Parameter done: called once the store has the keys, or no longer has them.
-    func setRegistered(_ isRegistered: Bool, done: @escaping @Sendable () -> Void = {}) {
-        task?.cancel()
-        task = Task { [task] in
-            await task?.value
-            var backoff: Backoff = .afterRejection
-            while !Task.isCancelled {
-                do throws(KVClientError) {
-                    try await retrying { () throws(KVClientError) in
-                        guard isRegistered else { return try await withdraw() }
-                        if !hasRegistered { try await start() }
-                    }
-                    done()
-                    if isRegistered { await maintain() }
-                    return
-                } catch {
-                    guard !Task.isCancelled else { return }
-                    Output.printError("cannot update the registration: \(error); retrying")
-                    try? await Task.sleep(for: backoff.next())
-                }
-            }
-        }
-    }
-
-    private func makeSession() -> LeaseSession {
-        LeaseSession(client, ttlSeconds: options.ttl.seconds, onChange: Self.report) {
-            [unowned self] (_, lease) throws(KVClientError) in try await register(under: lease)
-        }
-    }
-
-    /// Revoking the lease also defeats a write of the keys that is still on its way.
-    private func withdraw() async throws(KVClientError) {
-        hasRegistered = false
-        do throws(KVClientError) {
-            try await session.end()
-        } catch {
-            guard error.kind == .refused(.notFound) else { throw error }
-        }
-        session = makeSession()
-    }
-
-    private func maintain() async {
-        await withDiscardingTaskGroup { group in
-            for pair in options.put { group.addTask { await self.restoreWhenDeleted(pair) } }
-            do throws(KVClientError) {
-                try await session.run()
-            } catch {
-                Output.printError("stopped renewing the lease: \(error)")
+    /// - Parameter observe: called once the store agrees, and whenever the registration is lost or
+    ///   back afterwards.
+    func setRegistered(_ isWanted: Bool, observe: @escaping @Sendable (Bool) -> Void = { _ in }) {
+        declare(isWanted)
+        if reports == nil { reports = Task { await watchAndReport() } }
+        observation?.cancel()
+        observation = Task { [keys, observation] in
+            await observation?.value
+            while await keys.firstStatus(where: { $0.isSettled && !(isWanted && $0.isLost) })
+                != nil,
+                !Task.isCancelled
+            {
+                observe(isWanted)
+                guard isWanted, await keys.firstStatus(where: \.isLost) != nil, !Task.isCancelled
+                else { return }
+                observe(false)
             }
         }
     }
 
     /// Revokes the lease, even if a signal has cancelled the task.
     func end() async {
-        task?.cancel()
-        await task?.value
-        await Task {
-            do throws(KVClientError) {
-                try await withdraw()
-            } catch {
-                Output.printError("\(error); the lease expires within \(options.ttl)")
-            }
-        }.value
-    }
-
-    private func register(under lease: Int64) async throws(KVClientError) {
-        for pair in options.put {
-            if hasRegistered {
-                try await createIfMissing(pair, lease: lease)
-            } else {
-                try await client.put(pair.key, pair.value, lease: lease)
-            }
+        for task in [observation, reconciliation, reports] {
+            task?.cancel()
+            await task?.value
         }
-        hasRegistered = true
-    }
-
-    @discardableResult
-    private func createIfMissing(_ pair: KeyValueText, lease: Int64) async throws(KVClientError)
-        -> Bool
-    {
         do throws(KVClientError) {
-            return try await client.commit(
-                KVTransaction(
-                    if: [.missing(pair.key)], then: [.put(pair.key, pair.value, lease: lease)])
-            ).succeeded
+            try await keys.end()
         } catch {
-            // The comparison needs read permission.
-            guard error.kind == .refused(.permissionDenied) else { throw error }
-            try await client.put(pair.key, pair.value, lease: lease)
-            return true
+            Output.printError("\(error); the lease expires within \(options.ttl)")
         }
     }
 
-    private func restoreWhenDeleted(_ pair: KeyValueText) async {
-        let name: String = String(rawBytes: pair.key).shellQuoted
-        var isTakenOver: Bool = false
-        await SlashHint.note(afterWriting: pair.key, client)
-        let warn: @Sendable (any Error) -> Void = {
-            Output.printError("\(name) will not be restored if it is deleted: \($0)")
-        }
-        do {
-            for await update in client.follow(.key(pair.key)).retryingRejections(onRejection: warn)
-            {
-                let current: Etcd.KeyValue?
-                switch update {
-                case .state(let pairs, _): current = pairs.first
-                case .changes(let events, _):
-                    guard let last = events.last else { continue }
-                    current = last.type == .put ? last.kv : nil
-                case .interrupted, .resumed: continue
-                }
-                if let current {
-                    let isForeign: Bool = await current.lease != session.id
-                    if isForeign, !isTakenOver {
-                        Output.printError(
-                            "another client has overwritten \(name); it is registered again when "
-                                + "that value is deleted")
-                    }
-                    isTakenOver = isForeign
-                } else if try await restore(pair) {
-                    Output.note("kvctl: \(name) was deleted, and is registered again")
-                    try await Task.sleep(for: Self.restorePause)
-                }
-            }
-        } catch {
-            if !Task.isCancelled { warn(error) }
+    private func declare(_ isWanted: Bool) {
+        if reconciliation == nil { reconciliation = Task { [keys] in await keys.run() } }
+        guard isWanted != isDeclared else { return }
+        isDeclared = isWanted
+        guard isWanted else { return keys.release() }
+        keys.declare(options.put.map { ($0.key, KeyDeclaration($0.value)) })
+    }
+
+    private func watchAndReport() async {
+        await withDiscardingTaskGroup { group in
+            for pair in options.put { group.addTask { await self.watch(pair.key) } }
+            for await event in events { Self.report(event) }
         }
     }
 
-    private func restore(_ pair: KeyValueText) async throws(KVClientError) -> Bool {
-        try await retrying { () throws(KVClientError) in
-            do throws(KVClientError) {
-                return try await createIfMissing(pair, lease: session.id)
-            } catch {
-                // The lease has ended. The session writes the key with the next one.
-                guard error.kind == .refused(.notFound) else { throw error }
-                return false
-            }
+    private func watch(_ key: [UInt8]) async {
+        await SlashHint.note(afterWriting: key, client)
+        let updates = client.follow(.key(key)).retryingRejections(backoff: .afterUsualRejection) {
+            Output.printError("cannot watch \(Self.name(key)), so a deletion goes unnoticed: \($0)")
         }
+        for await update in updates { keys.observe(update) }
     }
 
-    private func retrying<Value>(_ request: () async throws(KVClientError) -> Value)
-        async throws(KVClientError) -> Value
-    {
-        while true {
-            do throws(KVClientError) {
-                return try await request()
-            } catch {
-                guard error.isRetryable, !Task.isCancelled else { throw error }
-                try? await Task.sleep(for: Self.retryPause)
-            }
-        }
-    }
+    private static func name(_ key: [UInt8]) -> String { String(rawBytes: key).shellQuoted }
 
-    @Sendable
-    private static func report(_ state: LeaseSession.State) {
-        switch state {
-        case .active(let id, let ttl):
+    private static func report(_ event: KeyReconciler.Event) {
+        switch event {
+        case .leaseActive(let id, let ttl):
             Output.note("kvctl: lease \(LeaseText.hex(id)) is active, TTL \(ttl) s")
-        case .unsure(_, let error): Output.printError("\(error); retrying the renewal")
-        case .lost(let id):
+        case .renewalFailed(let error): Output.printError("\(error); retrying the renewal")
+        case .leaseOverdue(let id):
+            Output.printError("not registered: lease \(LeaseText.hex(id)) was not renewed in time")
+        case .leaseLost(let id):
             Output.printError("lease \(LeaseText.hex(id)) was lost; granting a new one")
-        case .reestablishing(let error): Output.printError("\(error); retrying the grant")
-        case .idle, .ended: break
+        case .failed(let error):
+            Output.printError("cannot update the registration: \(error); retrying")
+        case .recovered: Output.note("kvctl: the registration can be updated again")
+        case .rejected(let key, let error):
+            Output.printError("\(name(key)) is not registered: \(error); retrying")
+        case .yielded(let key):
+            Output.printError(
+                "another client has overwritten \(name(key)); it is registered again when that "
+                    + "value is deleted")
+        case .repaired(let key): Output.note("kvctl: \(name(key)) is registered again")
         }
     }
+}
+
+extension KeyReconciler.Status {
+    fileprivate var isLost: Bool { !isLeaseAlive || !rejections.isEmpty }
 }
 
 /// A `KEY=VALUE` argument. The value may contain further equals signs.

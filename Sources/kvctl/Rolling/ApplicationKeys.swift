@@ -2,6 +2,7 @@ import ArgumentParser
 import EtcdWire
 import FoundationEssentials
 import KVClient
+import TextDecoding
 
 /// The argument of `--app`, and the stored form of its `Application`.
 struct ApplicationKeys: ExpressibleByArgument, Sendable {
@@ -52,7 +53,7 @@ struct ApplicationKeys: ExpressibleByArgument, Sendable {
     }
 
     private func decode(_ pair: Etcd.KeyValue, exists: Bool, into state: inout Application) {
-        let path: String = String(decoding: pair.key.dropFirst(all.start.count), as: UTF8.self)
+        let path: String = String(untrusted: pair.key.dropFirst(all.start.count))
         let id: String = String(path.drop { $0 != "/" }.dropFirst())
         let written: Int64 = exists ? pair.modRevision : 0
         switch Array(pair.key) {

@@ -10,11 +10,14 @@ actor ApplicationSession {
     private let client: KVClient
     private let keys: ApplicationKeys
     private let registration: RegistrationOptions
-    private var lease: (session: LeaseSession, renewal: Task<Void, any Error>)?
+    /// Holds only the lease. The status is part of transactions that `RollingState` decides.
+    private let lease: KeyReconciler
+    private var task: Task<Void, Never>?
     private var rejection: KVClientError?
 
     init(_ client: KVClient, _ keys: ApplicationKeys, _ registration: RegistrationOptions) {
         (self.client, self.keys, self.registration) = (client, keys, registration)
+        lease = KeyReconciler(client, ttlSeconds: registration.ttl.seconds, isManaged: nil)
     }
 
     /// The server also checks the permissions for the branch of a transaction that does not run.
@@ -36,19 +39,18 @@ actor ApplicationSession {
 
     /// Returns whether the write has committed, or after a pause nil if that is unknown.
     func commit(_ write: Application.Write) async -> Bool? {
+        if task == nil {
+            lease.declare([])
+            task = Task { [lease] in await lease.run() }
+        }
+        var leaseID: Int64 = 0
         do throws(KVClientError) {
-            if lease == nil {
-                let session: LeaseSession = LeaseSession(
-                    client, ttlSeconds: registration.ttl.seconds)
-                try await session.start()
-                lease = (session, Task { try await session.run() })
-            }
-            return try await client.commit(
-                keys.transaction(write, of: id, lease: lease?.session.id ?? 0)
-            ).succeeded
+            leaseID = try await lease.settle()
+            return try await client.commit(keys.transaction(write, of: id, lease: leaseID))
+                .succeeded
         } catch {
             if error.kind == .refused(.notFound) {
-                lease.take()?.renewal.cancel()
+                lease.noteLoss(ofLease: leaseID)
             } else if error != rejection, !Task.isCancelled {
                 rejection = error
                 Output.printError("cannot report to the other instances: \(error); retrying")
@@ -60,11 +62,12 @@ actor ApplicationSession {
 
     /// Leaves the application, so that its slot does not count as lost.
     func end(reporting failure: Application.Failure?) async {
-        guard let (session, renewal) = lease else { return }
-        renewal.cancel()
+        guard let task else { return }
+        task.cancel()
+        await task.value
         var operations: [KVTransaction.Operation] = [.delete(.key(keys.turn(id)))]
         if let failure { operations.append(.put(keys.failure, ApplicationKeys.encoded(failure))) }
         guard (try? await client.commit(KVTransaction(then: operations))) != nil else { return }
-        try? await session.end()
+        try? await lease.end()
     }
 }

@@ -231,7 +231,7 @@ struct ProgramRunner {
             }
         case .hurry: await supervisor.stop(within: ProgramPolicy.stuckGrace)
         case .register(let isRegistered):
-            await registration?.setRegistered(isRegistered) { send(.registered(isRegistered)) }
+            await registration?.setRegistered(isRegistered) { send(.registered($0)) }
         case .findFallbacks:
             let stable: ConfigurationState? =
                 source.subscriptions.isEmpty ? nil : try? await source.read(withStagedValues: false)

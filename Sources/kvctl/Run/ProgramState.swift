@@ -168,7 +168,7 @@ struct ProgramState<Values: Equatable & Sendable> {
         case .treeGone: phase = .idle
         case .checked(let passed): if case .running = phase { handleCheck(passed) }
         case .registered(let isRegistered):
-            if isRegistered == wantsRegistration { confirmedAt = now }
+            confirmedAt = isRegistered == wantsRegistration ? now : nil
         case .terminating(let signal): endSignal = signal
         case .tick: break
         case .application(let application):

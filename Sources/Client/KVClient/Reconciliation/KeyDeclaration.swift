@@ -1,0 +1,29 @@
+/// The state in which a `KeyReconciler` keeps one key.
+package struct KeyDeclaration: Sendable {
+    /// Decides whether to write a key that is absent, or that has these values of other clients.
+    package typealias Claim =
+        @Sendable (_ rivals: [Etcd.KeyValue]) async throws(KVClientError) -> Bool
+
+    /// Nil if the key must be absent.
+    let value: [UInt8]?
+    let isLeased: Bool
+    let replacedKey: [UInt8]?
+    let isAuxiliary: Bool
+    let claim: Claim?
+
+    /// - Parameters:
+    ///   - value: nil if the key must be absent.
+    ///   - isLeased: false for a key that outlives the process and its declaration.
+    ///   - replacedKey: is deleted in the same transaction, or alone if the write is rejected.
+    ///   - isAuxiliary: true for a key that describes the others. It is written before them, and
+    ///     retried rarely until the store has accepted it once, because many users may never write it.
+    ///   - claim: by default, only the first write replaces another client's value. Of two running
+    ///     copies, the newer one therefore owns the key until it exits.
+    package init(
+        _ value: [UInt8]?, isLeased: Bool = true, replacing replacedKey: [UInt8]? = nil,
+        isAuxiliary: Bool = false, claim: Claim? = nil
+    ) {
+        (self.value, self.isLeased, self.replacedKey) = (value, isLeased, replacedKey)
+        (self.isAuxiliary, self.claim) = (isAuxiliary, claim)
+    }
+}
