@@ -96,7 +96,9 @@ struct ConsulOptions: ParsableArguments {
             let end = configKeys.firstRange(of: "{node}")?.lowerBound ?? configKeys.endIndex
             access.hiddenPrefixes = [String(configKeys[..<end])]
         }
-        access.hostNames = hostNames + [settings.machine.node, settings.machine.address, host]
+        access.hostNames =
+            hostNames
+            + [settings.machine.node, settings.machine.address, host].filter { !$0.isEmpty }
         return access
     }
 

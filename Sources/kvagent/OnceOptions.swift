@@ -15,11 +15,12 @@ struct OnceOptions: ParsableArguments {
     @Option(help: "How long --once and --dry-run wait for missing data.")
     var wait = DurationArgument(.seconds(30))
 
-    /// Runs `--once` or `--dry-run` if either is set, and returns whether it did.
+    var isRequested: Bool { once || dryRun }
+
+    /// Runs `--once` or `--dry-run`.
     ///
     /// - Parameter directory: the value of `--config`.
-    func run(_ agent: Agent, directory: String) async throws -> Bool {
-        guard once || dryRun else { return false }
+    func run(_ agent: Agent, directory: String) async throws {
         let deadline = ContinuousClock.now + wait.duration
         let result =
             dryRun ? await showDifferences(agent, deadline) : try await write(agent, deadline)
@@ -35,7 +36,6 @@ struct OnceOptions: ParsableArguments {
             }
         }
         guard failures.isEmpty else { throw CommandFailure(lines: failures) }
-        return true
     }
 
     private typealias Outcome = (templateCount: Int, failures: [String])

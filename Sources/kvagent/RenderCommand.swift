@@ -32,7 +32,7 @@ struct RenderCommand: AsyncParsableCommand {
         let client = try connection.makeClient(program: "kvagent")
         let template = try TemplateDefinition(file: file, dialect: dialect, prefix: prefix)
         var machine = ServiceDefinition.Machine(
-            node: HostName.current, address: AdvertisedAddress.find(toward: client.endpoints))
+            node: HostName.current, address: AdvertisedAddress.guess(toward: client.endpoints))
         machine.datacenter = datacenter.lowercased()
         let trial = OneShotRenderer(client, InstanceKeys(prefix: instances), on: machine)
         do {

@@ -114,29 +114,57 @@ struct RunCommand: AsyncParsableCommand {
             log.notice("received SIGHUP; changed files are reloaded automatically")
         }
         defer { hangups.cancel() }
-        let fileLimit: Int = OpenFileLimit.raise()
         let client = try connection.makeClient(program: "kvagent")
-        let settings = try settings(client)
-        let loops = MultiThreadedEventLoopGroup.singleton
-        // Counted now, when the event loops have their descriptors.
-        let openFiles: [String]? = try? FileManager.default.contentsOfDirectory(
-            atPath: "/proc/self/fd")
-        let descriptors: DescriptorShares = DescriptorShares(
-            limit: fileLimit, openAtStart: openFiles?.count ?? 0)
-        let agent = Agent(client, settings, descriptors, on: loops, log: log)
-        if try await once.run(agent, directory: config) { return await client.shutdown() }
-        let working = Task { try await agent.run() }
-        let signals = SignalWatch(signals: [SIGTERM, SIGINT]) { _ in working.cancel() }
-        defer { signals.cancel() }
+        var settings: AgentSettings = try settings(client)
+        if once.isRequested {
+            settings.machine.address = address ?? AdvertisedAddress.guess(toward: client.endpoints)
+            try await once.run(Self.agent(client, settings, log), directory: config)
+        } else {
+            // The task must not announce readiness before signals are handled.
+            let (gate, opening) = AsyncStream<Void>.makeStream()
+            let working = Task { [settings] in
+                for await _ in gate {}
+                try await Self.serve(client, settings, log)
+            }
+            let signals = SignalWatch(signals: [SIGTERM, SIGINT]) { _ in working.cancel() }
+            defer { signals.cancel() }
+            opening.finish()
+            try await working.value
+            ServiceManager.notify("STOPPING=1")
+        }
+        await client.shutdown()
+    }
+
+    private static func serve(_ client: KVClient, _ given: AgentSettings, _ log: Logger)
+        async throws
+    {
+        var settings: AgentSettings = given
+        if settings.machine.address.isEmpty {
+            guard
+                let address = await AdvertisedAddress.wait(
+                    toward: client.endpoints, stateDirectory: settings.stateDirectory, log: log)
+            else { return }
+            settings.machine.address = address
+        }
+        let agent: Agent = agent(client, settings, log)
         log.notice(
             "agent started",
             metadata: [
                 "node": "\(settings.machine.node)", "address": "\(settings.machine.address)",
             ])
         ServiceManager.notify("READY=1")
-        try await working.value
-        ServiceManager.notify("STOPPING=1")
-        await client.shutdown()
+        try await agent.run()
+    }
+
+    private static func agent(_ client: KVClient, _ settings: AgentSettings, _ log: Logger) -> Agent
+    {
+        let fileLimit: Int = OpenFileLimit.raise()
+        let loops = MultiThreadedEventLoopGroup.singleton
+        // Counted now, when the event loops have their descriptors.
+        let openFiles: [String]? = try? FileManager.default.contentsOfDirectory(
+            atPath: "/proc/self/fd")
+        let descriptors = DescriptorShares(limit: fileLimit, openAtStart: openFiles?.count ?? 0)
+        return Agent(client, settings, descriptors, on: loops, log: log)
     }
 
     private func labels(of node: String) throws(CommandFailure) -> [String: String] {
@@ -173,7 +201,7 @@ struct RunCommand: AsyncParsableCommand {
                 "--datacenter takes 1 to 63 letters, digits, hyphens or underscores")
         }
         var machine = ServiceDefinition.Machine(
-            node: node, address: address ?? AdvertisedAddress.find(toward: client.endpoints))
+            node: node, address: address ?? "")
         machine.datacenter = datacenter.lowercased()
         machine.zone = try ownZone()
         machine.prefersZone = preferZone
