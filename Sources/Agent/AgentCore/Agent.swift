@@ -49,21 +49,17 @@ package actor Agent {
         self.eventLoops = eventLoops
         self.log = log
         let machine = settings.machine
-        let registrar = Registrar(
-            client, settings.instances,
-            leaseFile: LeaseStateFile(path: settings.stateDirectory + "/lease"),
-            ttlSeconds: settings.ttlSeconds, log: log)
+        let registrar = Registrar(client, settings, log: log)
         clients = ClientBudget(descriptors, log: log)
         let monitor = HealthMonitor(
             machine, CheckRunner(on: eventLoops), clients: clients,
             stateFile: TTLStateFile(path: settings.stateDirectory + "/ttl-checks"), log: log
         ) {
-            await registrar.publish($0, isComplete: $1)
+            registrar.publish($0, isComplete: $1)
         } publishNode: { checks in
             guard settings.consul != nil || !settings.labels.isEmpty else { return }
-            await registrar.publish(
-                NodeRecord(address: machine.address, metadata: settings.labels, checks: checks),
-                of: machine.node)
+            registrar.publish(
+                NodeRecord(address: machine.address, metadata: settings.labels, checks: checks))
         }
         let templates = TemplateEngine(
             client, on: machine, labels: settings.labels, stateDirectory: settings.stateDirectory,
@@ -104,9 +100,7 @@ package actor Agent {
         await monitor.stop()
         await proxies.replace([])
         guard settings.deregistersOnShutdown else { return }
-        // This task is already cancelled, so the requests need a new one.
-        let registrar = registrar
-        try await Task { try await registrar.deregisterAll() }.value
+        try await registrar.deregisterAll()
     }
 
     // MARK: - One-shot rendering
@@ -168,7 +162,7 @@ package actor Agent {
 
     private func followInstances() async {
         await instances.run {
-            await self.registrar.handleEvents($0)
+            self.registrar.observe($0)
         } observer: {
             await self.instancesChanged($0, changed: $1)
         }
@@ -240,8 +234,8 @@ package actor Agent {
             await sources.serviceFiles.errors + sources.templateFiles.errors
             + sources.proxyFiles.errors + instances.errors + registrar.errors
         return AgentStatus(
-            machine: settings.machine, registration: await registrar.condition,
-            registered: await registrar.registered, services: await monitor.state,
+            machine: settings.machine, registrationFailure: registrar.status.failure,
+            registered: registrar.registered, services: await monitor.state,
             templates: await templates.status, proxies: await proxies.status,
             interruption: instances.current.interruption,
             errors: faults)

@@ -5,7 +5,7 @@ import KVDiscovery
 /// A snapshot of the agent's services, templates, proxies and errors.
 package struct AgentStatus: Sendable {
     var machine: ServiceDefinition.Machine
-    var registration: Registrar.Condition
+    var registrationFailure: KVClientError?
     var registered: [ServiceInstance]
     var services: [(place: ServiceDefinition.QualifiedID, health: ServiceHealth)]
     var templates: [TemplateEngine.Status]
@@ -15,8 +15,7 @@ package struct AgentStatus: Sendable {
 
     /// Why the agent cannot register or watch instances; nil if it can.
     package var storeError: String? {
-        if case .waiting(let cause) = registration { return cause }
-        return interruption.map { "\($0)" }
+        (registrationFailure ?? interruption).map { "\($0)" }
     }
 
     /// The body of `GET /status`.

@@ -130,7 +130,7 @@ import Testing
         let runner = CheckRunner(on: MultiThreadedEventLoopGroup.singleton)
         let monitor = HealthMonitor(machine, runner, log: Logger(label: "test")) {
             instances, _ in
-            published.withLock { $0.append(instances.map(\.status)) }
+            published.withLock { $0.append(instances.values.compactMap { $0?.status }) }
         }
         var definition = ServiceDefinition(name: "web", id: "1", port: 80)
         definition.checks = [check { $0.probe = .report(within: .seconds(600)) }]
@@ -149,7 +149,7 @@ import Testing
         published.withLock { $0 = [] }
         let late = HealthMonitor(machine, runner, log: Logger(label: "test")) {
             instances, _ in
-            published.withLock { $0.append(instances.map(\.status)) }
+            published.withLock { $0.append(instances.values.compactMap { $0?.status }) }
         }
         await late.watch([definition], .complete)
         await late.restore([before])

@@ -193,23 +193,4 @@ import TextDecoding
         }
         #expect(fault.cause.contains("cannot read the directory"))
     }
-
-    @Test("a registration from before a restart is removed only once no definition can claim it")
-    func placement() {
-        let machine = ServiceDefinition.Machine(node: "n1", address: "10.0.0.1")
-        let (web, old) = ("web", "old")
-        func instance(_ name: String) -> ServiceInstance {
-            ServiceDefinition(name: name, id: "1", port: 80).instance(on: machine, [])
-        }
-        var registration = RegistrationState()
-        registration.restore([instance(web), instance(old)])
-        #expect(registration.next == nil, "the definitions are not loaded yet")
-        registration.setDesired([instance(web)], isComplete: false)
-        #expect(registration.next == nil, "an invalid file may define it")
-        registration.setDesired([], isComplete: false)
-        #expect(registration.next == .remove(instance(web)), "its definition was removed")
-        registration.succeeded(.remove(instance(web)))
-        registration.setDesired([], isComplete: true)
-        #expect(registration.next == .remove(instance(old)))
-    }
 }

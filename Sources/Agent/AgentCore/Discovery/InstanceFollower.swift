@@ -57,9 +57,9 @@ actor InstanceFollower {
     }
 
     /// Runs until the task is cancelled.
-    func run(events: @escaping @Sendable ([Etcd.Event]) async -> Void, observer: Observer) async {
+    func run(relay: @escaping @Sendable (RangeUpdate) -> Void, observer: Observer) async {
         if known.source == .cache { report([]) }
-        async let following: Void = follow(events: events)
+        async let following: Void = follow(relay: relay)
         async let caching: Void = keepCache()
         // Changes that arrive while the observer is busy reach it together, and never out of order.
         for await _ in updates {
@@ -81,8 +81,9 @@ actor InstanceFollower {
         updates.wake()
     }
 
-    private func follow(events: @escaping @Sendable ([Etcd.Event]) async -> Void) async {
+    private func follow(relay: @escaping @Sendable (RangeUpdate) -> Void) async {
         for await notice in client.followForever(settings.instances.prefix, log: log) {
+            relay(notice)
             var cluster: UInt64?
             switch notice {
             case .interrupted(let error):
@@ -95,8 +96,7 @@ actor InstanceFollower {
                 cluster = try? await client.range(.keys(.key(settings.instances.prefix))).header
                     .clusterID
                 if known.isRestore(revision: revision, of: cluster) { beginRecovery() }
-            case .changes(let changes, _): Task { await events(changes) }
-            case .resumed: break
+            case .changes, .resumed: break
             }
             let earlier: KnownInstances = known
             report(known.update(with: notice, of: cluster))

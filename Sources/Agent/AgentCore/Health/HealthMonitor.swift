@@ -36,7 +36,12 @@ package actor HealthMonitor {
     private var placesByName: [String: Set<QualifiedID>] = [:]
     /// From then on, the instances can differ from the published ones without a new status.
     private var nextDeregistration: ContinuousClock.Instant?
-    private var published: (instances: [ServiceInstance], areAll: Bool)?
+    private var published: [QualifiedID: ServiceInstance] = [:]
+    private var publishedCoverage: LoadProgress = .partial
+    /// The services whose instances may differ from the published ones.
+    private var outdated: Set<QualifiedID> = []
+    private var checkIndex = CheckIndex()
+    private var reservedDescriptors: Int = 0
     /// How completely the definitions are loaded. Nothing is published until all sources have been
     /// read, so the registrations from before a restart stay in place.
     private var coverage = LoadProgress.partial
@@ -44,17 +49,16 @@ package actor HealthMonitor {
     private var ttlStates: TTLStates
     private var pendingSave: Task<Void, Never>?
     private var failureObserver: (@Sendable (Set<String>) async -> Void)?
-    /// The IDs of the checks that were not critical after the last change.
-    private var healthyChecks: Set<String> = []
     /// The calls of `failureObserver` that have not returned.
     private var failureNotices: Set<Task<Void, Never>> = []
 
-    /// Receives the instances to register whenever one changes, and whether the list is complete.
+    /// Receives the instances that have changed, with nil for those that are gone, and whether all
+    /// definitions are loaded.
     package typealias Publish =
-        @Sendable (_ instances: [ServiceInstance], _ areAll: Bool) async -> Void
+        @Sendable (_ changes: [QualifiedID: ServiceInstance?], _ areAll: Bool) -> Void
 
     /// Receives the node's checks whenever one changes.
-    package typealias PublishNode = @Sendable ([ServiceInstance.Check]) async -> Void
+    package typealias PublishNode = @Sendable ([ServiceInstance.Check]) -> Void
 
     /// A monitor without services. It reserves the descriptors for its checks from `clients`.
     package init(
@@ -91,10 +95,6 @@ package actor HealthMonitor {
         coverage > .partial ? knownStatuses : nil
     }
 
-    private var currentlyHealthy: Set<String> {
-        Set(knownStatuses.filter { $0.value != .critical }.keys)
-    }
-
     private var knownStatuses: [String: ServiceInstance.Status] {
         let checks = services.values.flatMap { zip($0.health.definition.checks, $0.health.checks) }
         return Dictionary(checks.map { ($0.id, $1.status) }, uniquingKeysWith: max)
@@ -104,13 +104,12 @@ package actor HealthMonitor {
     /// published until the observer returns.
     func observeFailures(_ observer: @escaping @Sendable (Set<String>) async -> Void) {
         failureObserver = observer
-        healthyChecks = currentlyHealthy
     }
 
     /// Cancels all checks.
     package func stop() {
         for service in services.values { for task in service.tasks.values { task.cancel() } }
-        (services, ttlChecks) = ([:], [:])
+        (services, ttlChecks, outdated) = ([:], [:], [])
         saveTTLStates()
     }
 
@@ -121,7 +120,8 @@ package actor HealthMonitor {
     package func restore(_ instances: [ServiceInstance]) async {
         earlier = instances
         for place in services.keys { takeOver(place) }
-        shareNodeHealth()
+        noteChange(of: Self.nodePlace)
+        for place in services.keys { noteChange(of: place) }
         await publishIfChanged()
     }
 
@@ -153,17 +153,28 @@ package actor HealthMonitor {
         }
     }
 
-    private func shareNodeHealth() {
-        guard let node = services[Self.nodePlace]?.health, !node.checks.isEmpty else { return }
-        for place in services.keys { services[place]?.health.adopt(from: node) }
+    /// Follows every change of a service's or the node's definition or health.
+    private func noteChange(of place: QualifiedID) {
+        let node: ServiceHealth? = services[Self.nodePlace]?.health
+        let affected: [QualifiedID] = place == Self.nodePlace ? Array(services.keys) : [place]
+        for other in affected where other != Self.nodePlace {
+            if let node { services[other]?.health.adopt(from: node) }
+            outdated.insert(other)
+        }
+        let states: [CheckHealth] = services[place]?.health.checks ?? []
+        checkIndex.set(
+            ownChecks(of: place).map { ($1.id, states[$0].status == .critical) }, of: place)
     }
 
     /// Replaces the services. Unchanged checks keep running.
     ///
-    /// - Parameter node: the node's checks and maintenance mode, which the services have too.
+    /// - Parameters:
+    ///   - node: the node's checks and maintenance mode, which the services have too.
+    ///   - replaced: the only services to remove if they are no longer defined; nil for all.
     package func watch(
         _ serviceDefinitions: [ServiceDefinition], _ coverage: LoadProgress,
-        node: ServiceDefinition = ServiceDefinition(name: "", id: "")
+        node: ServiceDefinition = ServiceDefinition(name: "", id: ""),
+        replacing replaced: [QualifiedID]? = nil
     ) async {
         precondition(node.qualifiedID == Self.nodePlace)
         self.coverage = coverage
@@ -173,46 +184,60 @@ package actor HealthMonitor {
         where check.isOfNode && !node.checks.contains(check) {
             node.checks.append(check)
         }
-        clients?.reserve(
-            for: node.checks + serviceDefinitions.flatMap(\.checks).filter { !$0.isOfNode })
-        let now = ContinuousClock.now
-        let definitions = [node] + serviceDefinitions
-        let places = definitions.map(\.qualifiedID)
-        let wanted = Set(places)
-        for (place, service) in services where !wanted.contains(place) {
-            for task in service.tasks.values { task.cancel() }
-            services[place] = nil
-            for check in service.health.definition.checks where check.ttl != nil {
-                ttlStates[TTLStateFile.key(check, of: place)] = nil
-            }
+        let definitions: [ServiceDefinition] = [node] + serviceDefinitions
+        let wanted: Set<QualifiedID> = Set(definitions.map(\.qualifiedID))
+        for place in replaced ?? Array(services.keys) where !wanted.contains(place) {
+            define(nil, at: place)
             log.notice("a service definition was removed", metadata: place.metadata)
         }
-        for (place, definition) in zip(places, definitions) {
-            if services[place] == nil {
-                services[place] = Watched(health: ServiceHealth(definition, at: now))
-            } else {
-                services[place]?.health.update(definition, at: now)
-            }
+        let inherited: Int = earlier.count
+        for definition in definitions { define(definition, at: definition.qualifiedID) }
+        // An instance from before the restart also has the statuses of the node's checks.
+        if earlier.count < inherited { noteChange(of: Self.nodePlace) }
+        clients?.reserve(forChecks: reservedDescriptors)
+        if coverage == .complete, replaced == nil { ttlStates.keep(ttlKeys) }
+        scheduleSave()
+        await publishIfChanged()
+    }
+
+    private func define(_ definition: ServiceDefinition?, at place: QualifiedID) {
+        let old: ServiceDefinition? = services[place]?.health.definition
+        guard definition != old else { return }
+        setIndexed(false, place)
+        let kept: [ExactText] = Self.ttlKeys(of: definition)
+        for key in Self.ttlKeys(of: old) where !kept.contains(key) { ttlStates[key] = nil }
+        if let definition {
+            services[place]?.health.update(definition, at: .now)
+            if old == nil { services[place] = Watched(health: ServiceHealth(definition, at: .now)) }
             startChecks(of: place)
             takeOver(place)
+            setIndexed(true, place)
+        } else {
+            for (_, task) in services.removeValue(forKey: place)?.tasks ?? [:] { task.cancel() }
         }
-        (ttlChecks, placesByName) = ([:], [:])
-        for service in serviceDefinitions {
-            for name in [service.name, service.consulID] {
-                placesByName[name, default: []].insert(service.qualifiedID)
-            }
+        noteChange(of: place)
+    }
+
+    /// Adds a service to the lookups and the reserved descriptors, or removes it from them.
+    private func setIndexed(_ isIndexed: Bool, _ place: QualifiedID) {
+        guard let definition = services[place]?.health.definition else { return }
+        for name in [definition.name, definition.consulID] where place != Self.nodePlace {
+            placesByName[name]?.remove(place)
+            if isIndexed { placesByName[name, default: []].insert(place) }
+            if placesByName[name]?.isEmpty == true { placesByName[name] = nil }
         }
-        for place in services.keys {
-            for (_, check) in ownChecks(of: place) where check.ttl != nil {
-                for id in Set([check.id, check.legacyID]) {
-                    ttlChecks[id.exact, default: []].append((place, check))
+        for (_, check) in ownChecks(of: place) {
+            reservedDescriptors +=
+                DescriptorShares.descriptors(for: check.probe) * (isIndexed ? 1 : -1)
+            for id in Set([check.id.exact, check.legacyID.exact]) where check.ttl != nil {
+                if isIndexed {
+                    ttlChecks[id, default: []].append((place, check))
+                } else {
+                    ttlChecks[id]?.removeAll { $0.place == place }
+                    if ttlChecks[id]?.isEmpty == true { ttlChecks[id] = nil }
                 }
             }
         }
-        shareNodeHealth()
-        if coverage == .complete { ttlStates.keep(ttlKeys) }
-        scheduleSave()
-        await publishIfChanged()
     }
 
     private func startChecks(of place: QualifiedID) {
@@ -231,11 +256,13 @@ package actor HealthMonitor {
     // MARK: - The state of TTL checks
 
     private var ttlKeys: Set<ExactText> {
-        Set(
-            services.flatMap { place, service in
-                service.health.definition.checks.filter { $0.ttl != nil }
-                    .map { TTLStateFile.key($0, of: place) }
-            })
+        Set(services.values.flatMap { Self.ttlKeys(of: $0.health.definition) })
+    }
+
+    private static func ttlKeys(of definition: ServiceDefinition?) -> [ExactText] {
+        guard let definition else { return [] }
+        return definition.checks.filter { $0.ttl != nil }
+            .map { TTLStateFile.key($0, of: definition.qualifiedID) }
     }
 
     /// Gives a TTL check its saved state, which takes precedence over its record in the store.
@@ -276,8 +303,8 @@ package actor HealthMonitor {
 
     /// Restarts the TTL and the deregistration timer of checks that were registered again.
     func noteRegistration(ofChecks ids: Set<String>) {
-        nextDeregistration = .now
-        for place in services.keys {
+        for place in Set(ids.flatMap(checkIndex.places)) {
+            defer { noteChange(of: place) }
             for (index, check) in ownChecks(of: place) where ids.contains(check.id) {
                 services[place]?.health.noteRegistration(ofCheck: index, at: .now)
                 services[place]?.reports[check.legacyID] = .now
@@ -370,7 +397,14 @@ package actor HealthMonitor {
         let before: ServiceHealth = health
         let hasChanged = health.record(result, ofCheck: index, at: .now)
         services[place]?.health = health
-        if place == Self.nodePlace { shareNodeHealth() }
+        if health.results != before.results
+            || health.deregistrationTime != before.deregistrationTime
+        {
+            noteChange(of: place)
+        } else if place == Self.nodePlace {
+            // The status shows the latest output with each service.
+            for other in Array(services.keys) { services[other]?.health.adopt(from: health) }
+        }
         if hasChanged || isReport { noteTTLState(of: check, of: place) }
         // An expiry can wait, because it follows from the saved time.
         if hasChanged, isReport { saveTTLStates() }
@@ -382,21 +416,13 @@ package actor HealthMonitor {
                 "\(subject) is \(now.status.rawValue)",
                 metadata: ["check": "\(check.name)", "reason": "\(now.reason)"])
         }
-        // Most results repeat the last one, and must not cost a pass over all services.
-        guard
-            health.results != before.results
-                || health.deregistrationTime != before.deregistrationTime
-                || nextDeregistration.map({ $0 <= .now }) == true || !failureNotices.isEmpty
-        else { return }
         await publishIfChanged()
     }
 
     private func announceFailures() async {
-        if let failureObserver {
-            let healthy: Set<String> = currentlyHealthy
-            let failed: Set<String> = healthyChecks.subtracting(healthy)
-            healthyChecks = healthy
-            if !failed.isEmpty { failureNotices.insert(Task { await failureObserver(failed) }) }
+        let failed: Set<String> = checkIndex.takeFailures()
+        if let failureObserver, !failed.isEmpty {
+            failureNotices.insert(Task { await failureObserver(failed) })
         }
         while let notice = failureNotices.first {
             await notice.value
@@ -406,25 +432,30 @@ package actor HealthMonitor {
 
     private func publishIfChanged() async {
         await announceFailures()
-        if coverage > .partial, let node = services[Self.nodePlace]?.health {
-            let checks: [ServiceInstance.Check] = node.results + node.definition.maintenanceChecks
-            if checks != publishedNode {
-                publishedNode = checks
-                await publishNode(checks)
-                await announceFailures()
-            }
+        guard coverage > .partial, let node = services[Self.nodePlace]?.health else { return }
+        let checks: [ServiceInstance.Check] = node.results + node.definition.maintenanceChecks
+        if checks != publishedNode {
+            publishedNode = checks
+            publishNode(checks)
         }
         let now = ContinuousClock.now
-        let instances = state.compactMap { $0.health.instance(on: machine, at: now) }
-        nextDeregistration = services.values.compactMap(\.health.deregistrationTime).filter {
-            $0 > now
-        }.min()
-        let areAll = coverage == .complete
-        guard coverage > .partial, published.map({ $0 != (instances, areAll) }) ?? true else {
-            return
+        if let time = nextDeregistration, time <= now {
+            outdated.formUnion(services.keys)
+            nextDeregistration = nil
         }
-        published = (instances, areAll)
-        await publish(instances, areAll)
+        var changes: [QualifiedID: ServiceInstance?] = [:]
+        for place in exchange(&outdated, with: []) where place != Self.nodePlace {
+            let health: ServiceHealth? = services[place]?.health
+            if let time = health?.deregistrationTime, time > now {
+                nextDeregistration = min(time, nextDeregistration ?? time)
+            }
+            let instance: ServiceInstance? = health?.instance(on: machine, at: now)
+            if instance != published[place] { changes.updateValue(instance, forKey: place) }
+            published[place] = instance
+        }
+        guard !changes.isEmpty || coverage != publishedCoverage else { return }
+        publishedCoverage = coverage
+        publish(changes, coverage == .complete)
     }
 }
 

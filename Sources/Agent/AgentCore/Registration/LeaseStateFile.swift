@@ -3,24 +3,29 @@ import FoundationEssentials
 import Logging
 
 /// Saves the agent's lease ID in a file, so that a restarted agent can resume the lease.
-package struct LeaseStateFile: Sendable {
-    private let path: String
+///
+/// The second line names the node, so that a clone of the machine does not. Earlier releases write
+/// and read only the first.
+struct LeaseStateFile: Sendable {
+    let path: String
+    let node: String
 
-    package init(path: String) {
-        self.path = path
+    private var text: String {
+        String(decoding: (try? Data(contentsOf: URL(filePath: path))) ?? Data(), as: UTF8.self)
     }
 
-    /// The saved lease ID; nil if there is none.
+    /// The saved lease ID; nil if there is none for this node.
     func read() -> Int64? {
-        guard let data = try? Data(contentsOf: URL(filePath: path)) else { return nil }
-        return Int64(String(decoding: data, as: UTF8.self).prefix { $0 != "\n" }, radix: 16)
+        let lines: [Substring] = text.split(whereSeparator: \.isNewline)
+        guard let id = lines.first, lines.count == 1 || lines[1] == node else { return nil }
+        return Int64(id, radix: 16)
     }
 
     func save(_ id: Int64, _ log: Logger) {
-        guard id != read() else { return }
+        let lines: String = "\(String(id, radix: 16))\n\(node)\n"
+        guard lines != text else { return }
         do {
-            let line = String(id, radix: 16) + "\n"
-            try AtomicFile.write(Array(line.utf8), to: URL(filePath: path).path, isSynced: true)
+            try AtomicFile.write(Array(lines.utf8), to: URL(filePath: path).path, isSynced: true)
         } catch {
             log.warning(
                 "cannot save the lease ID, so a restart registers all instances again; check --state",

@@ -1,510 +1,277 @@
-import EtcdMessages
-import EtcdWire
+import ConsulRecords
 import KVClient
 import KVDiscovery
 import Logging
 import NIOCore
+import Synchronization
+import TextDecoding
 
-/// Keeps this node's instances registered in the store, under one lease that is renewed while the
-/// agent runs.
-package actor Registrar {
-    /// The status of registration.
-    package enum Condition: Equatable, Sendable {
-        /// No request has completed yet.
-        case starting
-        case active
-        /// Requests are failing. Existing registrations remain until the lease expires.
-        case waiting(String)
-    }
-
-    /// The interval between retries while writes fail.
-    private static let retryInterval = Duration.seconds(1)
-    /// The delay before a changed key is restored. Two agents that claim the same key would
-    /// otherwise overwrite each other continuously.
-    private static let repairDelay = Duration.seconds(5)
-    /// The interval between retries of a record that the store rejects.
-    private static let rejectionRetryInterval = Duration.seconds(5)
+/// Declares the keys of this node and its instances to a `KeyReconciler`, and settles conflicts
+/// with other nodes over instance IDs.
+final class Registrar: Sendable {
+    typealias QualifiedID = ServiceDefinition.QualifiedID
 
     private let client: KVClient
     private let keys: InstanceKeys
+    private let machine: ServiceDefinition.Machine
     private let leaseFile: LeaseStateFile
-    private let ttlSeconds: Int64
     private let log: Logger
-    private var registration = RegistrationState()
-    private var auxiliary = AuxiliaryKeys()
-    /// Nil until it is published.
-    private var nodeRecord: AuxiliaryKeys.Write?
-    /// The arguments of the last `publish`.
-    private var published: (instances: [ServiceInstance], areAll: Bool)?
-    /// Nil until the overrides are read. Registering earlier would put a drained instance back in
-    /// service.
-    private var overrides: OverrideTable?
-    /// The IDs that were changed because another node has an instance with the same ID.
-    private var changedIDs: [String: String] = [:]
-    /// The agent's current lease; 0 until it has one.
-    package private(set) var leaseID: Int64 = 0
-    /// Whether the registrations from before a restart have been read.
-    private(set) var hasReadPrevious = false
-    package private(set) var condition = Condition.starting
-    private let wakeups = Wakeups()
-    /// Fires when a round of writes has finished or failed.
-    private var roundEnded: ChangeSignal = ChangeSignal()
-    private var stepCount: Int = 0
-    /// True from a round that has left nothing to write until the next change.
-    private var isIdle: Bool = false
+    private let reconciler: KeyReconciler
+    private let local: Mutex<LocalInstances> = Mutex(LocalInstances())
+    private let isReady: Atomic<Bool> = Atomic(false)
+    private let hasDroppedPrevious: Atomic<Bool> = Atomic(false)
 
     /// Creates a registrar. Call `run` to start it.
-    ///
-    /// - Parameters:
-    ///   - leaseFile: saves the lease ID, so that a restart of the agent does not deregister
-    ///     anything.
-    ///   - ttlSeconds: the TTL of the lease.
-    package init(
-        _ client: KVClient, _ keys: InstanceKeys, leaseFile: LeaseStateFile, ttlSeconds: Int64,
-        log: Logger
-    ) {
-        self.client = client
-        self.keys = keys
-        self.leaseFile = leaseFile
-        self.ttlSeconds = ttlSeconds
-        self.log = log
-    }
-
-    /// The instances that are in the store, as they were published.
-    package var registered: [ServiceInstance] { registration.registered.map(\.withoutOverride) }
-
-    /// The records that the store rejects.
-    var errors: [DefinitionError] {
-        registration.rejections.map { rejectionError($0.instance, $0.cause) }
-    }
-
-    private func rejectionError(_ instance: ServiceInstance, _ cause: String) -> DefinitionError {
-        DefinitionError(
-            file: keys.key(
-                service: instance.service, id: storedID(instance),
-                isInService: instance.status.isInService),
-            cause: "the store rejects this registration: \(cause)")
-    }
-
-    /// Sets the instances to register.
-    ///
-    /// - Parameter isComplete: false if there may be more instances. Registrations from before a
-    ///   restart are then kept.
-    package func publish(_ instances: [ServiceInstance], isComplete: Bool) {
-        published = (instances, isComplete)
-        updateDesired()
-    }
-
-    /// Sets the node's record. It is written before the instances, so that readers never see an
-    /// instance without its node's metadata.
-    func publish(_ record: NodeRecord, of node: String) {
-        nodeRecord = AuxiliaryKeys.Write(
-            key: NodeRecord.key(of: node, keys), value: record.bytes, isLeased: true,
-            purpose:
-                "other agents lack this node's metadata, and list it only while it has services"
-        )
-        wake()
-    }
-
-    /// Records reflect overrides for readers that are unaware of them, such as gRPC's resolver.
-    private func updateDesired() {
-        guard let published, let overrides else { return }
-        registration.setDesired(
-            published.instances.map { $0.applying(overrides[$0.service, storedID($0)]) },
-            isComplete: published.areAll)
-        wake()
-    }
-
-    private func followOverrides() async {
-        for await update in client.followForever(keys.overridesPrefix, log: log) {
-            // Missing permission to read overrides must not prevent registration.
-            if case .interrupted(let error) = update, error.isRetryable { continue }
-            if overrides == nil { overrides = OverrideTable(keys: keys) }
-            overrides?.take(update)
-            updateDesired()
-        }
-    }
-
-    /// Restores this agent's keys if the watch events show that another client changed them.
-    package func handleEvents(_ events: [Etcd.Event]) async {
-        for event in events where event.type == .delete && event.kv.keyText == nodeRecord?.key {
-            auxiliary.lost(event.kv.keyText)
-            wake()
-        }
-        let suspects = events.filter { event in
-            guard event.type == .delete || event.kv.lease != leaseID else { return false }
-            return ownInstance(at: event.kv.keyText) != nil
-        }
-        guard !suspects.isEmpty else { return }
-        try? await Task.sleep(for: Self.repairDelay)
-        for event in suspects {
-            // After the delay, the agent's own writes have completed and can be ruled out.
-            let key = event.kv.keyText
-            guard let instance = ownInstance(at: key) else { continue }
-            do {
-                guard try await client.get(key)?.lease != leaseID else { continue }
-            } catch {
-                continue
-            }
-            log.warning(
-                "another client changed a local instance's key; restoring it",
-                metadata: ["key": "\(key)"])
-            registration.lost(service: instance.service, id: instance.id)
-        }
-        wake()
-    }
-
-    /// The registered instance that belongs under a key.
-    private func ownInstance(at key: String) -> ServiceInstance? {
-        guard let place = keys.place(of: key) else { return nil }
-        // A stored ID is the instance's own, or that followed by `@` and more.
-        let ends: [String.Index] =
-            place.id.indices.filter { place.id[$0] == "@" } + [place.id.endIndex]
-        return ends.compactMap {
-            registration.stored[.init(service: place.service, id: String(place.id[..<$0]))]
-        }.first {
-            storedID($0) == place.id && $0.status.isInService == place.isInService
-        }
-    }
-
-    // MARK: - The lease
-
-    /// Reads the instances attached to the lease from before a restart. No key is written until
-    /// this has succeeded.
-    private func readPrevious() async throws(KVClientError) -> [ServiceInstance] {
-        let id = leaseID
-        var instances: [ServiceInstance] = []
-        let lease = try await client.leaseTimeToLive(id, keys: true)
-        for key in lease.keys {
-            guard let pair = try await client.get(Array(key)),
-                let place = keys.place(of: pair.keyText),
-                var instance = try? InstanceReader.read(place, value: Array(pair.value))
-            else { continue }
-            let ending = "@\(instance.node)"
-            if place.id.hasSuffix(ending) {
-                instance.id.removeLast(ending.count)
-                changedIDs["\(place.service)/\(instance.id)"] = place.id
-            }
-            instances.append(instance)
-        }
-        // The lease may have expired meanwhile.
-        guard id == leaseID else { return [] }
-        registration.restore(instances)
-        hasReadPrevious = true
-        updateDesired()
-        return instances.map(\.withoutOverride)
+    init(_ client: KVClient, _ settings: AgentSettings, log: Logger) {
+        let (keys, node): (InstanceKeys, String) = (settings.instances, settings.machine.node)
+        let file = LeaseStateFile(path: settings.stateDirectory + "/lease", node: node)
+        (self.client, self.keys, self.log) = (client, keys, log)
+        (machine, leaseFile) = (settings.machine, file)
+        reconciler = KeyReconciler(
+            client, ttlSeconds: settings.ttlSeconds, savedLease: file.read(),
+            isManaged: { $0.starts(with: keys.prefix.utf8) && !$0.starts(with: ConsulKeys.agents) },
+            report: { Self.report($0, keys, file, log) })
     }
 
     /// Renews the lease and keeps the keys up to date until the task is cancelled.
     ///
     /// - Parameter recalled: receives the instances that this agent had registered before its
     ///   restart.
-    package func run(recalled: @escaping @Sendable ([ServiceInstance]) async -> Void) async {
-        let session = LeaseSession(client, ttlSeconds: ttlSeconds) { state in
-            Task { await self.sessionChanged(state) }
-        } register: { (_, lease) throws(KVClientError) in
-            await self.begin(lease)
-        }
-        await withTaskGroup { group in
-            group.addTask { await self.maintain(session) }
-            group.addTask { await self.followOverrides() }
-            group.addTask { await self.reconcile(recalled) }
-            group.addTask { await self.retryRejected() }
-        }
-    }
-
-    private func retryRejected() async {
-        while (try? await Task.sleep(for: Self.rejectionRetryInterval)) != nil {
-            guard auxiliary.retryRejected() || !registration.rejections.isEmpty else { continue }
-            registration.retryRejected()
-            wake()
-        }
-    }
-
-    private func maintain(_ session: LeaseSession) async {
-        var isStarted = false
-        while !Task.isCancelled {
-            do {
-                if !isStarted {
-                    if let id = leaseFile.read() {
-                        try await session.resume(id)
-                    } else {
-                        try await session.start()
-                    }
-                    isStarted = true
-                }
-                try await session.run()
-            } catch {
-                guard !Task.isCancelled else { return }
-                fail(error)
-                try? await Task.sleep(for: Self.retryInterval)
+    func run(recalled: @escaping @Sendable ([ServiceInstance]) async -> Void) async {
+        async let overrides: Void = followOverrides()
+        reconciler.declare([])
+        await reconciler.run { pairs in
+            var previous: [ServiceInstance] = pairs.compactMap(instance)
+            // The lease files of earlier releases name no node.
+            if previous.contains(where: { !["", machine.node].contains($0.node) }) {
+                leaveSharedLease(status.lease)
+                previous = []
             }
+            await recalled(local.withLock { local in previous.map { local.inherit($0) } })
+            update { $0.hasReadPrevious = true }
         }
+        await overrides
     }
 
-    /// Starts using a lease: either the resumed one, or a new one without keys.
-    private func begin(_ lease: Int64) {
-        if lease != leaseID, lease != leaseFile.read() { registration.leaseExpired() }
-        if lease != leaseID { auxiliary = AuxiliaryKeys() }
-        leaseID = lease
-        leaseFile.save(lease, log)
-        wake()
-    }
-
-    private func sessionChanged(_ state: LeaseSession.State) {
-        switch state {
-        case .active: succeed()
-        case .unsure(_, let error), .reestablishing(let error): fail(error)
-        case .lost: log.warning("the lease expired or was revoked; registering all instances again")
-        case .idle, .ended: break
-        }
-    }
-
-    /// Revokes the lease, which deregisters all instances at once.
-    package func deregisterAll() async throws(KVClientError) {
-        // The agent may stop before it has resumed the lease of its previous run.
-        guard let lease = leaseID != 0 ? leaseID : leaseFile.read() else { return }
-        do throws(KVClientError) {
-            _ = try await client.leaseRevoke(lease)
-        } catch {
-            guard error.kind == .refused(.notFound) else { throw error }
-        }
+    /// Revokes the lease after `run`, which deregisters all instances at once.
+    func deregisterAll() async throws(KVClientError) {
+        try await reconciler.end()
         leaseFile.remove()
     }
 
-    private func fail(_ error: KVClientError) {
-        let next = Condition.waiting("\(error)")
-        if case .waiting = condition {
-        } else {
-            log.warning(
-                "cannot write to the store; retrying", metadata: ["cause": "\(error)"])
+    // MARK: - Declarations
+
+    /// Registers the instances that have changed, and deregisters those that are nil.
+    ///
+    /// - Parameter isComplete: false if there may be more instances. Registrations from before a
+    ///   restart are then kept.
+    func publish(_ changes: [QualifiedID: ServiceInstance?], isComplete: Bool) {
+        update { local in
+            for (place, instance) in changes { local.set(instance, at: place) }
+            local.isComplete = isComplete
         }
-        condition = next
-        endRound()
     }
 
-    private func succeed() {
-        if case .waiting = condition { log.notice("the store accepts writes again") }
-        condition = .active
+    /// Sets the node's record. It is written before the instances, so that readers never see an
+    /// instance without its node's metadata.
+    func publish(_ record: NodeRecord) {
+        let key: [UInt8] = Array(NodeRecord.key(of: machine.node, keys).utf8)
+        reconciler.declare([(key, KeyDeclaration(record.bytes, isAuxiliary: true))])
     }
 
-    // MARK: - Keys
+    private func followOverrides() async {
+        var overrides = OverrideTable(keys: keys)
+        for await change in client.followForever(keys.overridesPrefix, log: log) {
+            // Missing permission to read overrides must not prevent registration.
+            if case .interrupted(let error) = change, error.kind != .refused(.permissionDenied) {
+                continue
+            }
+            overrides.take(change)
+            update { $0.overrides = overrides }
+        }
+    }
+
+    private func update(_ change: (inout LocalInstances) -> Void) {
+        local.withLock { local in
+            change(&local)
+            guard local.isReady else { return }
+            let changes: [(old: LocalInstances.Record?, new: LocalInstances.Record?)] =
+                local.takeChanges()
+            let new: [([UInt8], KeyDeclaration?)] = changes.compactMap(\.new).flatMap(declarations)
+            let kept: Set<[UInt8]> = Set(new.map(\.0))
+            let old: [[UInt8]] = changes.compactMap(\.old).flatMap(declarations).map(\.0)
+            reconciler.declare(old.filter { !kept.contains($0) }.map { ($0, nil) } + new)
+            if local.isComplete == true, !hasDroppedPrevious.exchange(true, ordering: .relaxed) {
+                reconciler.dropInheritedKeys()
+            }
+            // Wakes `awaitRegistration`.
+            if !isReady.exchange(true, ordering: .sequentiallyConsistent) { reconciler.declare([]) }
+        }
+    }
+
+    private func declarations(of record: LocalInstances.Record) -> [([UInt8], KeyDeclaration?)] {
+        let own = KeyDeclaration(
+            InstanceRecord.bytes(of: record.instance), replacing: key(of: record, isOpposite: true)
+        ) { [unowned self] (rivals) throws(KVClientError) in try await claim(record, from: rivals) }
+        guard let isOwner = record.isOwner else { return [(key(of: record), own)] }
+        let owner = KeyDeclaration(
+            isOwner ? OverrideOwner.value(machine.node) : nil, isLeased: false, isAuxiliary: true
+        ) { _ in true }
+        return [(key(of: record), own), (ownerKey(of: record), owner)]
+    }
+
+    /// - Parameter isOpposite: true for the key that it has after entering or leaving service.
+    private func key(of record: LocalInstances.Record, isOpposite: Bool = false) -> [UInt8] {
+        let isInService: Bool = record.instance.status.isInService != isOpposite
+        return Array(
+            keys.key(
+                service: record.instance.service, id: record.storedID, isInService: isInService
+            )
+            .utf8)
+    }
+
+    private func ownerKey(of record: LocalInstances.Record) -> [UInt8] {
+        Array(OverrideOwner.key(of: record.instance, keys).utf8)
+    }
+
+    // MARK: - Other nodes
+
+    /// Takes an update of the instances prefix.
+    func observe(_ update: RangeUpdate) {
+        let lease: Int64 = status.lease
+        if case .changes(let events, _) = update, lease != 0,
+            events.lazy.filter({ $0.kv.lease == lease }).compactMap({ self.instance($0.kv) })
+                .contains(where: { !["", machine.address].contains($0.nodeAddress) })
+        {
+            leaveSharedLease(lease)
+        }
+        reconciler.observe(update)
+    }
+
+    private func leaveSharedLease(_ lease: Int64) {
+        log.warning(
+            "another machine uses this agent's lease, so it takes a new one; give each clone its own --node"
+        )
+        reconciler.abandon(lease: lease)
+    }
+
+    private func instance(_ pair: Etcd.KeyValue) -> ServiceInstance? {
+        keys.place(of: String(untrusted: pair.key)).flatMap {
+            try? InstanceReader.read($0, value: Array(pair.value))
+        }
+    }
+
+    /// Returns whether a record may take its ID, and otherwise gives it another.
+    private func claim(_ record: LocalInstances.Record, from rivals: [Etcd.KeyValue])
+        async throws(KVClientError) -> Bool
+    {
+        let place = QualifiedID(service: record.instance.service, id: record.instance.id)
+        let qualified: String = OverrideOwner.qualified(record.storedID, node: machine.node)
+        var isTaken: Bool = rivals.compactMap(instance).contains {
+            $0.node != machine.node || $0.address != record.instance.address
+        }
+        if isTaken {
+            log.warning(
+                "another node has an instance with this ID; registering under a different ID",
+                metadata: ["key": "\(String(untrusted: key(of: record)))", "id": "\(qualified)"])
+        } else if rivals.isEmpty, record.mayShareID {
+            isTaken = try await isReserved(record)
+        }
+        update { isTaken ? $0.changeID(of: place, to: qualified) : $0.claim(place) }
+        return !isTaken
+    }
+
+    /// Whether an override keeps the instance from taking its plain ID, which is free.
+    private func isReserved(_ record: LocalInstances.Record) async throws(KVClientError) -> Bool {
+        var overrides: OverrideTable {
+            local.withLock { $0.overrides } ?? OverrideTable(keys: keys)
+        }
+        var owner: Etcd.KeyValue?
+        do throws(KVClientError) {
+            owner = try await client.get(ownerKey(of: record))
+            // An owner that was absent when its override was removed has left its key behind.
+            if let owner, overrides[record.instance.service, record.instance.id].isEmpty {
+                _ = try await client.commit(
+                    KVTransaction(if: [.unchanged(owner)], then: [.delete(.key(Array(owner.key)))]))
+            }
+        } catch {
+            guard error.isRejectionOfKey else { throw error }
+        }
+        return OverrideOwner.requiresQualifiedID(
+            record.instance, owner: owner.map { Array($0.value) }, overrides)
+    }
+
+    // MARK: - Status
+
+    var status: KeyReconciler.Status { reconciler.status }
+
+    /// Whether the registrations from before a restart have been read.
+    var hasReadPrevious: Bool { local.withLock { $0.hasReadPrevious } }
+
+    /// The instances that are in the store, as they were published.
+    var registered: [ServiceInstance] {
+        local.withLock { $0.records }.values.filter { reconciler.isStored(key(of: $0)) }
+            .map(\.instance.withoutOverride)
+    }
+
+    /// The records that the store rejects.
+    var errors: [DefinitionError] {
+        status.rejections.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+            .compactMap { Self.rejection(of: $0.key, keys, $0.value.cause) }
+    }
 
     /// Waits until the store has what was published, and returns the number of writes so far; nil
     /// if the store is unavailable or the deadline passes.
     func awaitRegistration(until deadline: NIODeadline) async -> Int? {
-        while !isIdle, !hasReadPrevious || !registration.isSettled || nextAuxiliaryWrite() != nil {
-            if case .waiting = condition { return nil }
-            guard !Task.isCancelled, .now() < deadline else { return nil }
-            await roundEnded.wait(until: deadline)
+        @Sendable func writeCount() -> Int? {
+            guard isReady.load(ordering: .sequentiallyConsistent) else { return nil }
+            let status: KeyReconciler.Status = status
+            return status.isSettled ? status.writeCount : nil
         }
-        return stepCount
-    }
-
-    private func wake() {
-        isIdle = false
-        wakeups.wake()
-    }
-
-    private func endRound() {
-        roundEnded.fire()
-        roundEnded = ChangeSignal()
-    }
-
-    private func reconcile(
-        _ recalled: @Sendable ([ServiceInstance]) async -> Void
-    ) async {
-        for await _ in wakeups {
-            defer { endRound() }
-            while !Task.isCancelled, leaseID != 0 {
-                do throws(KVClientError) {
-                    guard hasReadPrevious else {
-                        await recalled(try await readPrevious())
-                        continue
-                    }
-                    if let write = nextAuxiliaryWrite() {
-                        try await attempt(write)
-                    } else if let step = registration.next {
-                        try await attempt(step)
-                    } else {
-                        isIdle = registration.isSettled
-                        break
-                    }
-                } catch {
-                    // The lease has expired. The session detects that too, and grants a new one.
-                    if case .refused(.notFound) = error.kind { break }
-                    fail(error)
-                    try? await Task.sleep(for: Self.retryInterval)
-                }
+        if let count = writeCount() { return count }
+        return await withTimeout(.nanoseconds((deadline - .now()).nanoseconds)) { [reconciler] in
+            let status: KeyReconciler.Status? = await reconciler.firstStatus {
+                $0.failure != nil || writeCount() != nil
             }
+            return status?.failure == nil ? reconciler.status.writeCount : nil
+        } ?? nil
+    }
+
+    /// Nil for a key that registration does not depend on.
+    private static func rejection(of key: [UInt8], _ keys: InstanceKeys, _ cause: String)
+        -> DefinitionError?
+    {
+        let name = String(untrusted: key)
+        guard keys.place(of: name) != nil else { return nil }
+        return DefinitionError(file: name, cause: "the store rejects this registration: \(cause)")
+    }
+
+    private static func report(
+        _ event: KeyReconciler.Event, _ keys: InstanceKeys, _ file: LeaseStateFile, _ log: Logger
+    ) {
+        switch event {
+        case .leaseActive(let id, _):
+            file.save(id, log)
+            log.notice("the lease is active", metadata: ["lease": "\(String(id, radix: 16))"])
+        case .renewalFailed(let error), .failed(let error):
+            log.warning("cannot write to the store; retrying", metadata: ["cause": "\(error)"])
+        case .recovered: log.notice("the store accepts writes again")
+        case .leaseOverdue: log.error("not registered: the lease was not renewed in time")
+        case .leaseLost:
+            log.warning("the lease expired or was revoked; registering all instances again")
+        case .rejected(let key, let error):
+            if let fault = rejection(of: key, keys, "\(error)") { return log.error("\(fault)") }
+            let consequence: String =
+                key.starts(with: keys.nodesPrefix.utf8)
+                ? "other agents lack this node's current metadata and checks"
+                : "the override may pass to another node with this instance ID"
+            log.warning("cannot store \(String(untrusted: key)), so \(consequence): \(error)")
+        case .yielded(let key):
+            log.warning(
+                "another client has overwritten this node's record; give each agent its own --node",
+                metadata: ["key": "\(String(untrusted: key))"])
+        case .repaired(let key):
+            log.notice("a key is stored again", metadata: ["key": "\(String(untrusted: key))"])
         }
-    }
-
-    private func nextAuxiliaryWrite() -> AuxiliaryKeys.Write? {
-        let owners: [AuxiliaryKeys.Write] = registration.stored.values.compactMap { instance in
-            guard mayShareID(instance) else { return nil }
-            let (key, isOwner) = (OverrideOwner.key(of: instance, keys), !instance.override.isEmpty)
-            guard isOwner || auxiliary.hasWritten(key) else { return nil }
-            return AuxiliaryKeys.Write(
-                key: key, value: isOwner ? OverrideOwner.value(instance.node) : nil,
-                isLeased: false,
-                purpose: "the override may pass to another node with this instance ID")
-        }
-        return auxiliary.next(of: (nodeRecord.map { [$0] } ?? []) + owners)
-    }
-
-    private func attempt(_ write: AuxiliaryKeys.Write) async throws(KVClientError) {
-        stepCount += 1
-        let lease: Int64 = leaseID
-        var request = Etcd.TxnRequest()
-        request.success = [
-            write.value.map { .put(Array(write.key.utf8), $0, lease: write.isLeased ? lease : 0) }
-                ?? .deletion(.key(write.key))
-        ]
-        do {
-            _ = try await client.txn(request)
-            if lease == leaseID { auxiliary.succeeded(write) }
-            succeed()
-        } catch {
-            guard error.isRejectionOfRecord else { throw error }
-            if auxiliary.reject(write, mayRetry: error.kind != .refused(.permissionDenied)) {
-                log.warning("cannot store \(write.key), so \(write.purpose): \(error)")
-            }
-        }
-        if registration.isSettled { endRound() }
-    }
-
-    /// Throws unless the step succeeds or the store rejects this one record.
-    private func attempt(_ step: RegistrationState.Step) async throws(KVClientError) {
-        stepCount += 1
-        do {
-            if try await execute(step) { registration.succeeded(step) }
-            succeed()
-        } catch {
-            guard error.isRejectionOfRecord else {
-                registration.failed(step, rejection: nil)
-                throw error
-            }
-            if registration.failed(step, rejection: error.cause) {
-                log.error("\(rejectionError(step.instance, "\(error)"))")
-            }
-        }
-        // Retries of rejected records must not keep registration requests waiting.
-        if registration.isSettled { endRound() }
-    }
-
-    private func storedID(_ instance: ServiceInstance) -> String {
-        changedIDs["\(instance.service)/\(instance.id)"] ?? instance.id
-    }
-
-    /// Returns false if the step has to be planned again.
-    private func execute(_ step: RegistrationState.Step) async throws(KVClientError) -> Bool {
-        switch step {
-        case .remove(let instance):
-            let id = storedID(instance)
-            var request = Etcd.TxnRequest()
-            request.success = [true, false].map { isInService in
-                .deletion(
-                    .key(keys.key(service: instance.service, id: id, isInService: isInService)))
-            }
-            _ = try await client.txn(request)
-            return true
-        case .put(let instance): return try await put(instance)
-        }
-    }
-
-    /// Writes an instance under the key for its status; returns false if a concurrent write or an
-    /// ID conflict requires planning the step again.
-    private func put(_ instance: ServiceInstance) async throws(KVClientError) -> Bool {
-        let id = storedID(instance)
-        let place = keys.key(
-            service: instance.service, id: id, isInService: instance.status.isInService)
-        let other = keys.key(
-            service: instance.service, id: id, isInService: !instance.status.isInService)
-        let found = try await [client.get(place), client.get(other)]
-        if let stranger = found.compactMap({ $0 }).first(where: { !isOurs($0, instance) }) {
-            for pair in found.compactMap({ $0 }) where isOurs(pair, instance) {
-                var request = Etcd.TxnRequest()
-                request.compare = [.unchanged(Array(pair.keyText.utf8), since: pair.modRevision)]
-                request.success = [.deletion(.key(pair.keyText))]
-                _ = try await client.txn(request)
-            }
-            rename(instance, because: stranger)
-            return false
-        }
-        if found.allSatisfy({ $0 == nil }), mayShareID(instance), try await isReserved(instance) {
-            qualifyID(of: instance)
-            return false
-        }
-        var request = Etcd.TxnRequest()
-        request.compare = zip([place, other], found).map { key, pair in
-            .unchanged(Array(key.utf8), since: pair?.modRevision ?? 0)
-        }
-        request.success = [
-            .put(Array(place.utf8), InstanceRecord.bytes(of: instance), lease: leaseID),
-            .deletion(.key(other)),
-        ]
-        return try await client.txn(request).succeeded
-    }
-
-    /// Whether the instance has its plain ID, and other nodes may want that too.
-    private func mayShareID(_ instance: ServiceInstance) -> Bool {
-        instance.id != instance.node && storedID(instance) == instance.id
-    }
-
-    /// Whether an override keeps the instance from taking its plain ID, which is free.
-    private func isReserved(_ instance: ServiceInstance) async throws(KVClientError) -> Bool {
-        let key: String = OverrideOwner.key(of: instance, keys)
-        var owner: Etcd.KeyValue?
-        do throws(KVClientError) {
-            owner = try await client.get(key)
-            // An owner that was absent when its override was removed has left its key behind.
-            if let owner, overrides?[instance.service, instance.id].isEmpty == true {
-                var request = Etcd.TxnRequest()
-                request.compare = [.unchanged(Array(key.utf8), since: owner.modRevision)]
-                request.success = [.deletion(.key(key))]
-                _ = try await client.txn(request)
-            }
-        } catch {
-            guard error.isRejectionOfRecord else { throw error }
-        }
-        return OverrideOwner.requiresQualifiedID(
-            instance, owner: owner.map { Array($0.value) }, overrides ?? OverrideTable(keys: keys))
-    }
-
-    /// Whether a key belongs to this agent, including keys from before a restart.
-    private func isOurs(_ pair: Etcd.KeyValue, _ instance: ServiceInstance) -> Bool {
-        if pair.lease == leaseID { return true }
-        guard let place = keys.place(of: pair.keyText),
-            let known = try? InstanceReader.read(place, value: Array(pair.value))
-        else { return true }
-        return known.node == instance.node && known.address == instance.address
-    }
-
-    private func qualifyID(of instance: ServiceInstance) {
-        changedIDs["\(instance.service)/\(instance.id)"] = OverrideOwner.qualified(
-            storedID(instance), node: instance.node)
-        updateDesired()
-    }
-
-    private func rename(_ instance: ServiceInstance, because stranger: Etcd.KeyValue) {
-        qualifyID(of: instance)
-        log.warning(
-            "another node has an instance with this ID; registering under a different ID",
-            metadata: ["key": "\(stranger.keyText)", "id": "\(storedID(instance))"])
-    }
-}
-
-extension KVClientError {
-    /// Whether the store rejected this particular write, so that others may still succeed: because
-    /// of a validation rule, a missing permission, the request's size or the quota.
-    fileprivate var isRejectionOfRecord: Bool {
-        let general: [EtcdError] = [
-            .userNameEmpty, .authenticationFailed, .authRevisionOld, .tooManyRequests,
-        ]
-        let kinds: [Kind] = [
-            .refused(.invalidArgument), .refused(.permissionDenied), .refused(.resourceExhausted),
-        ]
-        return kinds.contains(kind) && !general.contains { $0.message == cause }
     }
 }

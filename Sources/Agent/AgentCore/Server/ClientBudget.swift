@@ -61,8 +61,7 @@ package final class ClientBudget: Sendable {
     }
 
     /// Reserves descriptors for these checks, closing the newest connections if necessary.
-    func reserve(for checks: [CheckDefinition]) {
-        let needed: Int = checks.reduce(0) { $0 + DescriptorShares.descriptors(for: $1.probe) }
+    func reserve(forChecks needed: Int) {
         let evicted: [any Channel] = state.withLock { state in
             state.shares.forChecks = needed
             var excess: Int = state.used - state.shares.forClients

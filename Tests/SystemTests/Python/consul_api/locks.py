@@ -216,7 +216,7 @@ def ends(martlet):
     assert wait_for(is_idle) and not holder.done()
 
     # The agent's lease ends although it has contact, as after an outage that is just too long.
-    martlet.kvctl("lease", "revoke", (martlet.directory / "a/state/lease").read_text().strip())
+    martlet.kvctl("lease", "revoke", (martlet.directory / "a/state/lease").read_text().split()[0])
     assert "Session" not in holder.result().json[0]
     assert a.get("kv/app/?recurse&consistent").status == 500
     for api, path in (a, "kv/app/?recurse"), (b, "kv/app/?recurse&consistent"), (b, "kv/app/1"):

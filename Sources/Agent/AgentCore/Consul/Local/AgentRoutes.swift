@@ -149,7 +149,7 @@ struct AgentRoutes: Sendable {
     // MARK: - Changes
 
     typealias Edit =
-        @Sendable (inout Registrations, [ServiceDefinition]) throws(ConsulError) -> Void
+        @Sendable (inout Registrations, () -> [ServiceDefinition]) throws(ConsulError) -> Void
 
     /// The change that a request makes; nil if the path is none of these routes.
     func edit(_ path: String, _ request: ConsulRequest) throws(ConsulError) -> Edit? {
@@ -187,7 +187,7 @@ struct AgentRoutes: Sendable {
     private static func checkRegistration(_ request: ConsulRequest) throws(ConsulError) -> Edit {
         let check = try RegistrationBody.check(request.body)
         return { (registrations, all) throws(ConsulError) in
-            guard all.contains(where: { $0.consulID.exact == check.service.exact }) else {
+            guard all().contains(where: { $0.consulID.exact == check.service.exact }) else {
                 throw ConsulError(
                     .internalServerError, "ServiceID \"\(check.service)\" does not exist")
             }
@@ -199,7 +199,7 @@ struct AgentRoutes: Sendable {
         { (registrations, all) throws(ConsulError) in
             guard
                 registrations.services[id.exact] != nil
-                    || !all.contains(where: { $0.consulID.exact == id.exact })
+                    || !all().contains(where: { $0.consulID.exact == id.exact })
             else {
                 throw ConsulError(
                     .conflict,
@@ -211,11 +211,10 @@ struct AgentRoutes: Sendable {
 
     private static func deregistration(check id: String) -> Edit {
         { (registrations, all) throws(ConsulError) in
-            let count = registrations.records.count
             registrations.deregister(check: id)
             guard
-                registrations.records.count < count
-                    || !all.flatMap(\.checks).contains(where: { $0.id.exact == id.exact })
+                !registrations.touched.isEmpty
+                    || !all().flatMap(\.checks).contains(where: { $0.id.exact == id.exact })
             else { throw ConsulError(.conflict, "a file defines the check \(id); remove it there") }
         }
     }
@@ -233,7 +232,7 @@ struct AgentRoutes: Sendable {
             ? String(decoding: text.utf8.prefix(maxReasonBytes), as: UTF8.self) : nil
         return { (registrations, all) throws(ConsulError) in
             guard let service else { return registrations.nodeMaintenance = reason }
-            guard all.contains(where: { $0.consulID.exact == service.exact }) else {
+            guard all().contains(where: { $0.consulID.exact == service.exact }) else {
                 throw ConsulError(.notFound, "No service registered with ID \"\(service)\"")
             }
             registrations.maintenance[service.exact] = reason

@@ -47,31 +47,40 @@ actor LocalServices {
     ///
     /// - Parameter edit: also receives all current services, followed by the node.
     func change(
-        _ edit: @Sendable (inout Registrations, [ServiceDefinition]) throws(ConsulError) -> Void
+        _ edit:
+            @Sendable (inout Registrations, () -> [ServiceDefinition]) throws(ConsulError) -> Void
     ) async throws(ConsulError) {
         var next = registrations
-        next.registeredChecks = []
-        try edit(&next, all + [registrations.node(with: nodeChecks)])
-        let records = next.records
-        if records.elementsEqual(registrations.records, by: ==) {
+        (next.registeredChecks, next.touched) = ([], [])
+        try edit(&next) { all + [registrations.node(with: nodeChecks)] }
+        let ids: Set<ExactText>? = next.touched.contains("") ? nil : next.touched
+        let before: [ServiceDefinition] = registrations.merged(
+            with: defined, nodeChecks: nodeChecks, only: ids)
+        let after: [ServiceDefinition] = next.merged(
+            with: defined, nodeChecks: nodeChecks, only: ids)
+        if next.hasSameRecords(as: registrations) {
             await lastUpdate?.value
         } else {
             do {
-                try file?.write(records)
+                try file?.write(next.records)
             } catch {
                 throw ConsulError(.internalServerError, "the change cannot be saved: \(error)")
             }
             registrations = next
-            await updateMonitor()
+            await updateMonitor((after, before.map(\.qualifiedID)))
         }
         await monitor.noteRegistration(ofChecks: next.registeredChecks)
     }
 
-    private func updateMonitor() async {
+    /// - Parameter change: the only services that may differ from those of the last update.
+    private func updateMonitor(
+        _ change: (new: [ServiceDefinition], old: [ServiceDefinition.QualifiedID])? = nil
+    ) async {
+        let services: [ServiceDefinition] = change?.new ?? all
         let node: ServiceDefinition = registrations.node(with: nodeChecks)
-        let update = Task { [lastUpdate, monitor, all, coverage] in
+        let update = Task { [lastUpdate, monitor, coverage] in
             await lastUpdate?.value
-            await monitor.watch(all, coverage, node: node)
+            await monitor.watch(services, coverage, node: node, replacing: change?.old)
         }
         lastUpdate = update
         await update.value

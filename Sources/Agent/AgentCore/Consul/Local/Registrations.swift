@@ -23,32 +23,45 @@ struct Registrations: Sendable {
     private static let maxServices: Int = 1_000
 
     private(set) var services: [ExactText: Service] = [:]
+    /// The local ID of the service that has each key in the store.
+    private var owners: [ServiceDefinition.QualifiedID: ExactText] = [:]
     private var checks: [Check] = []
     /// The reasons for maintenance mode, by service.
-    var maintenance: [ExactText: String] = [:]
-    var nodeMaintenance: String?
+    var maintenance: [ExactText: String] = [:] { didSet { touched.insert("") } }
+    var nodeMaintenance: String? { didSet { touched.insert("") } }
     /// The IDs of the checks that the current change has registered, even if they are unchanged.
     var registeredChecks: Set<String> = []
+    /// The services that the current change has touched. The empty ID stands for all.
+    var touched: Set<ExactText> = []
 
     /// All services of this node. A registration replaces a file's service with the same ID, but
     /// keeps its checks.
-    func merged(with defined: [ServiceDefinition], nodeChecks: [CheckDefinition])
+    ///
+    /// - Parameter ids: leaves out the other registered services.
+    func merged(
+        with defined: [ServiceDefinition], nodeChecks: [CheckDefinition],
+        only ids: Set<ExactText>? = nil
+    )
         -> [ServiceDefinition]
     {
         let definedChecks = Dictionary(defined.map { ($0.consulID.exact, $0.checks) }) { first, _ in
             first
         }
-        let registered = services.values.map(\.definition).sorted {
+        let selected: [Service] = ids?.compactMap { services[$0] } ?? Array(services.values)
+        let registered = selected.map(\.definition).sorted {
             $0.qualifiedID < $1.qualifiedID
         }.map {
             var service = $0
             service.checks = definedChecks[service.localID.exact] ?? nodeChecks
             return service
         }
-        let places = Set(registered.map(\.qualifiedID))
-        let added = Dictionary(grouping: checks, by: \.service.exact)
+        let relevant: [Check] = checks.filter { check in
+            let id: ExactText = check.service.exact
+            return ids?.contains(id) ?? true || check.service.isEmpty || definedChecks[id] != nil
+        }
+        let added = Dictionary(grouping: relevant, by: \.service.exact)
         let kept = defined.filter {
-            services[$0.consulID.exact] == nil && !places.contains($0.qualifiedID)
+            services[$0.consulID.exact] == nil && owners[$0.qualifiedID] == nil
         }
         return (kept + registered).map { service in
             var service = service
@@ -79,12 +92,10 @@ struct Registrations: Sendable {
     ) throws(ConsulError) {
         let id = service.definition.localID
         let place = service.definition.qualifiedID
-        if let other = services.first(where: {
-            $0.key != id.exact && $0.value.definition.qualifiedID == place
-        }) {
+        if let other = owners[place], other != id.exact {
             throw ConsulError(
                 .conflict,
-                "the instance \(other.key.text) has the same key in the store; use another ID"
+                "the instance \(other.text) has the same key in the store; use another ID"
             )
         }
         guard services[id.exact] != nil || services.count < Self.maxServices else {
@@ -92,16 +103,18 @@ struct Registrations: Sendable {
                 .tooManyRequests,
                 "a node can register at most \(Self.maxServices) services; deregister some")
         }
-        services[id.exact] = service
+        set(service, id: id.exact)
         if replacesChecks { checks.removeAll { $0.service.exact == id.exact } }
         for check in new { try register(check) }
     }
 
     mutating func register(_ check: Check) throws(ConsulError) {
         registeredChecks.insert(check.definition.id)
+        touched.insert(check.service.exact)
         if let index = checks.firstIndex(where: {
             $0.definition.id.exact == check.definition.id.exact
         }) {
+            touched.insert(checks[index].service.exact)
             checks[index] = check
         } else {
             checks.append(check)
@@ -118,12 +131,23 @@ struct Registrations: Sendable {
     }
 
     mutating func deregister(service id: String) {
-        (services[id.exact], maintenance[id.exact]) = (nil, nil)
+        set(nil, id: id.exact)
+        if maintenance[id.exact] != nil { maintenance[id.exact] = nil }
         checks.removeAll { $0.service.exact == id.exact }
     }
 
     mutating func deregister(check id: String) {
-        checks.removeAll { $0.definition.id.exact == id.exact }
+        guard let index = checks.firstIndex(where: { $0.definition.id.exact == id.exact }) else {
+            return
+        }
+        touched.insert(checks.remove(at: index).service.exact)
+    }
+
+    private mutating func set(_ service: Service?, id: ExactText) {
+        if let old = services[id] { owners[old.definition.qualifiedID] = nil }
+        if let service { owners[service.definition.qualifiedID] = id }
+        services[id] = service
+        touched.insert(id)
     }
 
     // MARK: - The state file
@@ -137,14 +161,19 @@ struct Registrations: Sendable {
             ("\(kind.rawValue):\(id)", payload)
         }
         func quoted(_ text: String) -> [UInt8] { Array(JSON.quoted(text).utf8) }
-        var records = services.sorted { $0.key < $1.key }.map {
-            record(.service, $0.text, $1.source)
-        }
+        var records = services.map { record(.service, $0.text, $1.source) }
         records += checks.map { record(.check, $0.definition.id, $0.source) }
         records += maintenance.sorted { $0.key < $1.key }.map {
             record(.maintenance, $0.text, quoted($1))
         }
         return records + (nodeMaintenance.map { [record(.nodeMaintenance, "", quoted($0))] } ?? [])
+    }
+
+    /// Whether the current change has left everything as it was.
+    func hasSameRecords(as old: Registrations) -> Bool {
+        touched.allSatisfy { services[$0]?.source == old.services[$0]?.source }
+            && checks.elementsEqual(old.checks) { $0.source == $1.source }
+            && maintenance == old.maintenance && nodeMaintenance == old.nodeMaintenance
     }
 
     mutating func restore(_ record: LocalCacheFile.Record, node: String) throws {
@@ -156,7 +185,7 @@ struct Registrations: Sendable {
         switch Kind(rawValue: String(kind)) {
         case .service:
             let (service, _) = try RegistrationBody.service(record.payload, node: node)
-            services[service.definition.localID.exact] = service
+            set(service, id: service.definition.localID.exact)
         case .check:
             do {
                 checks.append(try RegistrationBody.check(record.payload))

@@ -8,7 +8,7 @@ import Logging
 /// Such a session also ends with this agent, so it cannot outlast the only one who can judge it.
 actor SessionChecks {
     private static let interval: Duration = .milliseconds(250)
-    /// At this interval, ended sessions are forgotten, and those that a restore revived are found.
+    /// Sessions that have ended otherwise are forgotten at this interval.
     private static let reloadInterval: Duration = .seconds(300)
     private static let retryInterval: Duration = .seconds(2)
     /// How long a failure stays unpublished while the store does not confirm its sessions' end.
@@ -37,7 +37,7 @@ actor SessionChecks {
 
     /// The status of each check of this node by its ID; nil until they are known after a restart.
     private var statuses: [String: ServiceInstance.Status]? {
-        get async { await registrar.hasReadPrevious ? await monitor.checkStatuses : nil }
+        get async { registrar.hasReadPrevious ? await monitor.checkStatuses : nil }
     }
 
     // MARK: - Creation
@@ -87,12 +87,16 @@ actor SessionChecks {
     func run() async {
         await monitor.observeFailures { await self.handleFailure(of: $0) }
         var nextLoad: ContinuousClock.Instant = .now
+        var comparisonCount: Int = 0
         var denials: Backoff = .afterUsualRejection
         var pause: Duration = Self.interval
         while (try? await Task.sleep(for: pause)) != nil {
             await endFailed()
             pause = failed.isEmpty ? Self.interval : Self.retryInterval
-            guard .now >= nextLoad, let agent = await sessions.ownAgent, await statuses != nil
+            // A restore revives sessions.
+            let count: Int = registrar.status.comparisonCount
+            if count != comparisonCount { (comparisonCount, nextLoad) = (count, .now) }
+            guard .now >= nextLoad, let agent = sessions.ownAgent, await statuses != nil
             else {
                 continue
             }

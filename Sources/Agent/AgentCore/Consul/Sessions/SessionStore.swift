@@ -31,13 +31,11 @@ final class SessionStore: Sendable {
 
     /// This agent's lease; nil until it has one.
     var ownLease: Int64? {
-        get async {
-            let lease: Int64 = await registrar.leaseID
-            return lease == 0 ? nil : lease
-        }
+        let lease: Int64 = registrar.status.lease
+        return lease == 0 ? nil : lease
     }
 
-    var ownAgent: String? { get async { await ownLease.map(Self.agentName) } }
+    var ownAgent: String? { ownLease.map(Self.agentName) }
 
     func isOwn(node name: String) -> Bool { name.lowercased() == node.lowercased() }
 
@@ -46,7 +44,7 @@ final class SessionStore: Sendable {
         _ operations: [KVOperation]
     ) async throws(ConsulError) -> Result<[KVEvaluation.Result], KVFailures> {
         let usesSessions: Bool = operations.contains(where: \.verb.usesSession)
-        return try await keys.transact(operations, likelyAgent: usesSessions ? await ownAgent : nil)
+        return try await keys.transact(operations, likelyAgent: usesSessions ? ownAgent : nil)
     }
 
     // MARK: - Creation
@@ -111,9 +109,9 @@ final class SessionStore: Sendable {
     /// Returns 0 for an external node.
     private func agentLease(of name: String) async throws(ConsulError) -> Int64 {
         if isOwn(node: name) {
-            if let lease = await ownLease { return lease }
+            if let lease = ownLease { return lease }
             _ = await registrar.awaitRegistration(until: .now() + Self.leaseWait)
-            if let lease = await ownLease { return lease }
+            if let lease = ownLease { return lease }
             throw ConsulError(
                 .internalServerError, "the agent has not reached the store yet; retry the request")
         }

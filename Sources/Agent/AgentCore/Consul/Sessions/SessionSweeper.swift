@@ -39,7 +39,7 @@ struct SessionSweeper: Sendable {
 
     /// Writes nothing in a cluster that has no sessions or locks.
     private func isElected() async throws(KVClientError) -> Bool {
-        guard let lease = await sessions.ownLease else { return false }
+        guard let lease = sessions.ownLease else { return false }
         let scope: UInt64 = StableHash.of("\(lockRanges.map { $0.start + $0.end })")
         let key: [UInt8] = ConsulKeys.agent("sweeper-" + String(scope, radix: 16))
         var request: Etcd.TxnRequest = Etcd.TxnRequest()
