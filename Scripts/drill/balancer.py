@@ -68,6 +68,8 @@ class Balancer(Forwarder):
     Until `balance`, every connection goes to the first member.
     """
 
+    probe_interval_seconds: float = PROBE_INTERVAL_SECONDS
+
     def __init__(self, resources: contextlib.ExitStack, members: list[int], probe_path: str) -> None:
         super().__init__(resources, members[0])
         self.ready: set[int] = {members[0]}
@@ -99,4 +101,4 @@ class Balancer(Forwarder):
     async def _follow(self, port: int) -> None:
         while True:
             (self.ready.add if await self._is_ready(port) else self.ready.discard)(port)
-            await asyncio.sleep(PROBE_INTERVAL_SECONDS)
+            await asyncio.sleep(self.probe_interval_seconds)

@@ -63,8 +63,16 @@ class Member:
     before_exec: Callable[[], None] | None = field(default=None, repr=False)
 
     @property
+    def scheme(self) -> str:
+        return "https" if self.client.tls else "http"
+
+    @property
+    def client_url(self) -> str:
+        return f"{self.scheme}://127.0.0.1:{self.client.port}"
+
+    @property
     def peer_url(self) -> str:
-        return f"http://127.0.0.1:{self.relay_port}"
+        return f"{self.scheme}://127.0.0.1:{self.relay_port}"
 
     @property
     def has_crashed(self) -> bool:
@@ -157,16 +165,15 @@ class Cluster:
         except (Unavailable, RequestFailed) as error:
             raise DrillError(f"the cluster did not start: {error}; see the logs in {self.directory}") from error
 
-    async def start(self, member: Member) -> None:
+    async def start(self, member: Member, joins: bool = False) -> None:
         peers = self.members if member.placement.is_learner else self.voters
-        client_url = f"http://127.0.0.1:{member.client.port}"
         command = [
             str(self.server.program), "--name", member.name, "--data-dir", str(member.data),
-            "--listen-client-urls", client_url, "--advertise-client-urls", client_url,
-            "--listen-peer-urls", f"http://127.0.0.1:{member.peer_port}",
+            "--listen-client-urls", member.client_url, "--advertise-client-urls", member.client_url,
+            "--listen-peer-urls", f"{member.scheme}://127.0.0.1:{member.peer_port}",
             "--initial-advertise-peer-urls", member.peer_url, "--initial-cluster-token", self._token,
             "--initial-cluster", ",".join(f"{peer.name}={peer.peer_url}" for peer in peers),
-            "--initial-cluster-state", "existing" if member.placement.is_learner else "new",
+            "--initial-cluster-state", "existing" if joins or member.placement.is_learner else "new",
             # Always on in Martlet, and etcd's default since 3.5.
             "--pre-vote=true", *member.placement.flags,
         ]

@@ -3,13 +3,15 @@
 import asyncio
 import base64
 import json
+import ssl
 from collections.abc import AsyncGenerator
-from typing import Any
+from typing import Any, NamedTuple
 
 from .limits import LIMITS
 
 Json = dict[str, Any]
 Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
+Headers = dict[bytes, bytes]
 
 MAX_IDLE_CONNECTIONS = 8
 TRANSPORT_ERRORS = (OSError, EOFError, ValueError, asyncio.TimeoutError)
@@ -17,6 +19,12 @@ TRANSPORT_ERRORS = (OSError, EOFError, ValueError, asyncio.TimeoutError)
 
 class RequestFailed(Exception):
     """An error or no response. A write may still take effect."""
+
+
+class Response(NamedTuple):
+    status: int
+    headers: Headers
+    body: bytes
 
 
 def encode(text: str) -> str:
@@ -43,13 +51,18 @@ def _message(text: bytes) -> Json:
     return result
 
 
-async def _post(connection: Connection, path: str, request: Json) -> AsyncGenerator[bytes, None]:
-    """Sends a request, and yields the response body in pieces."""
+async def _head(connection: Connection, target: str, body: bytes, token: str) -> tuple[int, Headers]:
+    """Sends a request, and returns the response's status and its headers in lower case."""
     reader, writer = connection
-    body = json.dumps(request).encode()
-    writer.write(f"POST /v3/{path} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body)
+    fields = f"Host: 127.0.0.1\r\nContent-Length: {len(body)}\r\n" + (f"Authorization: {token}\r\n" if token else "")
+    writer.write(f"{target} HTTP/1.1\r\n{fields}\r\n".encode() + body)
     lines = (await reader.readuntil(b"\r\n\r\n")).lower().split(b"\r\n")
     headers = {name: value.strip() for name, _, value in (line.partition(b":") for line in lines[1:])}
+    return int(lines[0][9:12]), headers
+
+
+async def _body(connection: Connection, headers: Headers) -> AsyncGenerator[bytes, None]:
+    reader, writer = connection
     if headers.get(b"transfer-encoding") == b"chunked":
         while size := int(await reader.readuntil(b"\r\n"), 16):
             yield (await reader.readexactly(size + 2))[:-2]
@@ -64,6 +77,8 @@ async def _post(connection: Connection, path: str, request: Json) -> AsyncGenera
 class Gateway:
     def __init__(self, port: int) -> None:
         self.port = port
+        self.tls: ssl.SSLContext | None = None
+        self.token = ""
         self._idle: list[Connection] = []
 
     def close(self) -> None:
@@ -71,17 +86,30 @@ class Gateway:
             self._idle.pop()[1].close()
 
     async def call(self, path: str, request: Json, timeout: float | None = None) -> Json:
+        response = await self.request(f"POST /v3/{path}", json.dumps(request).encode(), timeout)
         try:
-            return _message(await asyncio.wait_for(self._exchange(path, request), timeout or LIMITS.request_seconds))
+            return _message(response.body)
+        except ValueError as error:
+            raise RequestFailed(str(error)) from error
+
+    async def request(self, target: str, body: bytes = b"", timeout: float | None = None) -> Response:
+        """Any HTTP request. `target` is its method and path."""
+        try:
+            async with asyncio.timeout(timeout or LIMITS.request_seconds):
+                return await self._exchange(target, body)
         except TRANSPORT_ERRORS as error:
             raise RequestFailed(str(error) or "no response") from error
 
-    async def _exchange(self, path: str, request: Json) -> bytes:
+    async def _connect(self) -> Connection:
+        return await asyncio.open_connection("127.0.0.1", self.port, ssl=self.tls)
+
+    async def _exchange(self, target: str, request: bytes) -> Response:
         while self._idle and (self._idle[-1][0].at_eof() or self._idle[-1][1].is_closing()):
             self._idle.pop()[1].close()
-        connection = self._idle.pop() if self._idle else await asyncio.open_connection("127.0.0.1", self.port)
+        connection = self._idle.pop() if self._idle else await self._connect()
         try:
-            body = b"".join([piece async for piece in _post(connection, path, request)])
+            status, headers = await _head(connection, target, request, self.token)
+            body = b"".join([piece async for piece in _body(connection, headers)])
         except BaseException:
             connection[1].transport.abort()
             raise
@@ -89,15 +117,16 @@ class Gateway:
             self._idle.append(connection)
         else:
             connection[1].close()
-        return body
+        return Response(status, headers, body)
 
     async def stream(self, path: str, request: Json) -> AsyncGenerator[Json, None]:
         """Yields the messages of a streaming method, and raises RequestFailed when it ends."""
         try:
-            connection = await asyncio.open_connection("127.0.0.1", self.port)
+            connection = await self._connect()
             try:
                 rest = b""
-                async for piece in _post(connection, path, request):
+                _, headers = await _head(connection, f"POST /v3/{path}", json.dumps(request).encode(), self.token)
+                async for piece in _body(connection, headers):
                     *lines, rest = (rest + piece).split(b"\n")
                     for line in lines:
                         yield _message(line)
