@@ -545,7 +545,7 @@ drill() {
         case $word in
         --bin | --bin=* | -h | --help) builds=no ;;
         --etcd | --etcd=*) etcd=yes ;;
-        clients | clients-* | rolling-change) agent=yes ;;
+        clients | clients-* | rolling-change | life-cycle) agent=yes ;;
         esac
     done
     # The client drills run kvctl and kvagent against etcd too.

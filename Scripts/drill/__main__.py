@@ -17,6 +17,7 @@ from . import DrillError, Skipped, Unavailable, clients, report, rolling, sites,
 from .cluster import Cluster, Server
 from .faults import FAULTS, LAYOUT
 from .gateway import RequestFailed
+from .lifecycle import command as life_cycle
 from .limits import HANG_SECONDS, LIMITS
 from .runner import UNAVAILABLE, Result, Runner
 from .system import PreciseSelector
@@ -46,6 +47,8 @@ def parse() -> argparse.Namespace:
             *(f"  {name:24}{each.description}" for name, each in clients.DRILLS.items()),
             "\nmeasurements, run only by name:",
             *(f"  {name:17}{description}" for name, (_, _, description) in MEASUREMENTS.items()),
+            f"\nevents of `{life_cycle.NAME}`, which checks that running clients recover, and runs only by name:",
+            *life_cycle.event_lines(),
             "\nexit codes: 0 guarantees held, 1 a guarantee was broken, 2 could not run, 64 invalid arguments",
         ]))
     parser.add_argument("names", nargs="*", metavar="NAME", help="drills to run (default: all), or one measurement")
@@ -63,11 +66,13 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--dir", type=Path, help="results go to DIR/drills (default: .martlet)")
     parser.add_argument("--bin", type=Path, metavar="DIR", help="use the programs there (default: build them)")
     parser.add_argument("--check-arguments", action="store_true", help=argparse.SUPPRESS)
+    life_cycle.add_arguments(parser)
     options = parser.parse_intermixed_args()
-    known = [fault.name for fault in FAULTS] + ["clients", *clients.DRILLS, *MEASUREMENTS]
+    known = [fault.name for fault in FAULTS] + ["clients", *clients.DRILLS, *MEASUREMENTS, life_cycle.NAME]
     for name in options.names:
         if name not in known:
             parser.error(f"there is no drill {name!r}; use {', '.join(known)}")
+    life_cycle.check_arguments(parser, options)
     options.client_drills = [name for name in clients.DRILLS if {name, "clients"} & set(options.names)]
     if options.client_drills and not all(name.startswith("clients") for name in options.names):
         parser.error("client drills use another cluster; run them without the other names")
@@ -154,6 +159,8 @@ async def run(options: argparse.Namespace) -> int:
             held = await measure(server, directory, options.repeat or repeat)
         except (Unavailable, RequestFailed) as error:
             raise DrillError(f"the measurement failed: {error}; see the logs in {directory}") from error
+    elif life_cycle.NAME in options.names:
+        held = await life_cycle.run(server, directory, options)
     elif options.client_drills:
         etcdctl = shutil.which("etcdctl")
         try:

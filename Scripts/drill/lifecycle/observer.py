@@ -1,0 +1,59 @@
+"""Collects what a user of the system can see, without judging it."""
+
+import contextlib
+from dataclasses import dataclass
+
+from ..gateway import Json, RequestFailed
+from . import dns
+from .agent import Agent
+from .processes import Start, read_file
+from .production import Production
+from .record import CONTENDERS, SERVICES, WEB
+from .store import Key
+
+
+@dataclass
+class AgentView:
+    status: Json
+    file: dict[str, list[str]]
+    """The sorted words after each line's first word."""
+    blocking: dict[str, list[str]]
+    routed: list[str]
+    srv: dict[str, list[str]]
+    hosts: list[str]
+    """The A records of the agents' own service."""
+
+
+@dataclass
+class View:
+    keys: dict[str, Key] | None
+    """None if the store does not respond."""
+    agents: dict[str, AgentView]
+    files: dict[str, str]
+    starts: list[Start]
+    exits: dict[str, int]
+    lost_locks: list[str]
+
+
+async def _observe_agent(agent: Agent, asks_dns: bool) -> AgentView:
+    status = await agent.status()
+    lines = [line.split() for line in read_file(agent.rendered).splitlines()]
+    return AgentView(
+        status, {words[0]: sorted(words[1:]) for words in lines if words}, dict(agent.blocking), agent.routed,
+        {name: await dns.look_up(agent.dns_port, name, dns.SRV) for name in SERVICES if asks_dns},
+        await dns.look_up(agent.dns_port, WEB, dns.A) if asks_dns else [])
+
+
+async def observe(system: Production, asks_dns: bool) -> View:
+    for member in system.store.cluster.members:
+        if not system.locks["members"].locked():
+            member.require_no_crash()
+    keys = None
+    with contextlib.suppress(RequestFailed):
+        keys = await system.store.keys()
+    return View(
+        keys, {machine: await _observe_agent(agent, asks_dns) for machine, agent in list(system.agents.items())},
+        {path.name: read_file(path) for path in (system.directory / "files").glob("[!.]*")}, system.journal.starts(),
+        {machine: code for machine, process in system.processes.items()
+         if machine not in CONTENDERS and (code := process.child.poll()) is not None},
+        list(system.lost_locks))
