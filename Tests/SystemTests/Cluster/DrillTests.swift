@@ -84,6 +84,17 @@ final class DrillTests {
         #expect(result.code == 0, "\(result.output)\(result.errors)")
     }
 
+    @Test("the life-cycle oracle fails on each wrong view")
+    func lifeCycleOracle() throws { try PythonScript.check("drills/life_cycle.py") }
+
+    @Test("running clients recover from the events of two short seeds", .needs(.openssl))
+    func lifeCycle() throws {
+        let result = try drill(
+            ["life-cycle", "--seeds", "3-4", "--length", "2", "--jobs", "2"],
+            programs: server.deletingLastPathComponent())
+        #expect(result.code == 0, "\(result.output)\(result.errors)")
+    }
+
     @Test("clients that are too late fail the drill, with exit code 1")
     func lateClients() throws {
         let result = try drill(
