@@ -125,6 +125,11 @@ class Cluster:
     def _owner(self, port: int, relay_port: int) -> str | None:
         return connection_owner(port, relay_port, {m.name: m.process.pid for m in self.members if m.process})
 
+    def omit_relays(self) -> None:
+        """Before the start. It saves CPU time in a drill that impairs no link between members."""
+        for member in self.members:
+            member.relay_port = member.peer_port
+
     @property
     def voters(self) -> list[Member]:
         return [member for member in self.members if not member.placement.is_learner]
@@ -179,7 +184,8 @@ class Cluster:
         ]
         with member.log.open("ab") as log:
             member.process = spawn(command, log, member.before_exec)
-        await self.network.listen(member.name, member.relay_port, member.peer_port)
+        if member.relay_port != member.peer_port:
+            await self.network.listen(member.name, member.relay_port, member.peer_port)
 
     async def stop(self, member: Member, number: signal.Signals) -> None:
         member.require_no_crash()

@@ -79,10 +79,13 @@ class Journal:
         """A program that notes this variable's value, and then waits."""
         return ["--", "sh", "-c", self.SCRIPT % variable, machine, self._path]
 
-    def starts(self) -> list[Start]:
+    def starts(self, *machines: str) -> list[Start]:
+        """By default, those of all machines."""
         starts = []
         for line in read_file(self._path).split("\n")[:-1]:
             machine, value, *then = line.split()
+            if machines and machine not in machines:
+                continue
             now = read_file(Path(f"/proc/{then[0]}/stat")).split()
             # Process IDs are used again.
             is_running = bool(now) and now[self.START_TIME] == then[self.START_TIME] and now[self.STATE] != "Z"
@@ -90,4 +93,4 @@ class Journal:
         return starts
 
     def running(self, *machines: str) -> list[Start]:
-        return [start for start in self.starts() if start.is_running and start.machine in machines]
+        return [start for start in self.starts(*machines) if start.is_running]

@@ -34,6 +34,7 @@ class Store:
         self.certificates = Certificates(directory / "tls")
         flags = ("--bcrypt-cost=4", *self.certificates.member_flags())
         self.cluster = Cluster(server, directory, [Placement("a", flags)] * 3)
+        self.cluster.omit_relays()
         self.access = Access(users={ROOT: User(secrets.token_hex(8), ROOT)}, roles={ROOT: {}} | KVCTL_ROLES)
         """What `apply_access` gives the store."""
         self.impaired: Member | None = None
