@@ -28,6 +28,9 @@ actor KeyRegistration {
     private var reports: Task<Void, Never>?
     private var observation: Task<Void, Never>?
     private var isDeclared: Bool = false
+    /// When the store last confirmed a withdrawal.
+    private var withdrawnAt: ContinuousClock.Instant?
+    private var isShuttingDown: Bool = false
 
     init(_ client: KVClient, _ options: RegistrationOptions) {
         let (events, log) = AsyncStream<KeyReconciler.Event>.makeStream()
@@ -49,6 +52,7 @@ actor KeyRegistration {
     /// - Parameter observe: called once the store agrees, and whenever the registration is lost or
     ///   back afterwards.
     func setRegistered(_ isWanted: Bool, observe: @escaping @Sendable (Bool) -> Void = { _ in }) {
+        guard !isWanted || !isShuttingDown else { return }
         declare(isWanted)
         if reports == nil { reports = Task { await watchAndReport() } }
         observation?.cancel()
@@ -58,12 +62,24 @@ actor KeyRegistration {
                 != nil,
                 !Task.isCancelled
             {
+                withdrawnAt = isWanted ? nil : withdrawnAt ?? .now
                 observe(isWanted)
                 guard isWanted, await keys.firstStatus(where: \.isLost) != nil, !Task.isCancelled
                 else { return }
                 observe(false)
             }
         }
+    }
+
+    /// Withdraws the keys for good, and returns once they have been gone for this long. In an outage
+    /// it gives up, because no proxy would learn of the withdrawal.
+    func drain(for time: Duration) async {
+        isShuttingDown = true
+        guard reconciliation != nil else { return }
+        if isDeclared { withdrawnAt = nil }
+        declare(false)
+        guard (try? await keys.settle()) != nil else { return }
+        try? await Task.sleep(until: (withdrawnAt ?? .now) + time)
     }
 
     /// Revokes the lease, even if a signal has cancelled the task.

@@ -12,6 +12,7 @@ final class ChildProcess: Sendable {
         let channel: Int32
         /// kvctl's other children at the start, which are not part of the tree.
         let strangers: [pid_t]
+        let stopSignal: Int32
     }
 
     /// What a guarded command is run for.
@@ -93,13 +94,13 @@ final class ChildProcess: Sendable {
     /// - Parameter grace: the time from TERM to KILL when the tree is stopped.
     static func startGuarded(
         _ command: [String], as purpose: Purpose = .program, environment: [String: String?] = [:],
-        grace: Duration
+        grace: Duration, stopSignal: Int32 = SIGTERM
     ) throws(CommandFailure) -> ChildProcess {
         let arguments: CStrings = CStrings(command.map(\.rawBytes))
         let variables: CStrings = CStrings(merged(environment))
         let options: martlet_guard_options = martlet_guard_options(
             default_signals: Inheritance.atStart.defaultSignals.reduce(0) { $0 | 1 << UInt64($1) },
-            grace_milliseconds: Int64(grace / .milliseconds(1)),
+            grace_milliseconds: Int64(grace / .milliseconds(1)), stop_signal: stopSignal,
             death_signal: purpose == .program ? SIGTERM : SIGKILL, is_quiet: purpose == .check)
         let descriptors: [Int32] = purpose == .check ? [] : Inheritance.atStart.descriptors
         let strangers: [pid_t] = Children.adopted()
@@ -111,7 +112,8 @@ final class ChildProcess: Sendable {
         guard guardID > 0 else { throw failure(command, -guardID) }
         let child: ChildProcess = ChildProcess(
             pid: report(from: channel) ?? -ECHILD,
-            treeGuard: Guard(pid: guardID, channel: channel, strangers: strangers))
+            treeGuard: Guard(
+                pid: guardID, channel: channel, strangers: strangers, stopSignal: stopSignal))
         guard child.pid > 0 else {
             Children.wait(for: guardID)
             throw failure(command, -child.pid)
@@ -170,9 +172,9 @@ final class ChildProcess: Sendable {
         }
     }
 
-    /// Passes on a signal that kvctl has received.
+    /// Passes on a signal that kvctl has received. TERM becomes the command's stop signal.
     func forward(_ number: Int32) {
-        notify(number)
+        notify(number == SIGTERM ? treeGuard?.stopSignal ?? number : number)
         if let treeGuard { martlet_guard_request(treeGuard.channel, .signalled, Int64(number)) }
     }
 
@@ -193,7 +195,7 @@ final class ChildProcess: Sendable {
         return (UInt64(mask, radix: 16) ?? 0) >> (number - 1) & 1 == 1
     }
 
-    /// Sends TERM to the command and its orphans, and KILL after the grace period or `limit`.
+    /// Asks the command and its orphans to stop, and kills them after the grace period or `limit`.
     func stop(within limit: Duration? = nil) {
         guard let treeGuard else { preconditionFailure("only a guarded command can be stopped") }
         martlet_guard_request(

@@ -11,6 +11,10 @@ actor Supervisor {
     /// The signal that has asked kvctl to terminate. No command starts after it.
     private(set) var endSignal: Int32?
 
+    private var drain: (@Sendable () async -> Void)?
+    /// Holds `endSignal` back from the command.
+    private var draining: Task<Void, Never>?
+
     init(reloadSignals: Set<Int32> = []) { self.reloadSignals = reloadSignals }
 
     /// Runs `body`, and makes its result kvctl's exit code.
@@ -58,6 +62,10 @@ actor Supervisor {
         return Task { await started.wait() }
     }
 
+    /// Sets what must finish before a termination signal reaches the command. A second one ends the
+    /// wait.
+    func beforeTermination(_ drain: @escaping @Sendable () async -> Void) { self.drain = drain }
+
     /// Waits for the rest of the tree of a command that has exited.
     func finish() async {
         await child?.finish()
@@ -79,7 +87,8 @@ actor Supervisor {
 
     /// Whether a signal that kvctl received explains a command's exit.
     func isCausedBySignal(_ status: Int32) -> Bool {
-        endSignal != nil || forwarded.contains(status - 128)
+        // QUIT is the graceful stop of nginx and php-fpm.
+        endSignal != nil || forwarded.contains(status == 0 ? SIGQUIT : status - 128)
     }
 
     /// Forwards a signal. Returns whether it asks kvctl to terminate while no command runs.
@@ -88,13 +97,24 @@ actor Supervisor {
         let isFinal: Bool =
             signal.requestsTermination
             && (startedNanoseconds == nil || !reloadSignals.contains(signal.number))
-        if isFinal { endSignal = signal.number }
+        let drain: (@Sendable () async -> Void)? = isFinal ? self.drain.take() : nil
+        if isFinal {
+            endSignal = signal.number
+            draining?.cancel()
+        }
         guard let child, let startedNanoseconds else { return isFinal }
         forwarded.insert(signal.number)
         // The terminal has already sent it to a command that was in kvctl's process group then.
-        if !signal.isFromTerminal || signal.nanoseconds < startedNanoseconds
-            || getpgid(child.pid) != getpgrp()
-        {
+        guard
+            !signal.isFromTerminal || signal.nanoseconds < startedNanoseconds
+                || getpgid(child.pid) != getpgrp()
+        else { return false }
+        if let drain {
+            draining = Task {
+                await drain()
+                if !Task.isCancelled { self.child?.forward(signal.number) }
+            }
+        } else {
             child.forward(signal.number)
         }
         return false

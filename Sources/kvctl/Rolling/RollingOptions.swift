@@ -63,7 +63,7 @@ struct RollingOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "The time between withdrawing the keys of --put and a restart. (default: 2s)",
+            "The time between withdrawing the keys of --put and a stop. (default: 2s)",
             valueName: "time"))
     var drain: DurationArgument?
 

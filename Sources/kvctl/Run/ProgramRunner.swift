@@ -37,6 +37,8 @@ struct ProgramRunner {
     private var answers: [State.Event] = []
     private var exit: Task<Void, Never>?
     private var delivered: Delivery.Content?
+    /// The variables that the running program was started with.
+    private var exported: [String: String] = [:]
     private var deliveries: Int = 0
     private var unreported: Application.Failure?
 
@@ -154,6 +156,11 @@ struct ProgramRunner {
             return nil
         }
         if isOnline { try await application.checkPermissions() }
+        await supervisor.beforeTermination { [events, registration, time = options.policy.drain] in
+            // The other instances learn that this one is no longer available.
+            events.send(.other(.tick))
+            await registration?.drain(for: time)
+        }
         begin(.application) { [client, events] in
             await keys.follow(client) { events.send(.other(.application($0))) }
         }
@@ -273,12 +280,15 @@ struct ProgramRunner {
             if let signal {
                 if await supervisor.isIgnored(signal) { answers.insert(.signalIgnored, at: 0) }
                 await supervisor.notify(signal)
+                noteOutdatedVariables(variables)
             } else {
                 let status: Task<Int32, Never> = try await supervisor.start {
                     [options, variables] () throws(CommandFailure) in
                     try ChildProcess.startGuarded(
-                        options.command, environment: variables, grace: options.grace.duration)
+                        options.command, environment: variables, grace: options.grace.duration,
+                        stopSignal: options.stopSignal?.number ?? SIGTERM)
                 }
+                exported = variables
                 exit = Task { [events] in events.send(.exited(await status.value)) }
             }
         } catch let error as CommandFailure {
@@ -289,6 +299,15 @@ struct ProgramRunner {
         (delivered, deliveries) = (content, deliveries + 1)
         answers.insert(.delivered(nil), at: 0)
         if options.rolling.hasCheck { beginChecks(variables, isReady: signal != nil) }
+    }
+
+    private func noteOutdatedVariables(_ current: [String: String]) {
+        let names: [String] = exported.filter { current[$0.key] != $0.value }.keys.sorted()
+        guard let first = names.first else { return }
+        Output.printError(
+            "warning: the program's environment keeps the old value of \(first.shellQuoted)"
+                + (names.count > 1 ? " and \(names.count - 1) more" : "")
+                + " until it restarts; if it reads files, add --no-variables")
     }
 
     private mutating func write(_ content: Delivery.Content) throws(CommandFailure) {

@@ -26,13 +26,13 @@ struct RunCommand: AsyncParsableCommand {
 
               kvctl run /shared/ /shop/ -- ./shop
               kvctl run /shop/ --expand --config-profile prod --cache shop.cache -- ./shop
-              kvctl run /nginx/ --dir conf.d --signal HUP -- nginx -g 'daemon off;'
+              kvctl run /nginx/ --dir conf.d --no-variables --signal HUP -- nginx -g 'daemon off;'
               kvctl run /shop/ --once -- ./migrate
               kvctl run /shop/ --app shop --max-unavailable 1 -- ./shop
             """)
 
-    /// The values of `--signal`.
-    struct ReloadSignal: ExpressibleByArgument, Sendable {
+    /// The values of `--signal` and `--stop-signal`.
+    struct Signal: ExpressibleByArgument, Sendable {
         private static let numbers: KeyValuePairs<String, Int32> = [
             "HUP": SIGHUP, "INT": SIGINT, "QUIT": SIGQUIT, "TERM": SIGTERM, "USR1": SIGUSR1,
             "USR2": SIGUSR2, "WINCH": SIGWINCH,
@@ -59,7 +59,10 @@ struct RunCommand: AsyncParsableCommand {
     var once: Bool = false
 
     @Option(help: "Send this signal on a change, instead of restarting the program.")
-    var signal: ReloadSignal?
+    var signal: Signal?
+
+    @Option(help: "Stop the program with this signal, instead of TERM.")
+    var stopSignal: Signal?
 
     @Option(help: "The time between TERM and KILL for the program's processes.")
     var grace: DurationArgument = DurationArgument(.seconds(30))
@@ -110,6 +113,9 @@ struct RunCommand: AsyncParsableCommand {
         }
         if prefixes.isEmpty || prefixes.contains("") {
             throw ValidationError("a prefix is missing or empty; name one, such as /shop/")
+        }
+        if let signal, signal.number == stopSignal?.number {
+            throw ValidationError("--signal and --stop-signal must differ")
         }
         if cache == "" { throw ValidationError("--cache has an empty name") }
         if once, signal != nil || debounce != nil || minUptime != nil || rolling.app != nil {
@@ -162,9 +168,14 @@ struct RunCommand: AsyncParsableCommand {
             Output.printError(
                 "warning: a running program's environment cannot change; with --signal, add --env, "
                     + "--json or --dir")
+        } else if signal != nil, !noVariables {
+            Output.printError(
+                "warning: with --signal, the variables of the first start stay, and may hide the "
+                    + "files' newer values; add --no-variables")
         }
         // Servers use HUP to reload, and the JVM uses QUIT for a thread dump.
-        try await Supervisor.supervise(reloadSignals: [SIGHUP, SIGQUIT]) { [source] supervisor in
+        let reloadSignals: Set<Int32> = Set([SIGHUP, SIGQUIT].filter { $0 != stopSignal?.number })
+        try await Supervisor.supervise(reloadSignals: reloadSignals) { [source] supervisor in
             var runner = ProgramRunner(self, client, source, supervisor)
             return try await runner.run()
         }

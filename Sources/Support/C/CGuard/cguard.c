@@ -84,7 +84,7 @@ int martlet_tree_step(struct martlet_tree *tree, enum martlet_tree_event event, 
         tree->terminates_orphans |= value == SIGTERM;
         break;
     case martlet_tree_stop:
-        if (!tree->has_deadline) number = SIGTERM;
+        if (!tree->has_deadline) number = tree->stop_signal ? tree->stop_signal : SIGTERM;
         end_by(tree, now + (value < tree->grace_milliseconds ? value : tree->grace_milliseconds));
         break;
     case martlet_tree_exited:
@@ -158,9 +158,10 @@ static void close_unless_inherited(int descriptor, int directory) {
 }
 
 static void deliver(pid_t process, int number) {
-    if (number != 0) kill(process, number);
+    if (number == 0) return;
+    kill(process, number);
     // A suspended process could not act on it.
-    if (number == SIGTERM) kill(process, SIGCONT);
+    if (number == SIGTERM || number == guard.tree.stop_signal) kill(process, SIGCONT);
 }
 
 /// The ID of a child cannot be reused before the guard reaps it, so this never hits a stranger.
@@ -282,6 +283,7 @@ pid_t martlet_start_guarded(char *const command[], char *const environment[],
         prctl(PR_SET_NAME, "kvctl-guard");
         prctl(PR_SET_CHILD_SUBREAPER, 1);
         guard.tree.grace_milliseconds = options.grace_milliseconds;
+        guard.tree.stop_signal = options.stop_signal;
         guard.owner = owner;
         guard.channel = ends[1];
         guard.descriptors = descriptors;

@@ -31,7 +31,7 @@ scenario() {
     stop rolling
 
     background signal
-    eventually printed signal "started 81"
+    eventually printed signal started
     kvctl put /shop/http/port 82
     eventually printed signal "reloaded 82"
     stop signal

@@ -4,6 +4,7 @@ Usage: changes.py SCENARIO PROGRAMS
 """
 
 import json
+import signal
 from pathlib import Path
 
 from harness import HANG_SECONDS
@@ -116,6 +117,48 @@ def turns(martlet: Martlet) -> None:
     assert "no instance" in martlet.kvctl("rollout", "status", "--app", "shop", check=False).stderr
 
 
+def stopping(martlet: Martlet) -> None:
+    program = """
+        for s in TERM QUIT; do trap "echo $s >>$0; exit 0" $s; done
+        for s in HUP USR1; do trap "echo $s >>$0" $s; done
+        echo $V >>$0
+        while :; do sleep 0.1; done"""
+
+    def expect(name: str, events: str) -> None:
+        assert wait_for(lambda: Path(name).read_text().split() == events.split()), Path(name).read_text()
+
+    def is_registered(name: str) -> bool:
+        return bool(martlet.kvctl("get", f"svc/{name}", check=False).stdout)
+
+    martlet.kvctl("put", "app/v", "1")
+    for name, flags in {"quits": "--drain 0 --stop-signal QUIT", "drains": "--drain 1h --env file --signal HUP",
+                        "leaves": "--drain 0 --min-uptime 1h"}.items():
+        start(martlet, name, *f"run app/ --app {name} --max-unavailable 1 --put svc/{name}=1 {flags}".split(),
+              "--", "sh", "-c", program, name)
+        expect(name, "1")
+        assert wait_for(lambda name=name: is_registered(name))
+    assert "--no-variables" in martlet.log("drains")
+    martlet.kvctl("put", "app/v", "2")
+
+    expect("quits", "1 QUIT 2")
+    martlet.stop("quits")
+    expect("quits", "1 QUIT 2 QUIT")
+
+    # A graceful stop within the minimum uptime is no failure of the change.
+    expect("leaves", "1 TERM 2")
+    martlet.processes["leaves"].send_signal(signal.SIGQUIT)
+    assert martlet.processes["leaves"].wait(HANG_SECONDS) == 0
+
+    expect("drains", "1 HUP")
+    assert wait_for(lambda: "old value of V " in martlet.log("drains"))
+    martlet.processes["drains"].terminate()
+    assert wait_for(lambda: not is_registered("drains"))
+    martlet.processes["drains"].send_signal(signal.SIGUSR1)
+    expect("drains", "1 HUP USR1")
+    martlet.stop("drains")
+    expect("drains", "1 HUP USR1 TERM")
+
+
 def permissions(martlet: Martlet) -> None:
     for command in ("put app/v 1", "user add root:secret", "role add root", "user grant-role root root",
                     "user add web:secret", "role add web", "user grant-role web web",
@@ -130,4 +173,4 @@ def permissions(martlet: Martlet) -> None:
 
 
 if __name__ == "__main__":
-    run_scenario(explain, files, turns, permissions)
+    run_scenario(explain, files, turns, stopping, permissions)

@@ -42,6 +42,8 @@ enum __attribute__((enum_extensibility(closed))) martlet_tree_event {
 /// The state of a command and its descendants. Its functions are pure. They are in C because they
 /// must still run after kvctl's death.
 struct martlet_tree {
+    /// What asks the command to stop; 0 for TERM. Orphans always get TERM.
+    int stop_signal;
     int64_t grace_milliseconds;
     /// The time at which all remaining processes are killed, if `has_deadline`.
     int64_t deadline_milliseconds;
@@ -68,6 +70,7 @@ struct martlet_guard_options {
     /// Bit N resets signal N to its default action for the command.
     uint64_t default_signals;
     int64_t grace_milliseconds;
+    int stop_signal;
     /// What the command receives if the guard is killed.
     int death_signal;
     /// Replaces the command's stdin and stdout by /dev/null.
