@@ -49,6 +49,17 @@ struct ConsulOptions: ParsableArguments {
         help: "Serve the staged values of rollouts that select this node on /v1/kv.")
     var servesRollouts: Bool = false
 
+    /// Why the agent must have no credentials; nil if it may.
+    var objectionToCredentials: String? {
+        objection("lends the agent's credentials to its callers")
+    }
+
+    private func objection(_ risk: String) -> String? {
+        guard isEnabled, tokenFile == nil || keyPrefixes.isEmpty else { return nil }
+        return "the Consul API \(risk); add --consul-token-file FILE and --consul-kv-prefix PREFIX "
+            + "(or --consul-kv-prefix none)"
+    }
+
     /// Nil if the API is disabled.
     ///
     /// - Parameter configKeys: the prefix of definitions, before `{node}` is expanded.
@@ -65,13 +76,9 @@ struct ConsulOptions: ParsableArguments {
             throw .usage("--consul-api needs an HTTP address, such as --http 127.0.0.1:8500")
         }
         let hasCredentials = client.user != nil || client.tls.certificateFile != nil
-        if hasCredentials || !Self.isLoopback(host), tokenFile == nil || keyPrefixes.isEmpty {
-            let risk =
-                hasCredentials
-                ? "lends the agent's credentials to its callers" : "is reachable at \(host)"
-            throw .usage(
-                "the Consul API \(risk); add --consul-token-file FILE and --consul-kv-prefix PREFIX "
-                    + "(or --consul-kv-prefix none)")
+        if hasCredentials, let objectionToCredentials { throw .usage(objectionToCredentials) }
+        if !Self.isLoopback(host), let text = objection("is reachable at \(host)") {
+            throw .usage(text)
         }
         guard keyPrefixes.count <= Self.maxPrefixes else {
             throw .usage(

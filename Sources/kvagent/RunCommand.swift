@@ -114,7 +114,9 @@ struct RunCommand: AsyncParsableCommand {
             log.notice("received SIGHUP; changed files are reloaded automatically")
         }
         defer { hangups.cancel() }
-        let client = try connection.makeClient(program: "kvagent")
+        let client = try connection.makeClient(
+            program: "kvagent", objection: consul.objectionToCredentials
+        ) { log.error("\($0)") }
         var settings: AgentSettings = try settings(client)
         if once.isRequested {
             settings.machine.address = address ?? AdvertisedAddress.guess(toward: client.endpoints)

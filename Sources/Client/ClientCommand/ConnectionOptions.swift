@@ -59,30 +59,20 @@ package struct ConnectionOptions: ParsableArguments, Sendable {
     /// - Parameters:
     ///   - program: the user agent.
     ///   - reason: the reason recorded with its writes; see `KVClientConfiguration.reason`.
+    ///   - objection: why the client must not gain a user or a certificate while it runs.
+    ///   - warn: learns why a changed profile is ignored.
     package func makeClient(
-        endpoints: [Endpoint]? = nil, program: String, reason: String? = nil
+        endpoints: [Endpoint]? = nil, program: String, reason: String? = nil,
+        objection: String? = nil, warn: @escaping @Sendable (String) -> Void = { _ in }
     ) throws(KVClientError) -> KVClient {
         let servers = if let endpoints { endpoints } else { try endpointList() }
         var configuration = KVClientConfiguration(
             endpoints: servers, dialTimeout: dialTimeout.duration,
             commandTimeout: commandTimeout.duration, userAgent: program, tls: try tls(),
             user: try user(), reason: reason)
-        configuration.reloadCredentials = { try reloadCredentials() }
+        let reloader = ProfileReloader(self, objection: objection, warn: warn)
+        configuration.reloadCredentials = { try reloader.reload() }
         return KVClient(configuration, eventLoops: Self.eventLoops)
-    }
-
-    /// Reads the profile again, and never prompts.
-    private func reloadCredentials() throws -> KVClientCredentials {
-        let defaults: EnvironmentDefaults = try environmentDefaults()
-        let user: KVClientUser? = try login.identity(defaults) { (_) throws(CommandFailure) in
-            throw CommandFailure("the password is missing")
-        }
-        let tls: KVClientTLS = try tls(defaults)
-        // The profile is missing or empty while it is being replaced.
-        guard user != nil || tls != KVClientTLS() else {
-            throw CommandFailure("there are no credentials")
-        }
-        return KVClientCredentials(user: user, tls: tls)
     }
 
     /// Shared, because a command that retries makes a client for each attempt.
@@ -91,11 +81,13 @@ package struct ConnectionOptions: ParsableArguments, Sendable {
     // MARK: - Flags and their defaults
 
     package func environmentDefaults(
+        mayBlock: Bool = true,
         environment: @escaping (String) -> String? = EnvironmentDefaults.environment
     ) throws(KVClientError) -> EnvironmentDefaults {
         let name = profile ?? environment("MARTLET_PROFILE").flatMap { $0.isEmpty ? nil : $0 }
         return EnvironmentDefaults(
-            environment: environment, profile: try Profile.load(name, environment: environment))
+            environment: environment,
+            profile: try Profile.load(name, mayBlock: mayBlock, environment: environment))
     }
 
     package func endpointList() throws(KVClientError) -> [Endpoint] {

@@ -11,6 +11,7 @@ package struct Profile {
     ]
     /// The flags whose value is a file path.
     private static let files: Set<String> = ["cacert", "cert", "key"]
+    static let syntaxRemedy: String = "correct or remove that line"
     private static let defaultName = "default"
     private static let fileExtension = ".conf"
 
@@ -29,7 +30,8 @@ package struct Profile {
 
     /// Loads a profile by name or path. Without either, loads `default` if it exists.
     package static func load(
-        _ name: String?, environment: (String) -> String? = EnvironmentDefaults.environment
+        _ name: String?, mayBlock: Bool = true,
+        environment: (String) -> String? = EnvironmentDefaults.environment
     ) throws(KVClientError) -> Profile? {
         let folder = directory(environment)
         let path: String
@@ -52,12 +54,14 @@ package struct Profile {
                 "cannot read the profile \(path): \(String(cString: strerror(reason)))",
                 remedy(for: folder, besides: path))
         }
+        // Reading a pipe again would wait for ever.
+        guard mayBlock || status.st_mode & S_IFMT == S_IFREG else { return nil }
         let profile: Profile
         do throws(CommandFailure) {
             profile = try Profile(
                 path: path, bytes: try FileIO.read(path), environment: environment)
         } catch {
-            throw invalidSetting(error.text, "correct or remove that line")
+            throw invalidSetting(error.text, syntaxRemedy)
         }
         guard !profile.holdsPassword || status.st_mode & 0o077 == 0 else {
             throw invalidSetting(

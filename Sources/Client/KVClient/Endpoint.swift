@@ -45,7 +45,7 @@ public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
     }
 
     /// The value of the `:authority` header.
-    var authority: String { Authority.text(host: host, port: port) }
+    package var authority: String { Authority.text(host: host, port: port) }
 
     private static func invalid(_ text: String, _ reason: String) -> KVClientError {
         KVClientError(

@@ -112,8 +112,8 @@ public struct KVClientConfiguration: Sendable {
     /// The credentials, used if authentication is enabled.
     public var user: KVClientUser?
     /// Supplies the credentials before each login and each new connection, so that they can be
-    /// rotated without a restart. If it throws, or its result does not work, the client keeps the
-    /// last ones that did.
+    /// rotated without a restart. If it throws, names unreadable files or gives a password that the
+    /// cluster rejects, the client keeps the previous ones.
     public var reloadCredentials: (@Sendable () throws -> KVClientCredentials)?
     /// The reason recorded with each write, of at most 256 bytes. Any reason, even an empty one,
     /// marks the writes as manual changes, which the change history retains after compaction.

@@ -19,7 +19,9 @@ struct GlobalOptions: ParsableArguments {
     func makeClient(
         endpoints: [Endpoint]? = nil, reason: ReasonOption? = nil
     ) throws(KVClientError) -> KVClient {
-        try connection.makeClient(endpoints: endpoints, program: "kvctl", reason: reason?.text)
+        try connection.makeClient(endpoints: endpoints, program: "kvctl", reason: reason?.text) {
+            Output.printError($0)
+        }
     }
 
     var printer: Printer {
