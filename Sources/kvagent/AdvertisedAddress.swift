@@ -9,6 +9,8 @@ import NIOPosix
 /// Determines the default advertised address.
 enum AdvertisedAddress {
     private static let pollInterval: Duration = .milliseconds(500)
+    /// How long a machine with a local member waits for the network that it had before.
+    private static let networkWait: Duration = .seconds(60)
     private static let maxBytes: Int = 256
 
     /// For commands that register nothing, and so need not wait for the network.
@@ -24,8 +26,10 @@ enum AdvertisedAddress {
         let path: String = stateDirectory + "/address"
         let saved: [UInt8] = (try? FileBytes.read(path, maxBytes: maxBytes)) ?? []
         var isReported: Bool = false
+        let hadNetwork: Bool = !saved.isEmpty && !isLocal(String(decoding: saved, as: UTF8.self))
+        let patience: ContinuousClock.Instant = .now + (hadNetwork ? networkWait : .zero)
         repeat {
-            if let address = find(toward: endpoints) {
+            if let address = find(toward: endpoints), !isLocal(address) || .now >= patience {
                 // The agent reports an unusable state directory.
                 try? FileManager.default.createDirectory(
                     atPath: stateDirectory, withIntermediateDirectories: true)

@@ -14,7 +14,7 @@ public struct ServiceDirectory: Sendable {
     private var services: TreeDictionary<ExactText, TreeDictionary<ExactText, [Record]>> = [:]
     /// The names of the services, by their name in lower case.
     private var spellings: TreeDictionary<ExactText, TreeSet<ExactText>> = [:]
-    private var nodes: TreeDictionary<ExactText, NodeHealth> = [:]
+    private var nodes: TreeDictionary<ExactText, (health: NodeHealth, lease: Int64)> = [:]
     private var placesByNode: TreeDictionary<ExactText, TreeSet<InstanceKeys.Place>> = [:]
     private var faultsByKey: TreeDictionary<ExactText, String> = [:]
     /// The overrides, including those of instances that are not registered.
@@ -54,7 +54,7 @@ public struct ServiceDirectory: Sendable {
     /// A service's instances in any status, sorted by ID.
     public func instances(of service: String) -> [ServiceInstance] {
         (services[service.exact] ?? [:]).sorted { $0.key < $1.key }.flatMap {
-            $0.value.map { effective($0.instance) }
+            $0.value.map(effective)
         }
     }
 
@@ -73,7 +73,7 @@ public struct ServiceDirectory: Sendable {
 
     /// One instance, or two if it has a key both in and out of service.
     package func instances(of service: String, id: String) -> [ServiceInstance] {
-        records(of: service, id: id).map(effective)
+        services[service.exact]?[id.exact]?.map(effective) ?? []
     }
 
     /// The same instances as they are stored.
@@ -98,7 +98,9 @@ public struct ServiceDirectory: Sendable {
         switch update {
         case .state(let pairs, _):
             self = ServiceDirectory(keys: keys, appliesOverrides: appliesOverrides)
-            for pair in pairs { set(String(untrusted: pair.key), to: Array(pair.value)) }
+            for pair in pairs {
+                set(String(untrusted: pair.key), to: Array(pair.value), lease: pair.lease)
+            }
             for (name, records) in [before.services, services].joined() {
                 touched[name, default: []].formUnion(records.keys)
             }
@@ -108,7 +110,9 @@ public struct ServiceDirectory: Sendable {
                 for (service, id) in affected(by: key) {
                     touched[service.exact, default: []].insert(id.exact)
                 }
-                set(key, to: event.type == .put ? Array(event.kv.value) : nil)
+                set(
+                    key, to: event.type == .put ? Array(event.kv.value) : nil, lease: event.kv.lease
+                )
             }
         case .interrupted, .resumed: break
         }
@@ -127,6 +131,7 @@ public struct ServiceDirectory: Sendable {
     private struct Record {
         let isInService: Bool
         let instance: ServiceInstance
+        let lease: Int64
     }
 
     /// The instances that the key of a record, a node or an override applies to.
@@ -139,15 +144,15 @@ public struct ServiceDirectory: Sendable {
     }
 
     /// Stores a key's value; nil deletes it.
-    private mutating func set(_ key: String, to value: [UInt8]?) {
+    private mutating func set(_ key: String, to value: [UInt8]?, lease: Int64) {
         faultsByKey[key.exact] = nil
         do throws(InstanceReader.Fault) {
             if let place = keys.place(of: key) {
                 var instance: ServiceInstance?
-                defer { store(instance, at: place) }
+                defer { store(instance, at: place, lease: lease) }
                 if let value { instance = try InstanceReader.read(place, value: value) }
             } else if let node = key.suffix(after: keys.nodesPrefix) {
-                nodes[node.exact] = value.flatMap(InstanceRecord.nodeHealth)
+                nodes[node.exact] = value.flatMap(InstanceRecord.nodeHealth).map { ($0, lease) }
             } else if keys.isOverride(key) {
                 try setOverride(key, to: value)
             }
@@ -156,7 +161,9 @@ public struct ServiceDirectory: Sendable {
         }
     }
 
-    private mutating func store(_ instance: ServiceInstance?, at place: InstanceKeys.Place) {
+    private mutating func store(
+        _ instance: ServiceInstance?, at place: InstanceKeys.Place, lease: Int64 = 0
+    ) {
         let name: ExactText = place.service.exact
         var service: TreeDictionary<ExactText, [Record]> = services.removeValue(forKey: name) ?? [:]
         let wasEmpty: Bool = service.isEmpty
@@ -171,7 +178,7 @@ public struct ServiceDirectory: Sendable {
                 placesByNode[instance.node.exact, default: []].insert(place)
             }
             records.insert(
-                Record(isInService: place.isInService, instance: instance),
+                Record(isInService: place.isInService, instance: instance, lease: lease),
                 at: place.isInService ? 0 : records.count)
         }
         service[place.id.exact] = records.isEmpty ? nil : records
@@ -197,14 +204,14 @@ public struct ServiceDirectory: Sendable {
         try overrides.set(place, to: value)
     }
 
-    private func effective(_ instance: ServiceInstance) -> ServiceInstance {
-        guard appliesOverrides else { return instance }
-        var instance: ServiceInstance = instance.withoutOverride
-        // With another address, the instance's writer is not the one that maintains the node.
+    private func effective(_ record: Record) -> ServiceInstance {
+        guard appliesOverrides else { return record.instance }
+        var instance: ServiceInstance = record.instance.withoutOverride
+        // With another lease or address, the instance's writer does not maintain the node.
         if !instance.node.isEmpty, let node = nodes[instance.node.exact],
-            node.address == instance.nodeAddress
+            node.lease == record.lease, node.health.address == instance.nodeAddress
         {
-            instance = instance.applying(nodeChecks: node.checks)
+            instance = instance.applying(nodeChecks: node.health.checks)
         }
         return instance.applying(overrides[instance.service, instance.id])
     }

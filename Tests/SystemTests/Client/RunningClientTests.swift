@@ -5,7 +5,7 @@ import Testing
 struct RunningClientTests {
     @Test(
         "after new credentials, a denial, a restore and a clone", .needs(.openssl),
-        arguments: ["rotation", "denial", "restore", "clones"])
+        arguments: ["rotation", "refusals", "denial", "restore", "node_record", "clones"])
     func recovery(scenario: String) throws {
         try PythonScript.check("programs/running.py", [scenario, PythonScript.programs])
     }

@@ -14,11 +14,14 @@ struct LeaseStateFile: Sendable {
         String(decoding: (try? Data(contentsOf: URL(filePath: path))) ?? Data(), as: UTF8.self)
     }
 
+    /// The node that has saved the lease, if that is another.
+    var otherNode: Substring? {
+        text.split(whereSeparator: \.isNewline).dropFirst().first { $0 != node }
+    }
+
     /// The saved lease ID; nil if there is none for this node.
     func read() -> Int64? {
-        let lines: [Substring] = text.split(whereSeparator: \.isNewline)
-        guard let id = lines.first, lines.count == 1 || lines[1] == node else { return nil }
-        return Int64(id, radix: 16)
+        otherNode == nil ? Int64(text.prefix { !$0.isNewline }, radix: 16) : nil
     }
 
     func save(_ id: Int64, _ log: Logger) {

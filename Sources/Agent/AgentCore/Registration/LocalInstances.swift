@@ -21,6 +21,9 @@ struct LocalInstances {
     var hasReadPrevious: Bool = false
     /// Whether all definitions are loaded; nil until the instances are published.
     var isComplete: Bool?
+    /// A resumed lease whose keys did not show that it is this machine's. Either the address has
+    /// changed, or this is a clone with the original's node name.
+    var doubtfulLease: Int64?
     private(set) var records: [QualifiedID: Record] = [:]
     private var instances: [QualifiedID: ServiceInstance] = [:]
     /// The IDs that were changed because another node has an instance with the same ID.

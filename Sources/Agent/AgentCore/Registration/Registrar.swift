@@ -39,6 +39,12 @@ final class Registrar: Sendable {
     ///   restart.
     func run(recalled: @escaping @Sendable ([ServiceInstance]) async -> Void) async {
         async let overrides: Void = followOverrides()
+        let savedLease: Int64? = leaseFile.read()
+        if let name = leaseFile.otherNode {
+            log.warning(
+                "--state was saved by another node, whose lease, drains and weights stay with it",
+                metadata: ["node": "\(name)"])
+        }
         reconciler.declare([])
         await reconciler.run { pairs in
             var previous: [ServiceInstance] = pairs.compactMap(instance)
@@ -46,6 +52,10 @@ final class Registrar: Sendable {
             if previous.contains(where: { !["", machine.node].contains($0.node) }) {
                 leaveSharedLease(status.lease)
                 previous = []
+            } else if status.lease == savedLease,
+                previous.isEmpty || previous.contains(where: hasOtherAddress)
+            {
+                local.withLock { $0.doubtfulLease = savedLease }
             }
             await recalled(local.withLock { local in previous.map { local.inherit($0) } })
             update { $0.hasReadPrevious = true }
@@ -136,16 +146,20 @@ final class Registrar: Sendable {
 
     // MARK: - Other nodes
 
-    /// Takes an update of the instances prefix.
+    /// Takes an update of the instances prefix. A clone learns from it that the original is alive.
     func observe(_ update: RangeUpdate) {
         let lease: Int64 = status.lease
-        if case .changes(let events, _) = update, lease != 0,
+        if case .changes(let events, _) = update, local.withLock({ $0.doubtfulLease }) == lease,
             events.lazy.filter({ $0.kv.lease == lease }).compactMap({ self.instance($0.kv) })
-                .contains(where: { !["", machine.address].contains($0.nodeAddress) })
+                .contains(where: hasOtherAddress)
         {
             leaveSharedLease(lease)
         }
         reconciler.observe(update)
+    }
+
+    private func hasOtherAddress(_ instance: ServiceInstance) -> Bool {
+        !["", machine.address].contains(instance.nodeAddress)
     }
 
     private func leaveSharedLease(_ lease: Int64) {
@@ -167,9 +181,12 @@ final class Registrar: Sendable {
     {
         let place = QualifiedID(service: record.instance.service, id: record.instance.id)
         let qualified: String = OverrideOwner.qualified(record.storedID, node: machine.node)
-        var isTaken: Bool = rivals.compactMap(instance).contains {
-            $0.node != machine.node || $0.address != record.instance.address
-        }
+        let original: Int64? = local.withLock { $0.doubtfulLease }
+        var isTaken: Bool =
+            rivals.contains { $0.lease == original }
+            || rivals.compactMap(instance).contains {
+                $0.node != machine.node || $0.address != record.instance.address
+            }
         if isTaken {
             log.warning(
                 "another node has an instance with this ID; registering under a different ID",

@@ -215,7 +215,15 @@ struct DeclaredKeys {
     }
 
     private mutating func plan(_ key: Key) -> Write? {
-        guard let slot = slots[key], retries[key] == nil else { return nil }
+        guard let slot = slots[key] else { return nil }
+        let describesOthers: Bool = slot.wanted.map { $0.isAuxiliary && $0.isLeased } ?? false
+        guard retries[key] == nil else {
+            guard describesOthers, !slot.isUnreadable, let stored = slot.stored,
+                leases.contains(stored.lease)
+            else { return nil }
+            return Write(
+                key: key, declaration: nil, lease: 0, conditions: [.unchanged(stored)], rivals: nil)
+        }
         guard let wanted = slot.wanted else { return planDeletion(key, slot) }
         guard !agrees(on: key) else {
             slots[key]?.writtenAt = slot.stored?.modRevision ?? slot.writtenAt
@@ -228,6 +236,7 @@ struct DeclaredKeys {
         let writtenAt: Int64 = keys.compactMap { slots[$0]?.writtenAt }.max() ?? 0
         let rivals: [Etcd.KeyValue] = found.filter {
             !leases.contains($0.lease) && $0.modRevision > writtenAt
+                && !(describesOthers && $0.lease == 0)
         }
         if wanted.claim == nil, writtenAt > 0, !rivals.isEmpty {
             if !slot.isYielded { events.append(.yielded(key)) }
@@ -308,7 +317,7 @@ struct DeclaredKeys {
         if let replaced = write.declaration?.replacedKey {
             record(nil, of: replaced, revision: revision)
         }
-        guard var slot = slots[write.key] else { return }
+        guard var slot = slots[write.key], retries[write.key] == nil else { return }
         let wasRejected: Bool = rejections.removeValue(forKey: write.key) != nil
         if pair != nil, slot.isDisturbed || slot.isYielded || wasRejected {
             events.append(.repaired(write.key))
@@ -325,7 +334,7 @@ struct DeclaredKeys {
         // A newer declaration gets its own attempt at once.
         guard slots[write.key]?.isQueued == false else { return }
         reject(write.key, error, at: now)
-        if let replaced = write.declaration?.replacedKey { enqueue(replaced) }
+        if let declaration = write.declaration { enqueue(declaration.replacedKey ?? write.key) }
     }
 
     private mutating func reject(

@@ -16,7 +16,8 @@ package struct KeyDeclaration: Sendable {
     ///   - isLeased: false for a key that outlives the process and its declaration.
     ///   - replacedKey: is deleted in the same transaction, or alone if the write is rejected.
     ///   - isAuxiliary: true for a key that describes the others. It is written before them, and
-    ///     retried rarely until the store has accepted it once, because many users may never write it.
+    ///     on a lease it is deleted rather than left outdated. Many users may never write it, so a
+    ///     denial is retried rarely until the store has accepted it once.
     ///   - claim: by default, only the first write replaces another client's value. Of two running
     ///     copies, the newer one therefore owns the key until it exits.
     package init(

@@ -83,6 +83,48 @@ def rotation(martlet: Martlet) -> None:
     martlet.stop("waiter")
 
 
+def refusals(martlet: Martlet) -> None:
+    """Credentials that would reach the wrong party are ignored, with a message that does not quote them."""
+    martlet.start_store()
+    add_users(martlet, "a")
+    root(martlet, "role grant-permission app readwrite martlet/ --prefix", "role grant-permission app readwrite secret")
+    write_profile(endpoints=martlet.endpoint)
+    api = martlet.start_agent("a", "--consul-api", "--profile", "./profile")
+    start(martlet, "service", "lease run --ttl 5 --put /app/service=1 -- sleep 600")
+    assert wait_for(lambda: pairs(martlet, "/app/"))
+    write_profile(endpoints="127.0.0.1:1", user="a", password="first")
+    root(martlet, "put secret 1", "auth enable")
+    assert wait_for(lambda: "other endpoints" in martlet.log("service") and not pairs(martlet, "/app/"))
+    assert api.get("kv/secret").status != 200 and "--consul-token-file" in martlet.log("a")
+    Path("profile").chmod(0o644)
+    assert wait_for(lambda: "chmod 600" in martlet.log("service"))
+    pki.install("profile", b"password sesame")
+    assert wait_for(lambda: "profile is invalid" in martlet.log("service")) and "sesame" not in martlet.log("service")
+    write_profile(endpoints=martlet.endpoint, user="a", password="first")
+    assert wait_for(lambda: pairs(martlet, "/app/"))
+
+
+def node_record(martlet: Martlet) -> None:
+    """A node's record that its agent cannot update does not hide the node's maintenance."""
+    martlet.start_store()
+    api = martlet.start_agent("a", "--consul-api")
+    api.register(Name="web", Port=80)
+    key = "/services/.node:a"
+    value = wait_for(lambda: root(martlet, f"get --prefix {key} --print-value-only").strip())
+
+    def check() -> None:
+        for enable, count in ("false", 1), ("true", 0), ("false", 1):
+            api.put(f"agent/maintenance?enable={enable}")
+            assert wait_for(lambda n=count: len(api.get("health/service/web?passing").json) == n), enable
+
+    martlet.kvctl("put", key, value, "--ttl", "1h")
+    check()
+    martlet.kvctl("put", key, value)
+    assert wait_for(lambda: "lease" in pairs(martlet, key)[0])
+    martlet.kvctl("rules", "set", key, "pattern", "^[^_]*$")
+    check()
+
+
 def denial(martlet: Martlet) -> None:
     """A user who may only write registers again after a denial that outlasts the lease."""
     martlet.start_store()
@@ -138,6 +180,8 @@ def clones(martlet: Martlet) -> None:
         assert before[0] in pairs(martlet, "/services/web/")
         martlet.start_agent(name, *flags, "--node", node, address=f"127.0.0.{count}")
         assert wait_for(lambda n=count: len({pair["lease"] for pair in pairs(martlet, "/services/web/")}) == n), name
+    fields = "key", "value", "lease"
+    assert wait_for(lambda: all(pairs(martlet, "/services/web/")[0][field] == before[0][field] for field in fields))
 
 
 def no_route(martlet: Martlet) -> None:
@@ -151,4 +195,4 @@ def no_route(martlet: Martlet) -> None:
 
 if __name__ == "__main__":
     os.umask(0o077)
-    run_scenario(rotation, denial, restore, clones, no_route, starts_store=False)
+    run_scenario(rotation, refusals, denial, restore, node_record, clones, no_route, starts_store=False)
