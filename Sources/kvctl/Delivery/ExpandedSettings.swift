@@ -20,6 +20,7 @@ struct ExpandedSettings {
         /// The identity of the list that it is part of.
         var list: [UInt8]?
         var spelling: SettingList.Spelling = SettingList.Spelling()
+        var fallback: SettingList.Fallback?
 
         var origin: String {
             let key = String(rawBytes: key)
@@ -52,7 +53,7 @@ struct ExpandedSettings {
             }
             return SettingList.Setting(
                 name: entry.name, value: entry.value, identity: entry.identity, list: entry.list,
-                origin: entry.origin, spelling: entry.spelling)
+                origin: entry.origin, spelling: entry.spelling, fallback: entry.fallback)
         }
         return SettingList(settings: settings, lists: lists)
     }
@@ -108,15 +109,18 @@ struct ExpandedSettings {
         case .variables:
             entry.name = try Self.variable(for: entry, directoryBytes: directoryBytes)
             entry.identity = entry.name
+            if entry.spelling.isSpring { Self.removeSelfReferences(from: &entry) }
         }
         guard let position = positions[entry.identity] else {
             positions[entry.identity] = entries.count
             return entries.append(entry)
         }
         let other = entries[position]
+        if entry.fallback != nil, other.fallback == nil { return }
+        let replacesFallback: Bool = other.fallback != nil && entry.fallback == nil
         let isSameSetting = other.path == entry.path || other.format == .env || entry.format == .env
-        guard isSameSetting, other.format != nil, entry.format == nil || entry.value == other.value
-        else {
+        let isCompatible: Bool = entry.format == nil || entry.value == other.value
+        guard replacesFallback || isSameSetting && other.format != nil && isCompatible else {
             throw CommandFailure(
                 "\(other.origin) and \(entry.origin) both set \(String(rawBytes: entry.name)); "
                     + "rename or remove one of them"
@@ -126,6 +130,15 @@ struct ExpandedSettings {
         (entry.name, entry.list) = (other.name, other.list)
         if other.spelling.isSpring { entry.spelling = other.spelling }
         entries[position] = entry
+    }
+
+    /// Spring rejects a variable that refers to itself as circular.
+    private static func removeSelfReferences(from entry: inout Entry) {
+        let variables: [String] = entry.spelling.variables + [String(rawBytes: entry.name)]
+        let value: [UInt8]? = SpringPlaceholders.usingDefaults(for: Set(variables), in: entry.value)
+        guard value != entry.value else { return }
+        entry.fallback = SettingList.Fallback(variables: variables, hasDefault: value != nil)
+        entry.value = value ?? []
     }
 
     /// `servers[0].host` is `SERVERS_0_HOST`. A `.env` file's names keep their case.

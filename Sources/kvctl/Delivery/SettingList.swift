@@ -19,6 +19,14 @@ struct SettingList {
         }
     }
 
+    /// Marks a Spring setting that refers to its own variable, as `port: ${SERVER_PORT:8080}` in
+    /// `server` does. It yields to every other source of that variable.
+    struct Fallback {
+        /// The spellings of the variable.
+        let variables: [String]
+        let hasDefault: Bool
+    }
+
     struct Setting {
         let name: [UInt8]
         var value: [UInt8]
@@ -29,6 +37,7 @@ struct SettingList {
         /// The key, and the line of a document.
         var origin: String = ""
         var spelling: Spelling = Spelling()
+        var fallback: Fallback?
     }
 
     var settings: [Setting] = []
@@ -37,6 +46,7 @@ struct SettingList {
 
     /// Adds the settings of a later prefix. A list is replaced as a whole.
     mutating func override(with later: SettingList) {
+        let later: SettingList = later.yieldingFallbacks(to: self)
         if !settings.isEmpty {
             let replaced: Set<[UInt8]> = later.lists.union(later.settings.lazy.map(\.identity))
             let spellings: [Spelling] = later.settings.map(\.spelling)
@@ -49,5 +59,22 @@ struct SettingList {
             }
         }
         settings += later.settings
+    }
+
+    private func yieldingFallbacks(to earlier: SettingList) -> SettingList {
+        guard settings.contains(where: { $0.fallback != nil }) else { return self }
+        let own: [[UInt8]: Setting] = definitions
+        let inherited: [[UInt8]: Setting] = earlier.definitions
+        let remaining: [Setting] = settings.compactMap { setting in
+            let names: [[UInt8]] = (setting.fallback?.variables ?? []).map { Array($0.utf8) }
+            if names.contains(where: { own[$0] != nil }) { return nil }
+            return names.compactMap { inherited[$0] }.first ?? setting
+        }
+        return SettingList(settings: remaining, lists: lists)
+    }
+
+    /// The settings that are not fallbacks, by name.
+    private var definitions: [[UInt8]: Setting] {
+        Dictionary(settings.filter { $0.fallback == nil }.map { ($0.name, $0) }) { $1 }
     }
 }

@@ -48,6 +48,8 @@ struct SettingsReader {
 
     /// The list as a program's environment, which also tells Spring the profiles.
     var environment: SettingList {
+        var list: SettingList = self.list
+        list.settings.removeAll(where: Self.yieldsToEnvironment)
         let name: [UInt8] = Array("SPRING_PROFILES_ACTIVE".utf8)
         guard !springProfiles.isEmpty,
             !list.settings.contains(where: { $0.name.starts(with: name) })
@@ -57,6 +59,10 @@ struct SettingsReader {
             settings: list.settings + [
                 .init(name: name, value: value, identity: name, origin: "the active profiles")
             ])
+    }
+
+    private static func yieldsToEnvironment(_ setting: SettingList.Setting) -> Bool {
+        (setting.fallback?.variables ?? []).contains { EnvironmentDefaults.environment($0) != nil }
     }
 
     private mutating func representableKeys(of prefix: PrefixValues) -> [[UInt8]] {
@@ -116,12 +122,13 @@ struct SettingsReader {
     }
 
     private typealias Layers = DocumentLayers<CommandFailure>
+    private typealias PlainKey = (key: [UInt8], plain: Layers.PlainKey)
 
     private mutating func expand(_ prefixes: [PrefixValues], _ expansion: Expansion)
         throws(CommandFailure)
     {
         var documents: [DocumentFile: [UInt8]] = [:]
-        var plainKeys: [(key: [UInt8], plain: Layers.PlainKey)] = []
+        var plainKeys: [PlainKey] = []
         for (index, prefix) in prefixes.enumerated() {
             for key in representableKeys(of: prefix) {
                 let name: String = String(rawBytes: prefix.name(of: key))
@@ -137,14 +144,7 @@ struct SettingsReader {
                 documents[DocumentFile(prefix: index, path: path)] = key
             }
         }
-        let resolved: Layers = Layers(
-            files: Array(documents.keys), keys: plainKeys.map(\.plain),
-            selection: expansion.selection
-        ) { (file) throws(CommandFailure) in
-            try sections(of: documents[file] ?? [], in: prefixes[file.prefix])
-        } invalid: { file, error in
-            CommandFailure("\(String(rawBytes: documents[file] ?? [])), \(error)")
-        }
+        let resolved: Layers = try resolve(documents, &plainKeys, in: prefixes, expansion.selection)
         var layers: [(directory: [UInt8], layer: DocumentLayer)] = []
         for (directory, result) in resolved.directories.sorted(by: { $0.key < $1.key }) {
             layers += try result.get().map { (directory.rawBytes, $0) }
@@ -164,6 +164,7 @@ struct SettingsReader {
             }
             list.override(with: settings.list)
         }
+        omitUnsetFallbacks()
         for verdict in resolved.verdicts {
             let key: String = String(rawBytes: documents[verdict.file] ?? [])
             files.append((key, verdict.isApplied, verdict.reason))
@@ -173,21 +174,80 @@ struct SettingsReader {
                     + "others, or else list the base files with --layer")
         }
         activeProfiles = resolved.profiles.active
-        if hasSpringFiles { springProfiles = resolved.profiles.chosen }
+        if hasSpringFiles, !resolved.profiles.chosen.contains(where: SpringPlaceholders.occur) {
+            springProfiles = resolved.profiles.chosen
+        }
         if !resolved.knownProfiles.isEmpty { try completeProfileSettings(resolved.profiles) }
         try check(
             expansion.selection, resolved.knownProfiles, fileNames: documents.keys.map(\.name))
     }
 
-    private func sections(of key: [UInt8], in prefix: PrefixValues) throws(CommandFailure)
-        -> [DocumentSection]
+    /// Chooses the profiles and layers. If a placeholder names a profile, a first pass finds the
+    /// values that it can refer to.
+    private func resolve(
+        _ documents: [DocumentFile: [UInt8]], _ keys: inout [PlainKey], in prefixes: [PrefixValues],
+        _ selection: LayerSelection
+    ) throws(CommandFailure) -> Layers {
+        func pass(_ keys: [PlainKey], profiles: (String) -> String) -> Layers {
+            Layers(files: Array(documents.keys), keys: keys.map(\.plain), selection: selection) {
+                (file) throws(CommandFailure) in
+                try sections(
+                    of: documents[file] ?? [], in: prefixes[file.prefix], profiles: profiles)
+            } invalid: { file, error in
+                CommandFailure("\(String(rawBytes: documents[file] ?? [])), \(error)")
+            }
+        }
+        let first: Layers = pass(keys) { $0 }
+        guard first.profiles.active.contains(where: SpringPlaceholders.occur) else { return first }
+        var placeholders: SpringPlaceholders = .init()
+        for index in prefixes.indices {
+            for (directory, result) in first.directories.sorted(by: { $0.key < $1.key }) {
+                for layer in try result.get() where layer.file.prefix == index {
+                    for setting in layer.settings.settings() {
+                        placeholders.define(
+                            directory + setting.name, setting.value.rawBytes,
+                            isSpring: layer.isSpring)
+                    }
+                }
+            }
+            for (_, key) in keys where key.prefix == index {
+                placeholders.define(key.name, EnvironmentFile.value(key.value), isSpring: false)
+            }
+        }
+        for index in keys.indices where ProfileChoice.list(named: keys[index].plain.name) != nil {
+            keys[index].plain.value = placeholders.resolve(keys[index].plain.value)
+        }
+        let second: Layers = pass(keys) { String(rawBytes: placeholders.resolve($0.rawBytes)) }
+        if !second.knownProfiles.isEmpty,
+            let profile = second.profiles.active.first(where: SpringPlaceholders.occur)
+        {
+            throw CommandFailure(
+                "cannot resolve the profile \(profile); set the variable, or give it a default, "
+                    + "as in ${NAME:prod}")
+        }
+        return second
+    }
+
+    private mutating func omitUnsetFallbacks() {
+        for setting in list.settings
+        where setting.fallback?.hasDefault == false && !Self.yieldsToEnvironment(setting) {
+            omissions.append(
+                "\(setting.origin) is omitted, because nothing sets \(String(rawBytes: setting.name))"
+            )
+        }
+        list.settings.removeAll { $0.fallback?.hasDefault == false }
+    }
+
+    private func sections(of key: [UInt8], in prefix: PrefixValues, profiles: (String) -> String)
+        throws(CommandFailure) -> [DocumentSection]
     {
         guard let format = documentFormat(of: key) else { return [] }
         do throws(DocumentError) {
             return try DocumentReader.read(
                 prefix.values[key] ?? [], as: format,
                 named: String(rawBytes: key.split(separator: KeyPathMapping.slash).last ?? []),
-                encoding: expansion?.encoding, isPartial: true)
+                encoding: expansion?.encoding, isPartial: true
+            ).map { (section) throws(DocumentError) in try section.mappingProfileLists(profiles) }
         } catch {
             throw CommandFailure(
                 "\(String(rawBytes: key)), \(error)"

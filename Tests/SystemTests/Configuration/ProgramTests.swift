@@ -18,7 +18,7 @@ struct ProcessTreeTests {
 struct RollingChangeTests {
     @Test(
         "changes are explained, delivered and taken in turns",
-        arguments: ["explain", "files", "turns", "stopping", "permissions"])
+        arguments: ["explain", "placeholders", "files", "turns", "stopping", "permissions"])
     func scenario(name: String) throws {
         try PythonScript.check("programs/changes.py", [name, PythonScript.programs])
     }

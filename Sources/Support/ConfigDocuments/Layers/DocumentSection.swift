@@ -44,6 +44,29 @@ package struct DocumentSection: Equatable, Sendable {
         condition = needsPlatform ? .any([]) : conditions.isEmpty ? nil : .any(conditions)
     }
 
+    /// The section with other values for its `spring.profiles.NAME` settings.
+    package func mappingProfileLists(_ transform: (String) -> String) throws(DocumentError)
+        -> DocumentSection
+    {
+        func visit(_ node: DocumentNode, _ path: String) -> DocumentNode {
+            let mapped: DocumentNode.Content
+            switch node.content {
+            case .null: return node
+            case .text(let text):
+                mapped = .text(path.hasPrefix(".spring.profiles.") ? transform(text) : text)
+            case .list(let elements): mapped = .list(elements.map { visit($0, path) })
+            case .map(let members):
+                mapped = .map(
+                    members.map {
+                        .init(name: $0.name, value: visit($0.value, "\(path).\($0.name)"))
+                    })
+            }
+            return DocumentNode(content: mapped, line: node.line)
+        }
+        guard !profileLists.isEmpty else { return self }
+        return try DocumentSection(visit(content, ""), assignments: assignments)
+    }
+
     func applies(to profiles: [String]) -> Bool { condition?.holds(for: Set(profiles)) ?? true }
 
     /// The content without its condition, which Spring rejects outside of a file.

@@ -5,16 +5,22 @@ Usage: changes.py SCENARIO PROGRAMS
 
 import json
 import signal
+import subprocess
 from pathlib import Path
 
 from harness import HANG_SECONDS
-from harness.martlet import Martlet, run_scenario
+from harness.martlet import KVCTL_TIMEOUTS, Martlet, run_scenario
 from harness.processes import wait_for
 
 
 def start(martlet: Martlet, name: str, *arguments: str) -> None:
     kvctl = [martlet.programs / "kvctl", "--endpoints", martlet.endpoint]
     martlet.start(name, ["env", f"TMPDIR={martlet.directory}/missing", *kvctl, *arguments])
+
+
+def under(martlet: Martlet, wrapper: str, *arguments: str) -> subprocess.CompletedProcess[str]:
+    kvctl = [str(martlet.programs / "kvctl"), "--endpoints", martlet.endpoint, *KVCTL_TIMEOUTS]
+    return subprocess.run([*wrapper.split(), *kvctl, *arguments], capture_output=True, text=True, timeout=HANG_SECONDS)
 
 
 def explain(martlet: Martlet) -> None:
@@ -37,6 +43,47 @@ def explain(martlet: Martlet) -> None:
     for prefixes, host in {"d/ c/": "d", "e/ c/": "e", "c/ d/ e/": "e", "e/ d/ c/": "d"}.items():
         seen = martlet.kvctl(*f"run {prefixes} --expand --once -- printenv DB_HOST URL".split()).stdout
         assert seen.split() == [host, host], (prefixes, seen)
+
+
+def placeholders(martlet: Martlet) -> None:
+    def run(keys: dict[str, str], variables: str = "", *flags: str) -> subprocess.CompletedProcess[str]:
+        martlet.kvctl("del", "--prefix", "p/")
+        for key, value in keys.items():
+            martlet.kvctl("put", f"p/{key}", value)
+        return under(martlet, f"env -i {variables}", *"run p/a/ p/b/ --expand --once".split(), *flags, "--", "env")
+
+    def expect(expected: str, keys: dict[str, str], variables: str = "", *flags: str) -> None:
+        result = run(keys, variables, *flags)
+        assert result.returncode == 0 and sorted(result.stdout.split()) == sorted(expected.split()), (keys, result)
+
+    base = "b/application.yml"
+    for value, seen in {"${A_B:x:1}": "x:1", "${a.b:}": "", "${C:${A_B:1}}": "${C:1}", "x${A_B:${C}}": "x${C}",
+                        "${C:1}": "${C:1}", "${A_B": "${A_B", r"\${A_B}": r"\${A_B}"}.items():
+        expect(f"A_B={seen}", {base: f"a.b: {value}"})
+    for text in "a.b: ${A_B:1}", "a.b: ${A_B}":
+        expect("A_B=2", {base: text}, "A_B=2")
+        for key, value in {"a/a/b": "3", "b/A_B": "3", "b/.env": "A_B=3", "b/z.env": "A_B=3"}.items():
+            expect("A_B=3", {base: text, key: value}, "A_B=2")
+    for key in "a/.env", "b/.env":
+        expect("MAX_SIZE=3", {base: "maxSize: ${MAX_SIZE:1}", key: "MAX_SIZE=3"})
+    result = run({base: "a.b: ${A_B}"})
+    assert not result.stdout and "nothing sets A_B" in result.stderr, result
+
+    def choosing(setting: str) -> dict[str, str]:
+        profiles = {f"b/application-{name}.yml": f"db: {name}" for name in ("dev", "prod")}
+        return {base: f"db: base\nspring.profiles.{setting}", **profiles}
+
+    dev, prod = (f"DB={name} SPRING_PROFILES_ACTIVE={name}" for name in ("dev", "prod"))
+    for value in "${P:prod}", "${P:${Q:prod}}", "${SPRING_PROFILES_ACTIVE:prod}":
+        expect(prod, choosing(f"active: {value}"))
+    expect(f"{dev} P=dev", choosing("active: ${P:prod}"), "P=dev")
+    expect(f"{dev} P=dev", {**choosing("active: ${P:prod}"), "a/p": "dev"}, "P=prod")
+    expect(f"{dev} A_P=dev", choosing("active: ${a.p}\na.p: ${A_P:dev}"))
+    expect(dev, {**choosing("active: prod"), "b/spring/profiles/active": "${P:dev}"})
+    expect("DB=prod SPRING_PROFILES_INCLUDE=dev,prod", choosing("include: ${P:dev,prod}"))
+    expect(dev, choosing("active: ${P}"), "", "--config-profile", "dev")
+    result = run(choosing("active: ${P}"))
+    assert result.returncode == 1 and "cannot resolve the profile ${P}" in result.stderr, result
 
 
 def files(martlet: Martlet) -> None:
@@ -173,4 +220,4 @@ def permissions(martlet: Martlet) -> None:
 
 
 if __name__ == "__main__":
-    run_scenario(explain, files, turns, stopping, permissions)
+    run_scenario(explain, placeholders, files, turns, stopping, permissions)
