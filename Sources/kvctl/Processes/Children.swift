@@ -5,12 +5,13 @@ import Synchronization
 
 /// What kvctl was started with. Its libraries later open descriptors and ignore SIGPIPE.
 struct Inheritance {
-    /// `Entry` reads this first.
+    /// `Entry` reads this first, on the main thread.
     static let atStart: Inheritance = Inheritance()
 
     let descriptors: [Int32] = numbers(in: "/proc/self/fd").filter { fcntl($0, F_GETFD) == 0 }
     /// The signals that a command gets with their default action.
     let defaultSignals: [Int32]
+    let launchThread: LaunchThread = .init()
 
     private init() {
         // While SIGCHLD is ignored, the kernel discards exit codes.
@@ -32,7 +33,7 @@ enum Children {
     /// - Parameter launch: returns a process ID, or a negative errno value.
     static func start(_ launch: () -> pid_t) -> pid_t {
         started.withLock { started in
-            let pid: pid_t = launch()
+            let pid: pid_t = Inheritance.atStart.launchThread.run(launch)
             if pid > 0 { started[pid] = .some(nil) }
             return pid
         }

@@ -18,7 +18,9 @@ struct ProcessTreeTests {
 struct RollingChangeTests {
     @Test(
         "changes are explained, delivered and taken in turns",
-        arguments: ["explain", "placeholders", "files", "turns", "stopping", "permissions"])
+        arguments: [
+            "explain", "placeholders", "scheduling", "files", "turns", "stopping", "permissions",
+        ])
     func scenario(name: String) throws {
         try PythonScript.check("programs/changes.py", [name, PythonScript.programs])
     }

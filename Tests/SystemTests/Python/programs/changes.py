@@ -86,6 +86,19 @@ def placeholders(martlet: Martlet) -> None:
     assert result.returncode == 1 and "cannot resolve the profile ${P}" in result.stderr, result
 
 
+def scheduling(martlet: Martlet) -> None:
+    """Only with root's privileges can a worker thread lower its nice value."""
+    martlet.kvctl("put", "app/v", "1")
+    Path("show").write_text("#!/bin/sh\nnice; ionice; chrt -p $$ | cut -d: -f2; exit 1\n")
+    Path("show").chmod(0o755)
+    for settings in "nice -n 15", "nice -n -3", "nice -n 5 chrt --batch 0 ionice -c 2 -n 6":
+        expected = subprocess.run([*settings.split(), "./show"], capture_output=True, text=True).stdout
+        commands = "run app/", "lock lock", "elect vote me", "lease run --put up=1", "watch app/v --on-error stop"
+        for command in *(f"{each} -- ./show" for each in commands), "edit app/v":
+            result = under(martlet, f"env VISUAL=./show EDITOR=./show {settings}", *command.split())
+            assert expected and expected in result.stdout, (expected, result)
+
+
 def files(martlet: Martlet) -> None:
     for value in "12":
         martlet.kvctl("put", "app/v", value)
@@ -220,4 +233,4 @@ def permissions(martlet: Martlet) -> None:
 
 
 if __name__ == "__main__":
-    run_scenario(explain, placeholders, files, turns, stopping, permissions)
+    run_scenario(explain, placeholders, scheduling, files, turns, stopping, permissions)
