@@ -57,6 +57,9 @@ struct PendingChanges {
     mutating func putBack(_ batch: ChangeBatch) {
         failed = batch.events.suffix(Self.maximumFailedEvents)
     }
+
+    /// Forgets the events of a failed run, once a retry has delivered them.
+    mutating func dropFailed() { failed = [] }
 }
 
 /// Passes changes from the watch to the runner, with backpressure on the watch.
@@ -86,6 +89,20 @@ actor ChangeQueue {
         wakeConsumer()
     }
 
+    /// Returns false at the deadline, or true as soon as `take` has a batch or an error.
+    func waitForChange(until deadline: ContinuousClock.Instant) async -> Bool {
+        let timer: Task<Void, any Error> = Task {
+            while ContinuousClock.now < deadline { try await Task.sleep(until: deadline) }
+            wakeConsumer()
+        }
+        defer { timer.cancel() }
+        while pending.isEmpty, failure == nil {
+            guard ContinuousClock.now < deadline else { return false }
+            await withCheckedContinuation { consumer = $0 }
+        }
+        return true
+    }
+
     /// Waits for the next batch. With `debounce`, waits that much longer and merges all pending
     /// batches.
     func take(debounce: Duration?) async throws -> ChangeBatch {
@@ -105,6 +122,8 @@ actor ChangeQueue {
     func putBack(_ batch: ChangeBatch) {
         pending.putBack(batch)
     }
+
+    func dropFailed() { pending.dropFailed() }
 
     private func wakeConsumer() {
         consumer?.resume()

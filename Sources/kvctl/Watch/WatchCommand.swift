@@ -33,7 +33,7 @@ struct WatchCommand: AsyncParsableCommand {
 
               kvctl watch config/ --prefix
               kvctl watch config/ --prefix --debounce 200ms -- systemctl reload web
-              kvctl watch config/ --prefix --env /run/web.env -- systemctl restart web
+              kvctl watch config/ --prefix --env /run/web.env --debounce 3s -- systemctl restart web
               kvctl watch config/ --prefix --dir ./live --as web-1,region=eu -- ./reload.sh
               kvctl watch flag -- sh -c 'echo "flag is $ETCD_WATCH_VALUE"'
             """)
@@ -60,7 +60,10 @@ struct WatchCommand: AsyncParsableCommand {
     @Option(help: "Wait this long after a change, and merge further changes into one run.")
     var debounce: DurationArgument?
 
-    @Option(help: "When the command fails: retry at the next change, or stop.")
+    @Option(
+        help: ArgumentHelp(
+            "When the command fails: retry at the next change, or stop. A watch that writes "
+                + "files also retries with backoff."))
     var onError = WatchRunner.FailurePolicy.retry
 
     @OptionGroup var globals: GlobalOptions

@@ -76,53 +76,97 @@ struct WatchRunner {
         defer { files?.delivery.directory?.removeReplacedVersions() }
         // Without a command, merge pending changes, because only a file's latest content matters.
         let debounce = command.isEmpty ? debounce ?? .zero : debounce
+        var retry: Retry?
+        // While the newest values are invalid, their failure and their events must stay.
+        var areFilesCurrent: Bool = true
         while true {
-            let batch = try await queue.take(debounce: debounce)
-            if Task.isCancelled { return ExitStatus.failure }
-            guard try await update(&files, with: batch) else {
-                await queue.putBack(batch)
-                continue
+            let batch: ChangeBatch
+            let isRepeated: Bool
+            if let retry, await !queue.waitForChange(until: retry.time) {
+                (batch, isRepeated) = (retry.batch, true)
+            } else {
+                // After a failure, go straight to the newest values.
+                batch = try await queue.take(debounce: retry == nil ? debounce : debounce ?? .zero)
+                isRepeated = false
+                if Task.isCancelled { return ExitStatus.failure }
+                areFilesCurrent = try await update(&files, with: batch)
+                guard areFilesCurrent else {
+                    await queue.putBack(batch)
+                    continue
+                }
             }
             guard !command.isEmpty else {
                 await subscriber?.reportApplied(batch.revision)
                 continue
             }
-            let command = command
-            let reason = subscriber == nil ? nil : try ReasonFile()
-            let identity = subscriber?.text
-            let start = { @Sendable () throws(CommandFailure) in
-                var variables = WatchEnvironment.variables(batch)
-                if reason != nil { variables[ReasonFile.variable] = ReasonFile.path }
-                if let identity { variables[SubscriberOption.variable] = identity }
-                return try ChildProcess.start(
-                    command, input: .bytes(batch.events.flatMap(Printer.commandLine)),
-                    environment: variables, reason: reason)
-            }
-            let exit = try await reportingFailure(at: batch.revision) {
-                try await supervisor.start(start)
-            }
-            let reminder = Task { try await noteWaitingChanges(in: queue) }
-            let status: Int32 = await exit.value
-            await supervisor.finish()
-            reminder.cancel()
+            let (status, why): (Int32, String) = try await runCommand(for: batch, queue, supervisor)
             guard await supervisor.endSignal == nil else { return status }
             guard status != 0 else {
-                await subscriber?.reportApplied(batch.revision)
+                retry = nil
+                if areFilesCurrent {
+                    await queue.dropFailed()
+                    await subscriber?.reportApplied(batch.revision)
+                }
                 continue
             }
             let failure = "\(command[0]) failed with exit code \(status)"
             Output.printError("\(failure) at revision \(batch.revision)")
-            let why = reason?.text ?? ""
-            await subscriber?.reportFailure(why.isEmpty ? failure : why, at: batch.revision)
+            // A second report could blame a rollout that the first has cleared.
+            if !isRepeated {
+                await subscriber?.reportFailure(why.isEmpty ? failure : why, at: batch.revision)
+                await queue.putBack(batch)
+            }
             switch onFailure {
             case .stop: return status
-            case .retry: await queue.putBack(batch)
+            case .retry:
+                if delivery != nil { retry = Retry(batch, after: isRepeated ? retry : nil) }
             }
         }
+    }
+
+    /// Returns the command's exit code, and the failure reason that it has written.
+    private func runCommand(for batch: ChangeBatch, _ queue: ChangeQueue, _ supervisor: Supervisor)
+        async throws -> (Int32, String)
+    {
+        let command = command
+        let reason = subscriber == nil ? nil : try ReasonFile()
+        let identity = subscriber?.text
+        let start = { @Sendable () throws(CommandFailure) in
+            var variables = WatchEnvironment.variables(batch)
+            if reason != nil { variables[ReasonFile.variable] = ReasonFile.path }
+            if let identity { variables[SubscriberOption.variable] = identity }
+            return try ChildProcess.start(
+                command, input: .bytes(batch.events.flatMap(Printer.commandLine)),
+                environment: variables, reason: reason)
+        }
+        let exit = try await reportingFailure(at: batch.revision) {
+            try await supervisor.start(start)
+        }
+        let reminder = Task { try await noteWaitingChanges(in: queue) }
+        let status: Int32 = await exit.value
+        await supervisor.finish()
+        reminder.cancel()
+        return (status, reason?.text ?? "")
     }
 }
 
 extension WatchRunner {
+    /// The next attempt of a command that has failed with the files as they are.
+    fileprivate struct Retry {
+        private static let firstDelay: Duration = .seconds(1)
+        private static let maxDelay: Duration = .seconds(60)
+
+        let batch: ChangeBatch
+        let time: ContinuousClock.Instant
+        private let delay: Duration
+
+        init(_ batch: ChangeBatch, after previous: Retry?) {
+            self.batch = batch
+            delay = previous.map { min($0.delay * 2, Self.maxDelay) } ?? Self.firstDelay
+            time = .now + delay
+        }
+    }
+
     /// The files, and the values in them.
     fileprivate struct Files {
         var delivery: Delivery

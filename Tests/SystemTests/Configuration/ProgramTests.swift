@@ -20,6 +20,7 @@ struct RollingChangeTests {
         "changes are explained, delivered and taken in turns",
         arguments: [
             "explain", "placeholders", "scheduling", "files", "turns", "stopping", "permissions",
+            "explain", "placeholders", "scheduling", "retries", "files", "turns", "permissions",
         ])
     func scenario(name: String) throws {
         try PythonScript.check("programs/changes.py", [name, PythonScript.programs])

@@ -99,6 +99,42 @@ def scheduling(martlet: Martlet) -> None:
             assert expected and expected in result.stdout, (expected, result)
 
 
+def retries(martlet: Martlet) -> None:
+    """A watch retries without a further change, also while newer values are invalid."""
+    def put(value: str) -> int:
+        return json.loads(martlet.kvctl("put", "app/a.yml", f"v: {value}", "-w", "json").stdout)["header"]["revision"]
+
+    def expect(*runs: str) -> None:
+        assert wait_for(lambda: Path("runs").read_text().split() == list(runs)), Path("runs").read_text()
+
+    def fail(value: str) -> None:
+        Path("broken").touch()
+        failure = f"exit code 1 at revision {put(value)}\n"
+        assert wait_for(lambda: martlet.log("watch").count(failure) >= 2)
+
+    Path("runs").touch()
+    put("1")
+    # Records the value and the number of events.
+    script = ". ./values; [ ! -e broken ] && echo $V/$(wc -l) >>runs"
+    start(martlet, "watch", *"watch app/ --prefix --expand --env values -- sh -c".split(), script)
+    expect("1/1")
+    fail("2")
+    fail("3")
+    Path("broken").unlink()
+    expect("1/1", "3/2")
+    fail("4")
+    put("[")
+    assert wait_for(lambda: "keeping the previous values" in martlet.log("watch"))
+    Path("broken").unlink()
+    expect("1/1", "3/2", "4/1")
+    put("5")
+    put("6")
+    expect("1/1", "3/2", "4/1", "5/3", "6/1")
+    fail("7")
+    martlet.processes["watch"].terminate()
+    assert martlet.processes["watch"].wait(HANG_SECONDS) == 143
+
+
 def files(martlet: Martlet) -> None:
     for value in "12":
         martlet.kvctl("put", "app/v", value)
@@ -233,4 +269,4 @@ def permissions(martlet: Martlet) -> None:
 
 
 if __name__ == "__main__":
-    run_scenario(explain, placeholders, scheduling, files, turns, stopping, permissions)
+    run_scenario(explain, placeholders, scheduling, retries, files, turns, stopping, permissions)
