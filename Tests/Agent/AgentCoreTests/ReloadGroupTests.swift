@@ -73,6 +73,41 @@ import Testing
         #expect(group.next(at: later) == .wait(until: nil) && group.condition(of: "a") == .upToDate)
     }
 
+    @Test(
+        "a new file stays only if it has passed a check and the old file fails to reload too",
+        arguments: [false, true], [false, true])
+    func stoppedService(hasCheck: Bool, isDown: Bool) {
+        var group: ReloadGroup = self.group()
+        group.setDesired(new, at: "a", hasCheck: hasCheck)
+        place(&group, ["a": .installed(before: old)], at: start)
+        group.reloaded("down", at: start)
+        #expect(group.next(at: start) == .restore(["a": old]))
+        group.restored(["a"])
+        group.reloaded(isDown ? "down" : nil, at: start)
+        guard hasCheck, isDown else {
+            #expect(group.next(at: start) == .wait(until: start + .seconds(1)))
+            return
+        }
+        #expect(group.next(at: start) == .install(["a": new]))
+        place(&group, ["a": .installed(before: old)], at: start)
+        var now: ContinuousClock.Instant = start
+        for delay: Duration in [.seconds(1), .seconds(2), .seconds(4)] {
+            #expect(group.next(at: now) == .reload)
+            group.reloaded("down", at: now)
+            #expect(group.condition(of: "a") == .failed("down"))
+            #expect(group.next(at: now) == .wait(until: now + delay))
+            now += delay
+        }
+        group.reloaded(nil, at: now)
+        #expect(group.condition(of: "a") == .upToDate)
+
+        // Once the service runs, a bad file is withdrawn again.
+        group.setDesired([3], at: "a", hasCheck: true)
+        place(&group, ["a": .installed(before: new)], at: now)
+        group.reloaded("exit code 1", at: now)
+        #expect(group.next(at: now) == .restore(["a": new]))
+    }
+
     @Test("without an old file, the reload command is retried until it succeeds")
     func noOldFile() {
         var group = group()

@@ -19,8 +19,8 @@ struct RollingChangeTests {
     @Test(
         "changes are explained, delivered and taken in turns",
         arguments: [
-            "explain", "placeholders", "scheduling", "files", "turns", "stopping", "permissions",
-            "explain", "placeholders", "scheduling", "retries", "files", "turns", "permissions",
+            "explain", "placeholders", "scheduling", "retries", "files", "turns", "stopping",
+            "permissions",
         ])
     func scenario(name: String) throws {
         try PythonScript.check("programs/changes.py", [name, PythonScript.programs])

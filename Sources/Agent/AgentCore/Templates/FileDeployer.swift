@@ -33,7 +33,7 @@ actor FileDeployer {
         redactor: ValueRedactor = ValueRedactor()
     ) {
         files[definition.destination] = FileInstaller(definition: definition, redactor: redactor)
-        group.setDesired(contents, at: definition.destination)
+        group.setDesired(contents, at: definition.destination, hasCheck: definition.check != nil)
         wakeups.wake()
     }
 

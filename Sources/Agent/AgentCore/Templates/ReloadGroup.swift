@@ -5,6 +5,8 @@
 /// 2. The reload command runs once for all of them.
 /// 3. If it fails, the previous files are restored and it runs again, so that the service can
 ///    always be restarted. The new files are retried after a backoff.
+/// 4. If it fails with the previous files too, the service may be down because of them. The new
+///    files that have passed a check are installed again and stay, and the command is retried.
 struct ReloadGroup {
     /// The next action.
     enum Step: Equatable {
@@ -49,6 +51,15 @@ struct ReloadGroup {
         /// Incremented whenever the desired contents change.
         var version = 0
         var retry = Retry()
+        var hasCheck: Bool = false
+        /// The contents that the restoration in progress has replaced.
+        var withdrawn: [UInt8]?
+        /// The contents that stay after a failed reload, because `loaded` did no better.
+        var kept: [UInt8]?
+
+        var isKept: Bool { kept != nil && kept == installed }
+        /// The contents that a failed reload restores.
+        var fallback: [UInt8]? { loaded == installed || isKept ? nil : loaded }
     }
 
     /// Exponential backoff after a failure.
@@ -93,7 +104,8 @@ struct ReloadGroup {
 
     /// Sets a file's desired contents. New contents reset the backoff, because they may fix the
     /// failure.
-    mutating func setDesired(_ contents: [UInt8], at path: String) {
+    mutating func setDesired(_ contents: [UInt8], at path: String, hasCheck: Bool = false) {
+        files[path, default: File()].hasCheck = hasCheck
         var file = files[path] ?? File()
         guard file.desired != contents else { return }
         file.desired = contents
@@ -116,7 +128,7 @@ struct ReloadGroup {
 
     func next(at now: ContinuousClock.Instant) -> Step {
         if isRestoring {
-            let old = files.compactMapValues { $0.loaded != $0.installed ? $0.loaded : nil }
+            let old = files.compactMapValues(\.fallback)
             return old.isEmpty ? .reload : .restore(old)
         }
         let new = files.filter { $0.value.desired != $0.value.installed }
@@ -162,28 +174,22 @@ struct ReloadGroup {
 
     mutating func restored(_ paths: some Sequence<String>) {
         for path in paths {
-            let proven = files[path]?.loaded
-            files[path]?.installed = proven
+            guard var file = files[path] else { continue }
+            file.withdrawn = file.installed
+            file.installed = file.loaded
+            files[path] = file
         }
     }
 
     /// Records the result of the reload command; `failure` is nil if it succeeded.
     mutating func reloaded(_ failure: String?, at now: ContinuousClock.Instant) {
-        if isRestoring {
-            // The service is back on the old files. The new ones are retried after the backoff.
-            isRestoring = false
-            needsReload = false
-            for (path, file) in files where file.installed != nil && file.installed == file.desired
-            {
-                files[path]?.condition = .upToDate
-            }
-            return
-        }
+        if isRestoring { return finishRestoring(isReloaded: failure == nil) }
         guard let failure else {
             needsReload = false
             reloadRetry = Retry()
             for (path, file) in files where file.installed != nil {
                 files[path]?.loaded = file.installed
+                files[path]?.kept = nil
                 if file.installed == file.desired {
                     files[path]?.condition = .upToDate
                     files[path]?.retry = Retry()
@@ -196,6 +202,28 @@ struct ReloadGroup {
             files[path]?.retry.fail(at: now)
         }
         reloadRetry.fail(at: now)
-        isRestoring = files.values.contains { $0.loaded != nil && $0.loaded != $0.installed }
+        isRestoring = files.values.contains { $0.fallback != nil }
+    }
+
+    /// Records the result of the reload with the previous files.
+    private mutating func finishRestoring(isReloaded: Bool) {
+        isRestoring = false
+        needsReload = false
+        for (path, var file) in files {
+            if isReloaded {
+                if file.isKept { file.loaded = file.installed }
+                file.kept = nil
+            } else if file.hasCheck, file.withdrawn == file.desired {
+                file.kept = file.desired
+                file.retry = Retry()
+            }
+            file.withdrawn = nil
+            if file.isKept || file.kept == file.desired {
+                needsReload = true
+            } else if file.installed != nil, file.installed == file.desired {
+                file.condition = .upToDate
+            }
+            files[path] = file
+        }
     }
 }
