@@ -104,7 +104,10 @@ package final class KeyReconciler: Sendable {
                 events.count { state.keys.suspect($0.kv) }
             }
             if relevant > 0 { wakeups.continuation.yield() }
-        case .interrupted, .resumed: break
+        case .interrupted(let error):
+            // Renewals need not reveal a lost permission: a lease without keys needs none.
+            if !error.isRetryable { updateAndWake { $0.compareAll() } }
+        case .resumed: break
         }
     }
 
@@ -114,7 +117,9 @@ package final class KeyReconciler: Sendable {
 
     /// Whether the store has the key as declared, as far as this process can know.
     package func isStored(_ key: [UInt8]) -> Bool {
-        state.withLock { $0.status.isLeaseAlive && $0.keys.agrees(on: key) }
+        state.withLock {
+            $0.status.isLeaseAlive && $0.keys.agrees(on: key) && $0.keys.rejections[key] == nil
+        }
     }
 
     /// Waits for a status. Returns nil if the task is cancelled, or `run` has returned.

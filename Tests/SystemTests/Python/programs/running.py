@@ -126,17 +126,26 @@ def node_record(martlet: Martlet) -> None:
 
 
 def denial(martlet: Martlet) -> None:
-    """A user who may only write registers again after a denial that outlasts the lease."""
+    """Clients admit a denial and register again after it, also with write permission only."""
     martlet.start_store()
     add_users(martlet, "a", access="write")
     root(martlet, "auth enable")
     write_profile(endpoints=martlet.endpoint, user="a", password="first")
     start(martlet, "service", "lease run --ttl 5 --put /app/service=1 -- sleep 600")
-    assert wait_for(lambda: pairs(martlet, "/app/"))
-    root(martlet, "user revoke-role a app")
+    root(martlet, "role grant-permission app readwrite /services/ --prefix")
+    Path("a/services").mkdir(parents=True)
+    Path("a/services/web.yaml").write_text("service: {name: web, port: 80}")
+    api = martlet.start_agent("a", "--profile", "./profile", "--ttl", "1h")
+
+    def says_registered() -> bool:
+        return any(service["registered"] for service in api.get("/status").json["services"])
+
+    assert wait_for(lambda: pairs(martlet, "/app/") and says_registered())
+    root(martlet, "user revoke-role a app", "del --prefix /services/")
+    assert wait_for(lambda: not says_registered())
     assert wait_for(lambda: not pairs(martlet, "/app/") and "not registered" in martlet.log("service"))
     root(martlet, "user grant-role a app")
-    assert wait_for(lambda: pairs(martlet, "/app/"))
+    assert wait_for(lambda: pairs(martlet, "/app/") and pairs(martlet, "/services/") and says_registered())
 
 
 def restore(martlet: Martlet) -> None:
