@@ -16,7 +16,7 @@ from .access import agent_role
 from .production import AGENTS, INSTANCES, MACHINES, ROLES, Production
 from .record import (
     AGENT_LEASE, AGENT_TTL_SECONDS, BANNER, CONTENDERS, DATABASE, FILES, KVCTL_LEASE, LOCK, LOCK_LEASE, RELEASE,
-    RESTORED, ROLLING, Service)
+    RESTORED, RESTORED_REPORTS, ROLLING, Service)
 
 Action = Callable[[Production, Random], Awaitable[None]]
 BEYOND_TTL_SECONDS = AGENT_TTL_SECONDS + 4
@@ -164,7 +164,7 @@ async def restore(system: Production, random: Random) -> None:
     async with _store_stopped(system):
         await system.store.restore()
         record = system.record
-        record.waits |= {RESTORED, LOCK_LEASE, *system.former_leases}
+        record.waits |= {RESTORED, RESTORED_REPORTS, LOCK_LEASE, *system.former_leases}
         if record.values[RELEASE] != system.backed_up_values[RELEASE]:
             record.waits.add(ROLLING)
         record.values = dict(system.backed_up_values)

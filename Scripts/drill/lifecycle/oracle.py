@@ -9,8 +9,8 @@ from typing import NamedTuple
 from ..gateway import Json
 from .observer import AgentView, View
 from .record import (
-    BANNER, CONTENDERS, DISCOVERY, FILES, LOCK, LOCKS, RELEASE, REPORTS, SERVICES, SHOP, WEB, WORKER, Record,
-    Registration)
+    BANNER, CONTENDERS, DISCOVERY, FILES, LOCK, LOCKS, RELEASE, REPORT_CLAIMS, REPORTS, SERVICES, SHOP, WEB, WORKER,
+    Record, Registration)
 from .store import Key
 
 Keys = dict[str, Key]
@@ -173,11 +173,13 @@ def false_claims(record: Record, view: View) -> Iterator[Finding]:
         if instance.name in available and not (values and instance.address in _passing(_stored(keys, SHOP))):
             yield Finding(f'{machine} says "available"', "it is not registered" if values else "no program runs")
         if _reports_newest(keys, instance.name, "/shop/"):
-            yield from _compare(f"{machine} reports the newest revision", values, [record.values[RELEASE]], SHOP)
+            yield from _compare(
+                f"{machine} reports the newest revision", values, [record.values[RELEASE]], SHOP, REPORT_CLAIMS)
     if _reports_newest(keys, "files", FILES):
         # Only the keys that exist: the revision of a deletion is unknown.
         expected = record.values_under(FILES)
-        yield from _compare("files reports the newest revision", {n: view.files.get(n) for n in expected}, expected)
+        yield from _compare(
+            "files reports the newest revision", {n: view.files.get(n) for n in expected}, expected, REPORT_CLAIMS)
 
 
 def _leases(view: View) -> set[int]:

@@ -10,7 +10,7 @@ RELEASE, BANNER, FILES, LOCK = "/shop/release", "site/banner", "/files/", "locks
 # Registered by the agents, `kvctl run`, `kvctl lease run` and the operator.
 SERVICES = WEB, SHOP, WORKER, DATABASE = "web", "shop", "worker", "db"
 # A service's name is a topic too.
-DISCOVERY, LOCKS, REPORTS = "discovery", "locks", "reports"
+DISCOVERY, LOCKS, REPORTS, REPORT_CLAIMS = "discovery", "locks", "reports", "claims of reports"
 WORKER_ADDRESS = "127.0.0.1:7000"
 CONTENDERS = ("job-1", "job-2")
 
@@ -25,6 +25,8 @@ class Wait(NamedTuple):
 
 ROLLING = Wait("three turns", 3 * TURN_SECONDS, (SHOP,))
 RESTORED = Wait("known instances stay after a restore", RESTORE_GRACE_SECONDS, (DISCOVERY,))
+# A restore gives them their full TTL, and a subscriber that is denied or cut off cannot correct its own.
+RESTORED_REPORTS = Wait("the backup's reports expire", 15, (REPORT_CLAIMS,))
 AGENT_LEASE = Wait("a former agent's lease expires", AGENT_TTL_SECONDS, (WEB, REPORTS))
 KVCTL_LEASE = Wait("a former kvctl's lease expires", KVCTL_TTL_SECONDS, (SHOP, WORKER, REPORTS))
 LOCK_LEASE = Wait("a former contender's lease expires", KVCTL_TTL_SECONDS, (LOCKS,))
