@@ -120,7 +120,6 @@ package actor HealthMonitor {
     package func restore(_ instances: [ServiceInstance]) async {
         earlier = instances
         for place in services.keys { takeOver(place) }
-        noteChange(of: Self.nodePlace)
         for place in services.keys { noteChange(of: place) }
         await publishIfChanged()
     }

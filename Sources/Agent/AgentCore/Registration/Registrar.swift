@@ -18,7 +18,6 @@ final class Registrar: Sendable {
     private let log: Logger
     private let reconciler: KeyReconciler
     private let local: Mutex<LocalInstances> = Mutex(LocalInstances())
-    private let isReady: Atomic<Bool> = Atomic(false)
     private let hasDroppedPrevious: Atomic<Bool> = Atomic(false)
 
     /// Creates a registrar. Call `run` to start it.
@@ -114,8 +113,6 @@ final class Registrar: Sendable {
             if local.isComplete == true, !hasDroppedPrevious.exchange(true, ordering: .relaxed) {
                 reconciler.dropInheritedKeys()
             }
-            // Wakes `awaitRegistration`.
-            if !isReady.exchange(true, ordering: .sequentiallyConsistent) { reconciler.declare([]) }
         }
     }
 
@@ -241,7 +238,7 @@ final class Registrar: Sendable {
     /// if the store is unavailable or the deadline passes.
     func awaitRegistration(until deadline: NIODeadline) async -> Int? {
         @Sendable func writeCount() -> Int? {
-            guard isReady.load(ordering: .sequentiallyConsistent) else { return nil }
+            guard local.withLock({ $0.isReady }) else { return nil }
             let status: KeyReconciler.Status = status
             return status.isSettled ? status.writeCount : nil
         }

@@ -53,11 +53,6 @@ actor LocalServices {
         var next = registrations
         (next.registeredChecks, next.touched) = ([], [])
         try edit(&next) { all + [registrations.node(with: nodeChecks)] }
-        let ids: Set<ExactText>? = next.touched.contains("") ? nil : next.touched
-        let before: [ServiceDefinition] = registrations.merged(
-            with: defined, nodeChecks: nodeChecks, only: ids)
-        let after: [ServiceDefinition] = next.merged(
-            with: defined, nodeChecks: nodeChecks, only: ids)
         if next.hasSameRecords(as: registrations) {
             await lastUpdate?.value
         } else {
@@ -66,6 +61,11 @@ actor LocalServices {
             } catch {
                 throw ConsulError(.internalServerError, "the change cannot be saved: \(error)")
             }
+            let ids: Set<ExactText>? = next.touched.contains("") ? nil : next.touched
+            let before: [ServiceDefinition] = registrations.merged(
+                with: defined, nodeChecks: nodeChecks, only: ids)
+            let after: [ServiceDefinition] = next.merged(
+                with: defined, nodeChecks: nodeChecks, only: ids)
             registrations = next
             await updateMonitor((after, before.map(\.qualifiedID)))
         }
