@@ -4,10 +4,8 @@ import Testing
 
 @testable import kvctl
 
-/// `MARTLET_TEST_SEEDS` sets the number of seeds.
 @Suite("A model of restarts and rolling changes") struct RollingModelTests {
-    private static let seeds: Range<UInt64> =
-        0..<(ProcessInfo.processInfo.environment["MARTLET_TEST_SEEDS"].flatMap(UInt64.init) ?? 12)
+    private static let seeds = FleetModel.seeds
 
     /// Runs a scenario on five ready instances, and checks that it has cost no request.
     private func fleet(
@@ -17,7 +15,7 @@ import Testing
         let limit: Int = 1 + Int(seed % 3)
         let policy: ProgramPolicy = ProgramPolicy(
             name: "shop", reloadSignal: signals ? SIGHUP : nil, minimumUptime: .seconds(5),
-            hasCheck: true,
+            checksReadiness: true,
             registers: true, drain: .seconds(2), readyTimeout: .seconds(100))
         let model: FleetModel = FleetModel(seed: seed, limit: limit, policy: policy)
         for _ in 0..<5 { model.addInstance() }
@@ -32,7 +30,7 @@ import Testing
 
     private func fix(_ model: FleetModel, _ number: Int = 99) {
         model.change(to: .good(number), isDeletion: model.random.chance(50))
-        #expect(model.outcome(seconds: 90) == .applied, "\(model.store)")
+        #expect(model.outcome(seconds: 90) == .applied, "\(model.trace)")
         #expect(model.living.allSatisfy { $0.program == .good(number) && $0.isRegistered })
     }
 
@@ -49,7 +47,7 @@ import Testing
                 model.run(
                     milliseconds: model.random.below(model.random.chance(50) ? 3_000 : 20_000))
                 if model.random.chance(10) { model.retry() }
-                if model.random.chance(10) { model.compacted = model.store.revision }
+                if model.random.chance(10) { model.compact() }
             }
             fix(model)
             #expect(model.living.count == 5)
@@ -89,12 +87,12 @@ import Testing
         }
     }
 
-    @Test("one lost slot does not stop a change, and the second does", arguments: seeds)
-    func lostSlots(seed: UInt64) throws {
+    @Test("one lost turn does not stop a change, and the second does", arguments: seeds)
+    func lostTurns(seed: UInt64) throws {
         try fleet(seed) { model, _ in
             model.change(to: .good(1))
-            model.run(milliseconds: 20_000) { !model.store.turns.isEmpty }
-            model.kill(try #require(model.living.first { model.store.turns[$0.id] != nil }))
+            model.run(milliseconds: 20_000) { !model.store.keys.turns.isEmpty }
+            model.kill(try #require(model.living.first { model.store.keys.turns[$0.id] != nil }))
             #expect(model.outcome() == .applied)
             model.change(to: .killsKvctl, isDeletion: seed % 2 == 0)
             #expect(model.outcome() == .failed)

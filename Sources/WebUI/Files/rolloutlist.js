@@ -16,7 +16,8 @@ function applicationView({ name, instances, failure }) {
   // The failure stays in the store while its fix is spreading.
   const affected = instances.find(({ reason }) => reason);
   const cause = (affected || instances.length === 0) && (failure ?? affected);
-  const rows = instances.map((each) => [each.name, each.revision, each.state, each.available ? 'yes' : 'no'].map(String));
+  const rows = instances.map((each) =>
+    [each.name, each.revision, each.state === 'stopped' ? 'held' : each.state, each.available ? 'yes' : 'no'].map(String));
   return [
     el('h2', {}, `Application ${name}`),
     cause && el('div', { class: 'failure' },

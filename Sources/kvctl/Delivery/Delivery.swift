@@ -14,6 +14,12 @@ struct Delivery {
         }
     }
 
+    /// New content where the program does not look for it.
+    struct StagedCopy {
+        let path: String
+        let remove: () -> Void
+    }
+
     /// Linux's limit on `NAME=value`, with the zero byte at its end.
     private static let maxVariableBytes: Int = 128 << 10
     /// A key such as `path` rarely means to replace one of these.
@@ -79,6 +85,12 @@ struct Delivery {
     /// Replaces the files of `--env` and `--json`.
     mutating func writeFiles(_ content: Content) throws(CommandFailure) {
         for index in files.indices { try files[index].write(content.files[index]) }
+    }
+
+    /// Stages the directory, or else the first file.
+    mutating func stage(_ content: Content) throws(CommandFailure) -> StagedCopy {
+        if let copy = try directory?.stage(content.directory) { return copy }
+        return try files[0].stage(content.files[0])
     }
 
     private static func environment(_ list: SettingList, warnings: inout [String])

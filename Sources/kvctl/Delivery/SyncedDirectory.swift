@@ -117,6 +117,19 @@ struct SyncedDirectory {
         }
     }
 
+    /// Writes a version to which no link leads.
+    mutating func stage(_ files: Files) throws(CommandFailure) -> Delivery.StagedCopy {
+        let root: OpenDirectory = try openRoot()
+        let name: [UInt8] = Self.newVersionName()
+        do throws(CommandFailure) {
+            _ = try writeVersion(name, files, Self.directories(of: files.keys), root)
+        } catch {
+            root.removeTree(name)
+            throw error
+        }
+        return Delivery.StagedCopy(path: root.describe(name)) { root.removeTree(name) }
+    }
+
     /// Whether this or an earlier run has published any file.
     var hasFiles: Bool {
         OpenDirectory(FileTree.join(path.rawBytes, Self.currentLink))?.names.isEmpty == false

@@ -1,4 +1,5 @@
 import ClientCommand
+import FileAccess
 import JSONCoding
 
 /// A file that mirrors a key range, for programs that read their configuration from a file.
@@ -24,6 +25,18 @@ struct SyncedFile {
         guard content != written else { return }
         try FileIO.output(content, to: path, isSynced: true)
         written = content
+    }
+
+    func stage(_ content: [UInt8]) throws(CommandFailure) -> Delivery.StagedCopy {
+        let name: String = AtomicFile.temporaryPath(beside: path)
+        do throws(FileError) {
+            let file: AtomicFile = try AtomicFile(path, stagingPath: name)
+            try file.write(content)
+            try file.stage(isSynced: false)
+            return Delivery.StagedCopy(path: name, remove: file.discard)
+        } catch {
+            throw FileIO.failure(error)
+        }
     }
 
     private static func json(_ settings: [SettingList.Setting]) -> [UInt8] {

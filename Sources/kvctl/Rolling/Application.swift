@@ -1,7 +1,12 @@
+import FoundationEssentials
+
 /// What the instances of one application share in the store for their rolling changes.
 struct Application: Sendable {
-    /// An instance's status, on its lease. In the state `updating`, it is one of the slots.
+    typealias Prefix = Data
+
+    /// An instance's status, on its lease. Release 0.5.0 writes the fields up to `reason`.
     struct Instance: Codable, Equatable, Sendable {
+        /// An instance is `updating` while it has a turn.
         enum State: String, Codable, Sendable {
             case starting, ready, unready, waiting, updating, stopped
         }
@@ -9,13 +14,24 @@ struct Application: Sendable {
         var name: String
         var state: State
         /// Whether it is ready and registered.
-        var available: Bool
+        var available: Bool = false
         /// The revision at which the running values last changed.
-        var revision: Int64
+        var revision: Int64 = 0
         /// The revision of the probe that this status answers.
-        var probe: Int64
+        var probe: Int64 = 0
         /// The failure that applies to its newest values.
         var reason: String?
+        var prefixes: [Prefix]?
+        /// The revision at which it last read them.
+        var seen: Int64?
+        /// Its place in the queue for a turn.
+        var waitingSince: Int64?
+        /// Some of the variables that reloads have left with an old value.
+        var outdated: [String]?
+
+        var isInChange: Bool { [.waiting, .updating, .stopped].contains(state) }
+
+        func reads(_ prefix: Prefix) -> Bool { prefixes?.contains(prefix) ?? true }
     }
 
     /// The record that stops a change. It has no lease.
@@ -26,27 +42,28 @@ struct Application: Sendable {
         var revision: Int64
         /// A revision that had the last good values, or 0.
         var goodRevision: Int64
+        /// Those that differ between the two.
+        var prefixes: [Prefix]?
 
         var summary: String { "\(instance): \(reason)" }
     }
 
-    /// One transaction of an instance. It requires that the instance's status and the failure are
-    /// still as in `basis`, so a delayed copy cannot undo a later one.
-    struct Write: Sendable {
-        let basis: Application
-        let status: Instance
-        /// Takes a slot, which requires that no key was written since `basis`.
-        var isClaim: Bool = false
-        /// The failure to leave in the store.
-        var failure: Failure?
-        var removedTurns: [String] = []
+    /// The last revision of a prefix that has reached all of its readers. It has no lease.
+    struct Proven: Codable, Equatable, Sendable {
+        var revision: Int64
+        /// Whether a later change has begun, and not finished.
+        var isOpen: Bool = false
     }
+
+    /// A value can kill kvctl together with its program, so that nobody reports the failure.
+    private static let lostTurnLimit: Int = 2
 
     var revision: Int64 = 0
     /// By the random ID of the instance's process, with the revision of the last write.
     var instances: [String: (status: Instance, written: Int64)] = [:]
-    /// A permanent key for each slot. One without its instance shows that the slot was lost.
+    /// A permanent key for each turn. One without its instance shows that the turn was lost.
     var turns: [String: Int64] = [:]
+    var proven: [Prefix: (record: Proven, written: Int64)] = [:]
     var failure: Failure?
     var failureWritten: Int64 = 0
     /// Writing the probe makes every instance read its values again, and confirm that.
@@ -55,7 +72,66 @@ struct Application: Sendable {
 
     var statuses: [Instance] { instances.values.map(\.status).sorted { $0.name < $1.name } }
 
+    func statuses(except id: String) -> [Instance] {
+        instances.compactMap { $0.key == id ? nil : $0.value.status }
+    }
+
+    /// The proven version that a new instance starts with; nil for the newest values.
+    func startingPoint(of prefix: Prefix) -> Proven? {
+        // Instances of 0.5.0 record only their failures.
+        if proven.isEmpty, let failure, obstacle != nil {
+            return Proven(revision: failure.goodRevision, isOpen: true)
+        }
+        // A running reader may not have heard of a change yet. Without one, none can be open.
+        let isRead: Bool = instances.values.contains {
+            $0.status.state != .starting && $0.status.prefixes?.contains(prefix) == true
+        }
+        return proven[prefix].flatMap { $0.record.isOpen || isRead ? $0.record : nil }
+    }
+
+    /// Whether a reader of these prefixes has found that the failure no longer applies to them.
+    func isFailureOver(for prefixes: [Prefix]?) -> Bool {
+        instances.values.contains {
+            $0.written > failureWritten && $0.status.reason == nil && $0.status.prefixes == prefixes
+        }
+    }
+
+    // MARK: - Turns
+
     var lostTurns: [String: Int64] { turns.filter { instances[$0.key] == nil } }
+
+    /// If so many turns were lost since a change that it must stop, the revision of the first.
+    func lossOfTurns(since changedAt: Int64) -> Int64? {
+        let lost: [Int64] = lostTurns.values.filter { $0 > changedAt }
+        return lost.count >= Self.lostTurnLimit ? lost.min() : nil
+    }
+
+    /// Whether the latest change has cost a turn and is still open, as when a prefix has lost its
+    /// only reader.
+    var hasAbandonedChange: Bool {
+        let latest: Int64 = instances.values.map(\.status.revision).max() ?? 0
+        return lostTurns.values.contains { $0 > latest }
+            && proven.values.contains { $0.record.isOpen && $0.written > latest }
+    }
+
+    /// The first instance of a change goes alone.
+    func mayTry(_ changed: [Prefix], changedAt: Int64, by id: String) -> Bool {
+        let others: [Instance] = statuses(except: id)
+        return others.contains {
+            $0.state == .ready && $0.revision >= changedAt && changed.allSatisfy($0.reads)
+        } || !others.contains { $0.state == .updating && $0.waitingSince == nil }
+    }
+
+    /// The other instances that are unavailable, have a turn, or have waited longer for one.
+    func count(before place: (since: Int64, id: String)) -> Int {
+        instances.count { id, other in
+            id != place.id
+                && (!other.status.available || other.status.state == .updating
+                    || (other.status.waitingSince ?? .max, id) < place)
+        }
+    }
+
+    // MARK: - Outcomes
 
     /// Why the change has stopped.
     var obstacle: String? {
@@ -68,12 +144,17 @@ struct Application: Sendable {
     }
 
     /// The outcome of the changes before a probe; nil while it is open.
-    func outcome(ofProbe probe: Int64) -> RolloutWait.Outcome? {
-        let answers: [Instance] = statuses.filter { $0.probe >= probe }
-        if answers.contains(where: { $0.state == .stopped }) { return .failed }
-        guard answers.count(where: { $0.state == .ready }) == instances.count else { return nil }
-        // An instance that the failure no longer applies to is about to remove it.
-        guard failure == nil else { return answers.allSatisfy { $0.reason != nil } ? .failed : nil }
-        return answers.isEmpty ? nil : .applied
+    func outcome(ofProbe written: Int64) -> RolloutOutcome? {
+        // A restore has taken the probe back, and perhaps the change.
+        guard probe >= written else { return .aborted }
+        let answers: [Instance] = statuses.filter { $0.probe >= written }
+        let objectors: [Instance] = answers.filter { $0.reason != nil }
+        if objectors.contains(where: { $0.state == .stopped || $0.name == failure?.instance }) {
+            return .failed
+        }
+        // An instance that the failure no longer applies to removes it once all are ready.
+        guard failure == nil else { return objectors.count == instances.count ? .failed : nil }
+        let isDone: Bool = answers.count { $0.state == .ready } == instances.count
+        return isDone && !answers.isEmpty && !hasAbandonedChange ? .applied : nil
     }
 }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import ClientCommand
+import FoundationEssentials
 import JSONCoding
 import KVClient
 
@@ -9,18 +10,32 @@ extension ApplicationKeys {
     func showStatus(_ waiting: WaitOptions, _ globals: GlobalOptions) async throws {
         let client: KVClient = try globals.makeClient()
         var state: Application = try await readExisting(client)
-        let outcome: RolloutWait.Outcome? =
-            waiting.wait ? try await wait(&state, waiting.limit.duration, client) : nil
-        Output.write(globals.printer.application(state, outcome: outcome))
-        if outcome == .failed {
+        let outcome: RolloutOutcome? = waiting.wait ? try await wait(&state, waiting, client) : nil
+        let change: RollingChange = await RollingChange(name: name, state: state).explained(
+            client, globals)
+        let printer: Printer = globals.printer
+        Output.write(
+            printer.format == .json
+                ? printer.jsonLine(change.json(outcome: outcome)) : change.text(printer))
+        let retry: String = globals.connection.suggestion(
+            "kvctl rollout retry --app \(name.shellQuoted)")
+        switch outcome {
+        case nil, .applied, .promoted: break
+        case .failed:
             throw CommandFailure(
-                "the change has stopped (\(state.obstacle ?? "")); correct the values, or run: "
-                    + globals.connection.suggestion("kvctl rollout retry --app \(name.shellQuoted)")
+                "the change has stopped (\(state.obstacle ?? "")); correct the values, or run: \(retry)"
             )
-        } else if outcome == .timedOut {
+        case .aborted:
             throw CommandFailure(
-                "timed out after \(waiting.limit); the change continues",
-                status: ExitStatus.timedOut)
+                "an unconfirmed change was reverted during the wait, or the store was restored; "
+                    + "see kvctl history, and write the values again")
+        case .timedOut:
+            let rest: String =
+                state.hasAbandonedChange
+                ? "an instance was lost during its turn. If it will not return, run: \(retry)"
+                : "the change continues"
+            throw CommandFailure(
+                "timed out after \(waiting.limit); \(rest)", status: ExitStatus.timedOut)
         }
     }
 
@@ -33,31 +48,45 @@ extension ApplicationKeys {
     }
 
     /// Without the probe, an instance that has not heard of a change would look up to date.
-    private func wait(_ state: inout Application, _ limit: Duration, _ client: KVClient)
-        async throws -> RolloutWait.Outcome
+    private func wait(_ state: inout Application, _ waiting: WaitOptions, _ client: KVClient)
+        async throws -> RolloutOutcome
     {
-        let deadline: ContinuousClock.Instant = .now + limit
         var written: Int64 = 0
-        var shown: Int?
-        while true {
-            do throws(KVClientError) {
-                if written == 0 { written = try await client.put(probe, []).header.revision }
-                state = try await read(client)
-                if let outcome = state.outcome(ofProbe: written) { return outcome }
-                let count: Int = state.statuses.count { $0.state == .ready && $0.probe >= written }
-                if count != shown {
-                    Output.note(
-                        "kvctl: \(count) of \(Words.count(state.instances.count, "instance")) up to date"
-                    )
-                }
-                shown = count
-            } catch {
-                guard error.isRetryable else { throw error }
-                Output.printError("\(error); retrying")
+        return try await waiting.poll {
+            if written == 0 { written = try await client.put(probe, []).header.revision }
+            state = try await read(client)
+            var outcome: RolloutOutcome? = state.outcome(ofProbe: written)
+            if outcome == .applied, try await hasRevert(of: state, since: written, client) {
+                outcome = .aborted
             }
-            guard .now < deadline else { return .timedOut }
-            try await Task.sleep(for: min(RolloutWait.pollInterval, deadline - .now))
+            let count: Int = state.statuses.count { $0.state == .ready && $0.probe >= written }
+            return (
+                outcome, "\(count) of \(Words.count(state.instances.count, "instance")) up to date"
+            )
         }
+    }
+
+    /// Whether the cluster has reverted an unconfirmed change that the caller may read.
+    private func hasRevert(of state: Application, since revision: Int64, _ client: KVClient)
+        async throws(KVClientError) -> Bool
+    {
+        let prefixes: Set<Application.Prefix> = Set(state.statuses.flatMap { $0.prefixes ?? [] })
+        var log: ChangeLog = ChangeLog(client, ranges: [.prefix([UInt8]())])
+        do throws(KVClientError) {
+            while let changes = try await log.nextRevision(), changes[0].kv.modRevision > revision {
+                // This text is part of the replicated state, and never changes.
+                guard changes[0].note.reason.hasPrefix("taken back") else { continue }
+                if changes.contains(where: { change in
+                    prefixes.contains { change.kv.key.starts(with: $0) }
+                }) {
+                    return true
+                }
+            }
+        } catch {
+            guard [.refused(.unimplemented), .refused(.permissionDenied)].contains(error.kind)
+            else { throw error }
+        }
+        return false
     }
 }
 
@@ -84,30 +113,5 @@ extension RolloutCommand {
             }
             Output.write(globals.printer.result("OK", [("app", .string(app.name))]))
         }
-    }
-}
-
-extension Printer {
-    fileprivate func application(_ state: Application, outcome: RolloutWait.Outcome?) -> [UInt8] {
-        guard format == .json else {
-            var text: TextBuilder = TextBuilder()
-            if let obstacle = state.obstacle { text.line("STOPPED by \(obstacle)") }
-            let rows: [[String]] = state.statuses.map {
-                [$0.name, "\($0.revision)", $0.state.rawValue, $0.available ? "yes" : "no"]
-            }
-            return text.bytes + columns(["INSTANCE", "REVISION", "STATE", "AVAILABLE"], rows)
-        }
-        let instances: [JSON] = state.statuses.map {
-            .object([
-                ("name", .string($0.name)), ("revision", .integer($0.revision)),
-                ("state", .string($0.state.rawValue)), ("available", .bool($0.available)),
-            ])
-        }
-        return jsonLine(
-            JSONObject {
-                $0.add("instances", .array(instances))
-                if let obstacle = state.obstacle { $0.add("failure", .string(obstacle)) }
-                if let outcome { $0.add("outcome", .string(outcome.rawValue)) }
-            }.json)
     }
 }

@@ -21,11 +21,25 @@ struct ApplicationKeys: ExpressibleByArgument, Sendable {
     var retry: [UInt8] { key("retry") }
     func turn(_ id: String) -> [UInt8] { key("turns/\(id)") }
     private func instance(_ id: String) -> [UInt8] { key("instances/\(id)") }
+    private func proven(_ prefix: Application.Prefix) -> [UInt8] { key("proven/") + prefix }
     private func key(_ rest: String) -> [UInt8] { Self.root + "\(name)/\(rest)".utf8 }
 
     func read(_ client: KVClient) async throws(KVClientError) -> Application {
         let (pairs, revision) = try await client.state(of: all)
         return application(pairs, revision)
+    }
+
+    /// All applications, by name.
+    static func readAll(_ client: KVClient) async throws(KVClientError) -> [(String, Application)] {
+        let (pairs, revision) = try await client.state(of: .prefix(root))
+        let groups: [Data: [Etcd.KeyValue]] = Dictionary(grouping: pairs) {
+            $0.key.dropFirst(root.count).prefix { $0 != KeyPathMapping.slash }
+        }
+        return groups.compactMap { name, pairs in
+            ApplicationKeys(argument: String(untrusted: name)).map {
+                ($0.name, $0.application(pairs, revision))
+            }
+        }.sorted { $0.0 < $1.0 }
     }
 
     /// Passes on each new state, until the task is cancelled.
@@ -56,15 +70,22 @@ struct ApplicationKeys: ExpressibleByArgument, Sendable {
         let path: String = String(untrusted: pair.key.dropFirst(all.start.count))
         let id: String = String(path.drop { $0 != "/" }.dropFirst())
         let written: Int64 = exists ? pair.modRevision : 0
+        let prefix: Application.Prefix = Data(pair.key.dropFirst(proven(Data()).count))
         switch Array(pair.key) {
         case instance(id):
             // A status that this release cannot read counts against the limit.
             let status: Application.Instance =
                 (try? JSONDecoder().decode(Application.Instance.self, from: pair.value))
                 ?? Application.Instance(
-                    name: id, state: .unready, available: false, revision: 0, probe: 0)
+                    name: id, state: .unready)
             state.instances[id] = exists ? (status, written) : nil
         case turn(id): state.turns[id] = exists ? written : nil
+        case proven(prefix):
+            // The next instance that is up to date replaces an unreadable record.
+            let record: Application.Proven? = try? JSONDecoder().decode(
+                Application.Proven.self, from: pair.value)
+            state.proven[prefix] =
+                exists ? (record ?? Application.Proven(revision: 0), written) : nil
         case failure:
             state.failure = try? JSONDecoder().decode(Application.Failure.self, from: pair.value)
             state.failureWritten = written
@@ -76,7 +97,8 @@ struct ApplicationKeys: ExpressibleByArgument, Sendable {
         }
     }
 
-    func transaction(_ write: Application.Write, of id: String, lease: Int64) -> KVTransaction {
+    func transaction(_ write: Application.Write, lease: Int64) -> KVTransaction {
+        let id: String = write.id
         var conditions: [KVTransaction.Condition] = [
             .modRevision(of: instance(id), .equal, write.basis.instances[id]?.written ?? 0),
             .modRevision(of: failure, .equal, write.basis.failureWritten),
@@ -90,6 +112,12 @@ struct ApplicationKeys: ExpressibleByArgument, Sendable {
                 ? .put(turn(id), write.status.name) : .delete(.key(turn(id))),
         ]
         operations += write.removedTurns.map { .delete(.key(turn($0))) }
+        for (prefix, record) in write.proven {
+            let key: [UInt8] = proven(prefix)
+            conditions.append(
+                .modRevision(of: key, .equal, write.basis.proven[prefix]?.written ?? 0))
+            operations.append(record.map { .put(key, Self.encoded($0)) } ?? .delete(.key(key)))
+        }
         if write.failure != write.basis.failure {
             operations.append(
                 write.failure.map { .put(failure, Self.encoded($0)) } ?? .delete(.key(failure)))

@@ -46,7 +46,7 @@ actor ApplicationSession {
         var leaseID: Int64 = 0
         do throws(KVClientError) {
             leaseID = try await lease.settle()
-            return try await client.commit(keys.transaction(write, of: id, lease: leaseID))
+            return try await client.commit(keys.transaction(write, lease: leaseID))
                 .succeeded
         } catch {
             if error.kind == .refused(.notFound) {
@@ -60,12 +60,12 @@ actor ApplicationSession {
         }
     }
 
-    /// Leaves the application, so that its slot does not count as lost.
-    func end(reporting failure: Application.Failure?) async {
+    /// Leaves the application. A turn whose key stays counts as lost.
+    func end(reporting failure: Application.Failure?, losesTurn: Bool) async {
         guard let task else { return }
         task.cancel()
         await task.value
-        var operations: [KVTransaction.Operation] = [.delete(.key(keys.turn(id)))]
+        var operations: [KVTransaction.Operation] = losesTurn ? [] : [.delete(.key(keys.turn(id)))]
         if let failure { operations.append(.put(keys.failure, ApplicationKeys.encoded(failure))) }
         guard (try? await client.commit(KVTransaction(then: operations))) != nil else { return }
         try? await lease.end()

@@ -1,6 +1,5 @@
 import ArgumentParser
 import ClientCommand
-import Glibc
 import HTTP1Client
 import NIOCore
 import NIOPosix
@@ -103,17 +102,9 @@ struct RollingOptions: ParsableArguments {
                     .connect(host: ready.host, port: ready.port).get().close(promise: nil)
             }
             guard let readyCommand else { return nil }
-            let child: ChildProcess = try ChildProcess.startGuarded(
-                ["/bin/sh", "-c", readyCommand], as: .check, environment: environment, grace: .zero)
-            let timer: Task<Void, any Error> = Task {
-                try await Task.sleep(for: Self.checkTimeout)
-                child.notify(SIGKILL)
-            }
-            let status: Int32 = await child.wait()
-            timer.cancel()
-            child.stop()
-            await child.finish()
-            return status == 0 ? nil : "--ready-command exits with \(status)"
+            return try await ShellCheck(
+                flag: "--ready-command", command: readyCommand, timeout: Self.checkTimeout
+            ).run(environment: environment)
         } catch {
             return (error as? CommandFailure)?.text ?? "\(error)"
         }

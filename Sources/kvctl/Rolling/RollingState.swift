@@ -1,143 +1,211 @@
-/// Decides when an instance may apply a change, and what it writes to its application's keys.
-struct RollingState<Values: Equatable & Sendable> {
+/// Decides when an instance may apply a change, when it is registered, and what it writes to its
+/// application's keys.
+struct RollingState<Values: ProgramValues> {
     typealias Version = ProgramVersion<Values>
+    typealias Target = ProgramTarget<Values>
+    typealias Effect = ProgramState<Values>.Effect
 
-    /// What this instance's values were at the revisions of a failure.
-    struct Recollection: Sendable {
-        let revision: Int64
-        /// Nil if that revision is compacted.
-        let failed: Values?
-        /// From the store, and from the cache file.
-        let good: [Version]
+    enum Event: Sendable {
+        case application(Application)
+        /// This instance's values at the revision of a failure; nil if it is compacted.
+        case recalled(Values?, revision: Int64)
+        /// Nil if the outcome is unknown.
+        case written(isCommitted: Bool?)
+        case registered(Bool)
+        case outdatedVariables([String])
     }
 
-    enum WriteResult: Sendable { case committed, conflict, unknown }
+    /// What `ProgramState` shows of itself.
+    struct Program {
+        /// `good` is `current`, or while that is on trial, its fallback.
+        let current, good: Version
+        let target: Target
+        let wantsTurn, isReady, isProven, isOnTrial, registers: Bool
+    }
 
-    /// A value can kill kvctl together with its program, so that nobody reports the failure.
-    private static var lostSlotLimit: Int { 2 }
-    /// Keeps a transaction below the limit on its operations.
-    private static var maxRemovals: Int { 64 }
+    private enum Turn: Equatable {
+        case none
+        case waiting(since: Int64)
+        /// Newer values need a new claim, so that one instance tries them alone.
+        case granted(Values)
+        /// Until the program is available with values that have worked.
+        case held
+    }
 
-    let id: String
-    let name: String
+    private enum Writer {
+        /// The next write waits for a state other than the last one's.
+        case idle(basis: Int64)
+        case busy(basis: Int64, claimed: Values?)
+    }
+
+    private let id: String
     private let maxUnavailable: Int
     private(set) var application: Application = Application()
-    var recollection: Recollection?
     /// A failure of this instance that the store does not show yet.
-    var unreported: Application.Failure?
-    var holdsSlot: Bool = false
-    /// The values that the slot was claimed for. Newer ones need a new claim, so that one instance
-    /// tries them alone.
-    var granted: Values?
-    /// The last revision that is known to have had other values than the newest.
-    var differedAt: Int64 = 0
+    private(set) var unreported: Application.Failure?
+    private var status: Application.Instance
+    private var recollection: (revision: Int64, failed: Values?)?
+    private var turn: Turn = .none
+    private var writer: Writer = .idle(basis: 0)
+    private var registration: (isWanted: Bool, confirmedAt: Duration?) = (false, .zero)
 
-    private var recalled: Int64 = 0
-    private var isWriting: Bool = false
-    private var claimed: Values?
-    /// The revision that the last write was based on. The next one waits for a newer state.
-    private var basis: Int64 = 0
-
-    init(id: String, name: String, maxUnavailable: Int) {
-        (self.id, self.name, self.maxUnavailable) = (id, name, maxUnavailable)
+    init(id: String, name: String, prefixes: [Application.Prefix], maxUnavailable: Int) {
+        (self.id, self.maxUnavailable) = (id, maxUnavailable)
+        status = Application.Instance(name: name, state: .starting, prefixes: prefixes)
     }
 
-    var others: [Application.Instance] {
-        application.instances.filter { $0.key != id }.map(\.value.status)
+    var others: [Application.Instance] { application.statuses(except: id) }
+    var isSpreading: Bool { others.contains(where: \.isInChange) }
+    var withdrawnAt: Duration? { registration.isWanted ? nil : registration.confirmedAt }
+
+    func hasTurn(for target: Target) -> Bool { turn == .granted(target.values) }
+
+    /// An unready instance has nothing to lose, and does not wait.
+    mutating func seizeTurn(for target: Target) { turn = .granted(target.values) }
+
+    mutating func handle(_ event: Event, at now: Duration) -> [Effect] {
+        switch event {
+        case .application(let new):
+            let old: Application = application
+            application = new
+            // The cluster was rebuilt.
+            if new.revision < old.revision { unreported = nil }
+            // The lease has expired, and the turn with it.
+            if case .granted = turn, new.instances[id] == nil, old.instances[id] != nil {
+                turn = .held
+            }
+            guard let failure = new.failure else { break }
+            if failure.revision >= min(unreported?.revision ?? 0, new.failureWritten) {
+                unreported = nil
+            }
+            if failure.revision != old.failure?.revision { return [.recall(failure)] }
+        case .recalled(let values, let revision):
+            if revision == application.failure?.revision { recollection = (revision, values) }
+        case .written(let isCommitted):
+            guard case .busy(let basis, let claimed) = writer else {
+                preconditionFailure("no write")
+            }
+            writer = .idle(basis: isCommitted == nil ? 0 : basis)
+            if isCommitted == true, let claimed { turn = .granted(claimed) }
+        case .registered(let isRegistered):
+            registration.confirmedAt = isRegistered == registration.isWanted ? now : nil
+        case .outdatedVariables(let names): status.outdated = names.isEmpty ? nil : names
+        }
+        return []
     }
 
-    var isSpreading: Bool {
-        others.contains { [.waiting, .updating, .stopped].contains($0.state) }
+    // MARK: - Failures
+
+    mutating func report(_ reason: String, of bad: Version, good: Version, _ target: Target) {
+        unreported = Application.Failure(
+            instance: status.name, reason: reason, revision: min(bad.revision, target.seenRevision),
+            goodRevision: good.revision, prefixes: bad.values.changedPrefixes(since: good.values))
+    }
+
+    func allows(_ target: Target) -> Bool {
+        isInformed && failure(of: target) == nil
+            && application.lossOfTurns(since: target.version.changedAt) == nil
     }
 
     /// Whether `failure(of:)` can answer.
-    var isInformed: Bool {
+    private var isInformed: Bool {
         application.revision > 0
             && application.failure.map { $0.revision == recollection?.revision } ?? true
     }
 
-    /// Returns a failure whose values must be read.
-    mutating func update(_ new: Application) -> Application.Failure? {
-        // The cluster was rebuilt.
-        if new.revision < application.revision { (unreported, differedAt, recalled) = (nil, 0, 0) }
-        if let own = unreported, let stored = new.failure,
-            stored.revision >= min(own.revision, new.failureWritten)
-        {
-            unreported = nil
-        }
-        // The lease has expired, and the slot with it.
-        if application.instances[id] != nil, new.instances[id] == nil { granted = nil }
-        application = new
-        guard let failure = new.failure, failure.revision != recalled else { return nil }
-        recalled = failure.revision
-        return failure
-    }
-
     /// The failure that stops these values, because they have not changed since.
-    func failure(of target: Version) -> Application.Failure? {
-        guard isInformed, let failure = application.failure, differedAt < failure.revision else {
-            return nil
-        }
+    private func failure(of target: Target) -> Application.Failure? {
+        guard isInformed, let failure = application.failure, target.differedAt < failure.revision
+        else { return nil }
         // Revisions alone cannot tell: a deleted key has none, and a write may change no result.
-        let isUnchanged: Bool =
-            recollection?.failed.map { $0 == target.values || target.revision <= failure.revision }
-            ?? (target.changedAt <= failure.revision)
-        return isUnchanged ? failure : nil
+        guard target.version.revision > failure.revision else { return failure }
+        if let failed = recollection?.failed { return failed == target.values ? failure : nil }
+        let hasChanged: Bool =
+            target.version.changedAt > application.failureWritten
+            || application.isFailureOver(for: status.prefixes)
+        return hasChanged ? nil : failure
     }
 
-    func hasLostSlots(during target: Version) -> Bool {
-        application.lostTurns.values.count { $0 > target.changedAt } >= Self.lostSlotLimit
-    }
+    // MARK: - Turns
 
-    func mayClaim(for target: Version) -> Bool {
-        let others: [Application.Instance] = others
-        let isTried: Bool = others.contains {
-            $0.state == .ready && $0.revision >= target.changedAt
+    /// Brings the turn, the registration and the published status in line with the program.
+    mutating func coordinate(_ program: Program) -> [Effect] {
+        let target: Target = program.target
+        let isGranted: Bool = program.wantsTurn && hasTurn(for: target)
+        let isRegistered: Bool =
+            !isGranted && registration.isWanted && registration.confirmedAt != nil
+        status.available = program.isReady && (!program.registers || isRegistered)
+        if case .granted = turn, !isGranted { turn = .held }
+        if turn == .held, status.available, !program.isOnTrial { turn = .none }
+        if turn == .none { turn = .waiting(since: application.revision) }
+        // A holder goes first, because it may be stuck with the older change.
+        status.waitingSince = program.wantsTurn && !isGranted ? 0 : nil
+        if case .waiting(let since) = turn {
+            if program.wantsTurn { status.waitingSince = since } else { turn = .none }
         }
-        return others.count { !$0.available || $0.state == .updating } < maxUnavailable
-            && (isTried || !others.contains { $0.state == .updating })
+        let changed: [Application.Prefix] =
+            target.invalidity == nil
+            ? target.values.changedPrefixes(since: program.good.values) : status.prefixes ?? []
+        let isDown: Bool = !program.isReady || turn == .held && !status.available
+        let isClaim: Bool =
+            status.waitingSince.map { place in
+                application.mayTry(changed, changedAt: target.version.changedAt, by: id)
+                    && (isDown || application.count(before: (place, id)) < maxUnavailable)
+            } ?? false
+
+        var effects: [Effect] = []
+        let registers: Bool =
+            program.isReady && !isGranted && (registration.isWanted || !(isClaim && isDown))
+        if program.registers, registers != registration.isWanted {
+            registration = (registers, nil)
+            effects.append(.register(registers))
+        }
+        let failure: Application.Failure? = failure(of: target)
+        let isBehind: Bool = target.values != program.current.values
+        if let failure, isBehind, target.objection == nil, failure.summary != status.reason {
+            effects.append(
+                .note("a change has stopped (\(failure.summary)); the program keeps its values"))
+        }
+        status.reason = target.objection ?? failure?.summary
+        status.state =
+            if isGranted || turn == .held { .updating } else if target.objection != nil {
+                .stopped
+            } else if isBehind { failure == nil ? .waiting : .stopped } else {
+                !program.isProven ? .starting : status.available ? .ready : .unready
+            }
+        (status.revision, status.seen) = (program.current.changedAt, target.seenRevision)
+        status.probe = target.seenRevision >= application.probe ? application.probe : 0
+        return effects + publish(program, changed: changed, isClaim: isClaim)
     }
 
     /// The write that brings the store up to date, if one is needed and possible now.
-    mutating func write(
-        _ status: Application.Instance, current: Version, target: Version, wantsSlot: Bool
-    ) -> Application.Write? {
-        guard isInformed, !isWriting, application.revision != basis else { return nil }
-        let isClaim: Bool = wantsSlot && granted != target.values && mayClaim(for: target)
-        var status: Application.Instance = status
-        if isClaim { status.state = .updating }
+    private mutating func publish(_ program: Program, changed: [Application.Prefix], isClaim: Bool)
+        -> [Effect]
+    {
+        guard isInformed, case .idle(let basis) = writer, basis != application.revision else {
+            return []
+        }
+        let target: Version = program.target.version
         var write: Application.Write = Application.Write(
-            basis: application, status: status, isClaim: isClaim, failure: application.failure)
-        let lost: [String] = Array(
-            application.lostTurns.keys.filter { $0 != id }.sorted().prefix(Self.maxRemovals))
+            of: id, status, on: application, isClaim: isClaim)
+        write.updateProvenVersion(changed: changed)
         if let unreported, unreported.revision > application.failure?.revision ?? 0 {
             write.failure = unreported
-        } else if failure(of: target) == nil {
-            if hasLostSlots(during: target), target.revision > 0 {
-                write.failure = Application.Failure(
-                    instance: name,
-                    reason: "two other instances have disappeared during their turns",
-                    revision: target.revision,
-                    goodRevision: current.values == target.values ? 0 : current.revision)
-                write.removedTurns = lost
-            } else if (others + [status]).allSatisfy({ $0.state == .ready }) {
-                (write.failure, write.removedTurns) = (nil, lost)
-            }
+        } else if status.state == .waiting,
+            let loss = application.lossOfTurns(since: target.changedAt)
+        {
+            write.settle(
+                Application.Failure(
+                    instance: status.name, reason: "two instances were lost during their turns",
+                    revision: max(target.revision, loss), goodRevision: program.good.revision,
+                    prefixes: changed))
+        } else if status.reason == nil, (others + [status]).allSatisfy({ $0.state == .ready }),
+            !application.hasAbandonedChange
+        {
+            write.settle(nil)
         }
-        guard
-            isClaim || status != application.instances[id]?.status
-                || write.failure != application.failure || !write.removedTurns.isEmpty
-        else { return nil }
-        (isWriting, basis, claimed) = (true, application.revision, isClaim ? target.values : nil)
-        return write
-    }
-
-    mutating func finishWrite(_ result: WriteResult) {
-        isWriting = false
-        switch result {
-        case .committed: if let claimed { (holdsSlot, granted) = (true, claimed) }
-        case .conflict: break
-        case .unknown: basis = 0
-        }
+        guard write.isNeeded else { return [] }
+        writer = .busy(basis: application.revision, claimed: isClaim ? target.values : nil)
+        return [.write(write)]
     }
 }

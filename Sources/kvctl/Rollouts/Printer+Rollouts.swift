@@ -5,12 +5,18 @@ import KVRollouts
 import Settings
 
 extension Printer {
-    /// The rollouts, followed by each subscriber's status.
+    /// The rollouts, each subscriber's status, and the rolling changes.
     ///
-    /// - Parameter outcome: the result of a wait.
-    func rollouts(_ state: Rollouts.State, outcome: RolloutWait.Outcome? = nil) -> [UInt8] {
+    /// - Parameters:
+    ///   - causes: for the prefixes of rollouts that have failed.
+    ///   - outcome: the result of a wait.
+    func rollouts(
+        _ state: Rollouts.State, _ causes: [[UInt8]: FailedChange], _ changes: [RollingChange],
+        outcome: RolloutOutcome?
+    ) -> [UInt8] {
         if format == .json {
-            let result: [(String, JSON)] = outcome.map { [("outcome", .string($0.rawValue))] } ?? []
+            var result: [(String, JSON)] = outcome.map { [("outcome", .string($0.rawValue))] } ?? []
+            if !changes.isEmpty { result.append(("apps", .array(changes.map { $0.json() }))) }
             return jsonLine(.object(Self.json(state) + result))
         }
         var text = TextBuilder()
@@ -24,8 +30,9 @@ extension Printer {
             for failure in entry.failures {
                 text.line("  failed on \(failure.instance): \(cell(Data(failure.reason.utf8)))")
             }
+            for line in causes[entry.rollout.prefix]?.lines(self) ?? [] { text.line(line) }
         }
-        if state.entries.isEmpty { text.line("no rollout is in progress") }
+        if state.entries.isEmpty, changes.isEmpty { text.line("no rollout is in progress") }
         var lines = AlignedLines()
         for report in state.reports {
             let labels = report.subscriber.labels.sorted { $0.key < $1.key }
@@ -40,33 +47,64 @@ extension Printer {
             ])
         }
         text.raw(Array(lines.text.utf8))
+        for change in changes {
+            text.line("rolling change of --app \(cell(Data(change.name.utf8)))")
+            text.raw(change.text(self))
+        }
         return text.bytes
     }
 
-    /// One line per rollout.
-    func rolloutList(_ state: Rollouts.State) -> [UInt8] {
+    /// What the listing shows of a canary rollout or a rolling change.
+    private struct Summary {
+        let prefix: [UInt8]
+        let target, phase: String
+        let staged, selected, applied, failed: Int
+        let reason: String
+        var app: String?
+
+        init(_ entry: Rollouts.Entry, _ reports: [SubscriberStatus]) {
+            let progress: RolloutProgress = RolloutProgress(entry, reports)
+            (prefix, target, reason) = (
+                entry.rollout.prefix, "\(entry.rollout.target)", entry.rollout.reason
+            )
+            phase = entry.rollout.isDraft ? "draft" : entry.isStopped ? "stopped" : "running"
+            (staged, failed) = (entry.values.count, entry.failures.count)
+            (selected, applied) = (progress.selectedCount, progress.appliedCount)
+        }
+
+        init(_ change: RollingChange) {
+            let obstacle: String? = change.state.obstacle
+            (prefix, target, reason) = (
+                Array(change.prefixes.first ?? Data()), "100%", obstacle ?? ""
+            )
+            (phase, staged, failed) = obstacle == nil ? ("running", 0, 0) : ("stopped", 0, 1)
+            (selected, applied) = (change.state.instances.count, change.appliedCount)
+            app = change.name
+        }
+    }
+
+    /// One line per canary rollout and rolling change.
+    func rolloutList(_ state: Rollouts.State, _ changes: [RollingChange]) -> [UInt8] {
         var items: [JSON] = []
         var table: Table = Table(["PREFIX", "TARGET", "STATE", "STAGED", "SUBSCRIBERS", "REASON"])
         var lines: AlignedLines = AlignedLines()
-        for entry in state.entries {
-            let rollout: Rollout = entry.rollout
-            let progress: RolloutProgress = RolloutProgress(entry, state.reports)
-            let phase: String = rollout.isDraft ? "draft" : entry.isStopped ? "stopped" : "running"
-            items.append(
-                .object([
-                    ("prefix", .base64(rollout.prefix)), ("to", .string("\(rollout.target)")),
-                    ("state", .string(phase)), ("values", .integer(Int64(entry.values.count))),
-                    ("selected", .integer(Int64(progress.selectedCount))),
-                    ("applied", .integer(Int64(progress.appliedCount))),
-                    ("failed", .integer(Int64(entry.failures.count))),
-                    ("reason", .string(rollout.reason)),
-                ]))
+        for each in state.entries.map({ Summary($0, state.reports) }) + changes.map(Summary.init) {
+            var fields: [(String, JSON)] = [
+                ("prefix", .base64(each.prefix)), ("to", .string(each.target)),
+                ("state", .string(each.phase)), ("values", .integer(Int64(each.staged))),
+                ("selected", .integer(Int64(each.selected))),
+                ("applied", .integer(Int64(each.applied))),
+                ("failed", .integer(Int64(each.failed))), ("reason", .string(each.reason)),
+            ]
+            if let app = each.app { fields.append(("app", .string(app))) }
+            items.append(.object(fields))
+            let target: String = each.app.map { "--app \($0)" } ?? each.target
             let row: [String] = [
-                cell(Data(rollout.prefix)), cell(Data("\(rollout.target)".utf8)), phase,
-                Words.count(entry.values.count, "value"),
-                "\(progress.appliedCount) of \(progress.selectedCount) applied"
-                    + (entry.failures.isEmpty ? "" : ", \(entry.failures.count) failed"),
-                cell(Data(rollout.reason.utf8)),
+                cell(Data(each.prefix)), cell(Data(target.utf8)), each.phase,
+                each.app == nil ? Words.count(each.staged, "value") : "-",
+                "\(each.applied) of \(each.selected) applied"
+                    + (each.failed == 0 ? "" : ", \(each.failed) failed"),
+                cell(Data(each.reason.utf8)),
             ]
             table.add(row)
             lines.add(row)

@@ -28,14 +28,16 @@ struct RolloutCommand: AsyncParsableCommand {
 
     struct List: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
-            abstract: "List the rollouts in progress, one per line.")
+            abstract: "List the canary rollouts and rolling changes in progress, one per line.")
 
         @OptionGroup var globals: GlobalOptions
 
         func run() async throws {
-            let state: Rollouts.State = try await Rollouts(try globals.makeClient()).state()
-            Output.write(globals.printer.rolloutList(state))
-            if state.entries.isEmpty, globals.writeOut != .json {
+            let client: KVClient = try globals.makeClient()
+            let state: Rollouts.State = try await Rollouts(client).state()
+            let changes: [RollingChange] = try await RollingChange.all(client)
+            Output.write(globals.printer.rolloutList(state, changes))
+            if state.entries.isEmpty, changes.isEmpty, globals.writeOut != .json {
                 Output.note("kvctl: no rollout is in progress")
             }
         }
@@ -50,7 +52,8 @@ struct RolloutCommand: AsyncParsableCommand {
                 subscriber fails or the rollout is aborted, and with 4 if the time runs out.
 
                 With --app, shows the instances of kvctl run --max-unavailable instead. --wait then \
-                exits with 0 once all run the current values, and with 1 if the change has stopped.
+                exits with 0 once all run the current values, and with 1 if the change has stopped \
+                or was reverted for lack of confirmation.
                 """)
 
         @Argument(help: "The key or key prefix (default: all rollouts).")
@@ -79,18 +82,35 @@ struct RolloutCommand: AsyncParsableCommand {
             let text: String = prefix ?? ""
             guard waiting.wait else { return try await show(text, rollouts) }
             var wait: RolloutWait = try await RolloutWait(rollouts, prefix: text, waiting)
-            let outcome: RolloutWait.Outcome = try await wait.run()
+            let outcome: RolloutOutcome = try await wait.run()
             let state: Rollouts.State = wait.state.overlapping(wait.entry.rollout.prefix)
-            Output.write(globals.printer.rollouts(state, outcome: outcome))
+            await write(state, [], outcome, rollouts.client)
             try wait.check(outcome)
+        }
+
+        private func write(
+            _ state: Rollouts.State, _ changes: [RollingChange], _ outcome: RolloutOutcome?,
+            _ client: KVClient
+        ) async {
+            var causes: [[UInt8]: FailedChange] = [:]
+            for entry in state.entries where !entry.failures.isEmpty {
+                causes[entry.rollout.prefix] = await FailedChange(entry, client, globals)
+            }
+            var explained: [RollingChange] = []
+            for change in changes { explained.append(await change.explained(client, globals)) }
+            Output.write(globals.printer.rollouts(state, causes, explained, outcome: outcome))
         }
 
         private func show(_ text: String, _ rollouts: Rollouts) async throws {
             let all: Rollouts.State = try await rollouts.state()
             let prefix: [UInt8] = DirectoryPrefix(text.rawBytes).bytes
             let state: Rollouts.State = all.overlapping(prefix)
-            Output.write(globals.printer.rollouts(state))
-            guard state.entries.isEmpty, let twin = SlashHint.twin(of: prefix) else { return }
+            let changes: [RollingChange] = try await RollingChange.all(rollouts.client).filter {
+                $0.overlaps(prefix)
+            }
+            await write(state, changes, nil, rollouts.client)
+            guard state.entries.isEmpty, changes.isEmpty, let twin = SlashHint.twin(of: prefix)
+            else { return }
             guard let other = all.overlapping(twin).entries.first else {
                 return await SlashHint.note(for: prefix, rollouts.client)
             }
@@ -171,7 +191,7 @@ struct RolloutCommand: AsyncParsableCommand {
             var rollouts = Rollouts(try globals.makeClient(reason: reason))
             var wait: RolloutWait = try await RolloutWait(rollouts, prefix: prefix, waiting)
             if waiting.wait {
-                let outcome: RolloutWait.Outcome = try await wait.run()
+                let outcome: RolloutOutcome = try await wait.run()
                 try wait.check(outcome)
                 guard outcome != .promoted else {
                     throw CommandFailure("another client has already promoted this rollout")

@@ -1,44 +1,13 @@
-import ArgumentParser
 import ClientCommand
 import FoundationEssentials
 import KVClient
 import KVRollouts
 import Settings
 
-/// The flags of commands that can wait for a rollout's subscribers.
-struct WaitOptions: ParsableArguments {
-    private static let defaultTimeout: DurationArgument = DurationArgument(.seconds(600))
-
-    @Flag(help: "Wait until all selected subscribers have applied the staged values.")
-    var wait: Bool = false
-
-    @Option(
-        help: ArgumentHelp(
-            "With --wait, exit with 4 after this duration (default: 10m).", valueName: "time"))
-    private var timeout: DurationArgument?
-
-    var limit: DurationArgument { timeout ?? Self.defaultTimeout }
-
-    func validate() throws {
-        guard wait || timeout == nil else { throw ValidationError("--timeout requires --wait") }
-    }
-}
-
 /// A wait for the outcome of a rollout.
 struct RolloutWait {
-    /// The raw values appear in JSON output.
-    enum Outcome: String {
-        case applied
-        case promoted
-        case failed
-        case aborted
-        case timedOut = "timed_out"
-    }
-
-    static let pollInterval: Duration = .milliseconds(500)
-
     private let rollouts: Rollouts
-    private let limit: DurationArgument
+    private let options: WaitOptions
     /// The last read.
     private(set) var state: Rollouts.State
     /// The rollout when it was last seen.
@@ -47,33 +16,25 @@ struct RolloutWait {
 
     /// Fails if the prefix has no rollout.
     init(_ rollouts: Rollouts, prefix: String, _ options: WaitOptions) async throws {
-        (self.rollouts, limit) = (rollouts, options.limit)
+        (self.rollouts, self.options) = (rollouts, options)
         state = try await rollouts.state()
         entry = try state.find(prefix)
         progress = RolloutProgress(entry, state.reports)
     }
 
     /// Waits, and reports the progress on stderr.
-    mutating func run() async throws -> Outcome {
-        let deadline: ContinuousClock.Instant = .now + limit.duration
-        var shown: String = ""
-        while true {
-            guard entry.failures.isEmpty else { return .failed }
-            if progress.summary != shown { Output.note("kvctl: \(progress.summary)") }
-            shown = progress.summary
-            if progress.isComplete { return .applied }
-            guard .now < deadline else { return .timedOut }
-            try await Task.sleep(for: min(Self.pollInterval, deadline - .now))
-            do {
-                if let ending = try await refresh() { return ending }
-            } catch let error as KVClientError where error.isRetryable {
-                Output.printError("\(error); retrying")
-            }
+    mutating func run() async throws -> RolloutOutcome {
+        let options: WaitOptions = options
+        return try await options.poll {
+            let ending: RolloutOutcome? = try await refresh()
+            let outcome: RolloutOutcome? =
+                !entry.failures.isEmpty ? .failed : progress.isComplete ? .applied : nil
+            return (ending ?? outcome, progress.summary)
         }
     }
 
     /// Reads the rollout again. Returns its outcome if it has ended.
-    private mutating func refresh() async throws -> Outcome? {
+    private mutating func refresh() async throws -> RolloutOutcome? {
         state = try await rollouts.state()
         // The salt distinguishes a later rollout of the same prefix.
         let current: Rollouts.Entry? = state.entries.first {
@@ -90,7 +51,7 @@ struct RolloutWait {
     }
 
     /// Throws the error of an outcome, unless it is a success.
-    func check(_ outcome: Outcome) throws(CommandFailure) {
+    func check(_ outcome: RolloutOutcome) throws(CommandFailure) {
         let prefix: String = String(rawBytes: entry.rollout.prefix).shellQuoted
         switch outcome {
         case .applied, .promoted: return
@@ -98,7 +59,7 @@ struct RolloutWait {
         case .aborted: throw CommandFailure("another client aborted the rollout of \(prefix)")
         case .timedOut:
             throw CommandFailure(
-                "timed out after \(limit): \(progress.summary). The rollout continues; see kvctl "
+                "timed out after \(options.limit): \(progress.summary). The rollout continues; see kvctl "
                     + "rollout status \(prefix)", status: ExitStatus.timedOut)
         }
     }

@@ -1,5 +1,6 @@
 import ClientCommand
 import FileAccess
+import FoundationEssentials
 import KVClient
 import KVRollouts
 import Settings
@@ -26,7 +27,7 @@ struct ConfigurationSource: Sendable {
 
     private static let retryPause: Duration = .milliseconds(500)
 
-    private let client: KVClient
+    let client: KVClient
     private let prefixes: [[UInt8]]
     /// One for each prefix, with `--as`.
     let subscriptions: [Subscription]
@@ -50,6 +51,10 @@ struct ConfigurationSource: Sendable {
         {
             throw .usage("\(cachePath) is not a cache file of kvctl run; choose another name")
         }
+    }
+
+    var applicationPrefixes: [Application.Prefix] {
+        Set(prefixes).sorted { $0.lexicographicallyPrecedes($1) }.map { Data($0) }
     }
 
     // MARK: - The cluster
@@ -77,11 +82,11 @@ struct ConfigurationSource: Sendable {
     private func followSeveral(_ take: @escaping @Sendable (Update) -> Void) async {
         let (triggers, trigger) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         await withDiscardingTaskGroup { group in
-            if let probe {
+            // A subscriber hears nothing of a promotion, but the proven version must move past it.
+            let stable: [KeyRange] = subscriptions.isEmpty ? [] : prefixes.map { .prefix($0) }
+            for range in probe.map({ [KeyRange.key($0)] + stable }) ?? [] {
                 group.addTask {
-                    for await _ in client.follow(.key(probe)).retryingRejections() {
-                        trigger.yield()
-                    }
+                    for await _ in client.follow(range).retryingRejections() { trigger.yield() }
                 }
             }
             for index in prefixes.indices {
@@ -177,24 +182,36 @@ struct ConfigurationSource: Sendable {
         ("", Array(prefixes.joined(separator: [0x0a])))
     }
 
-    /// Nil if there is no cache file for these prefixes.
-    func cachedState() -> ConfigurationState? {
+    /// Precedes the keys of the values that the program last started with, if a reload has replaced
+    /// them. No prefix argument can contain it.
+    private static let startedMark: [UInt8] = [0]
+
+    /// The applied values, and those of the last start if they differ. Empty if there is no cache
+    /// file for these prefixes.
+    func cachedStates() -> [ConfigurationState] {
         guard let records = cache?.read(), let first = records.first, first == cacheHeader else {
-            return nil
+            return []
         }
-        var state = ConfigurationState(prefixes: prefixes.map(PrefixValues.init(prefix:)))
-        for (name, value) in records {
-            let key: [UInt8] = name.rawBytes
-            for index in prefixes.indices where key.starts(with: prefixes[index]) {
-                state.prefixes[index].values[key] = value
+        return [[], Self.startedMark].compactMap { mark in
+            var state = ConfigurationState(prefixes: prefixes.map(PrefixValues.init(prefix:)))
+            for (name, value) in records {
+                let key: [UInt8] = name.rawBytes
+                for index in prefixes.indices where key.starts(with: mark + prefixes[index]) {
+                    state.prefixes[index].values[Array(key[mark.count...])] = value
+                }
             }
+            return mark.isEmpty || !state.isEmpty ? state : nil
         }
-        return state
     }
 
-    func save(_ state: ConfigurationState) throws(FileError) {
-        try cache?.write(
-            [cacheHeader]
-                + state.prefixes.flatMap { $0.values.map { (String(rawBytes: $0), $1) } })
+    func save(_ state: ConfigurationState, started: ConfigurationState?) throws(FileError) {
+        var records: [(key: String, value: [UInt8])] = [cacheHeader]
+        for (mark, prefixes) in [([], state.prefixes), (Self.startedMark, started?.prefixes ?? [])]
+        {
+            for (key, value) in prefixes.flatMap(\.values) {
+                records.append((String(rawBytes: mark + key), value))
+            }
+        }
+        try cache?.write(records)
     }
 }

@@ -6,7 +6,7 @@ struct OutcomeRecorder {
     enum Outcome: Sendable {
         case applied(revision: Int64)
         case failed(String, revision: Int64)
-        case cache(ConfigurationState)
+        case cache(ConfigurationState, started: ConfigurationState?)
     }
 
     /// Only the latest outcomes matter once the cluster is reachable again.
@@ -39,9 +39,9 @@ struct OutcomeRecorder {
 
     private static func record(_ outcome: Outcome, _ source: ConfigurationSource) async {
         switch outcome {
-        case .cache(let state):
+        case .cache(let state, let started):
             do throws(FileError) {
-                try source.save(state)
+                try source.save(state, started: started)
             } catch {
                 Output.printError("cannot update the cache file: \(error)")
             }

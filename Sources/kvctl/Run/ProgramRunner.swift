@@ -5,14 +5,7 @@ import Settings
 
 /// Executes the effects of `ProgramState`, and turns their results into its events.
 struct ProgramRunner {
-    /// A state, and what the program sees of it.
-    struct Values: Equatable, Sendable {
-        let state: ConfigurationState
-        let content: Delivery.Content
-
-        static func == (left: Values, right: Values) -> Bool { left.content == right.content }
-    }
-
+    typealias Values = ProgramDelivery.Values
     typealias State = ProgramState<Values>
 
     /// Work in the background. A new task cancels the previous one of its kind.
@@ -20,8 +13,7 @@ struct ProgramRunner {
 
     private static let checkInterval: Duration = .seconds(1)
     private static let startupCheckInterval: Duration = .milliseconds(200)
-    /// A program that is not ready after this long may have the wrong check.
-    private static let startupPatience: Duration = .seconds(10)
+    private static let maxOutdatedNames: Int = 5
 
     private let options: RunCommand
     private let client: KVClient
@@ -31,16 +23,13 @@ struct ProgramRunner {
     private let application: ApplicationSession?
     private let recorder: OutcomeRecorder
     private let events: ProgramEvents
-    private var delivery: Delivery
+    private var delivery: ProgramDelivery
     private var jobs: [Job: Task<Void, Never>] = [:]
     /// The events to handle before the next one from the stream.
     private var answers: [State.Event] = []
-    private var exit: Task<Void, Never>?
-    private var delivered: Delivery.Content?
-    /// The variables that the running program was started with.
-    private var exported: [String: String] = [:]
+    /// The last start.
+    private var process: (values: Values, exit: Task<Int32, Never>)?
     private var deliveries: Int = 0
-    private var unreported: Application.Failure?
 
     init(
         _ options: RunCommand, _ client: KVClient, _ source: ConfigurationSource,
@@ -56,29 +45,31 @@ struct ProgramRunner {
         }
         events = ProgramEvents(debounce: options.debounce?.duration)
         recorder = OutcomeRecorder(source)
-        delivery = Delivery(options.delivery, setsEnvironment: !options.noVariables)
+        delivery = ProgramDelivery(options)
     }
 
     /// Runs until the program exits, and returns its exit code.
     mutating func run() async throws -> Int32 {
         begin(.values) { [events, source] in await events.follow(source) }
         let result: Result<Int32, any Error>
+        var last: State?
         do {
-            let first: State.Version = try await firstVersion()
+            var state: State = try await initialState()
+            defer { last = state }
             if options.once { jobs[.values]?.cancel() }
-            let rolling: RollingState<Values>? = try await join(isOnline: first.revision > 0)
-            result = .success(
-                try await drive(State(options.policy, first: first, rolling: rolling)))
+            result = .success(try await drive(&state))
         } catch {
             result = .failure(error)
         }
         for (job, task) in jobs where job != .write { task.cancel() }
         await registration?.end()
         await jobs[.write]?.value
-        await Task { [application, unreported] in await application?.end(reporting: unreported) }
-            .value
+        let (failure, losesTurn) = (last?.rolling?.unreported, last?.losesTurn == true)
+        await Task { [application] in
+            await application?.end(reporting: failure, losesTurn: losesTurn)
+        }.value
         await supervisor.finish()
-        delivery.directory?.removeReplacedVersions()
+        delivery.finish()
         await recorder.finish()
         return try result.get()
     }
@@ -89,24 +80,22 @@ struct ProgramRunner {
 
     // MARK: - Startup
 
-    private mutating func firstVersion() async throws -> State.Version {
+    private var startup: ProgramStartup {
+        ProgramStartup(options: options, source: source, delivery: delivery)
+    }
+
+    private mutating func initialState() async throws -> State {
         for await event in events.stream {
             switch event {
             case .changed:
-                guard let state = events.takeState() else { continue }
-                await source.noteEmptyPrefixes(of: state)
-                do throws(CommandFailure) {
-                    return try version(of: state)
-                } catch {
-                    guard !options.once, let cached = cachedVersion(error.text) else {
-                        recorder.record(.failed(error.text, revision: state.revision))
-                        throw error
-                    }
-                    answers = [.invalid(error.text, revision: state.revision)]
-                    return cached
-                }
+                if let state = events.takeState() { return try await initialState(given: state) }
             case .interrupted(let error):
-                if let cached = cachedVersion("\(error)") { return cached }
+                let cached: [State.Version] = startup.versions(after: "\(error)")
+                guard cached.isEmpty else {
+                    return State(
+                        options.policy, versions: cached, newest: nil,
+                        rolling: try await join(isOnline: false))
+                }
                 if options.once { throw error }
                 Output.printError("\(error); the program starts when the cluster is reachable")
             case .rejected(let error): throw error
@@ -116,30 +105,25 @@ struct ProgramRunner {
         throw CancellationError()
     }
 
-    private mutating func cachedVersion(_ cause: String) -> State.Version? {
-        guard let path = source.cache?.path, let state = source.cachedState(),
-            let version = try? version(of: state)
-        else { return nil }
-        Output.printError("\(cause); starting with the values in \(path)")
-        return version
-    }
-
-    private mutating func version(of state: ConfigurationState) throws(CommandFailure)
-        -> State.Version
-    {
-        guard options.allowEmpty || !state.isEmpty else {
-            throw Delivery.noKeys(under: state.prefixes)
+    private mutating func initialState(given state: ConfigurationState) async throws -> State {
+        await source.noteEmptyPrefixes(of: state)
+        try await application?.checkPermissions()
+        var newest: State.Version?
+        var invalidity: CommandFailure?
+        do throws(CommandFailure) {
+            newest = try delivery.version(of: state)
+        } catch {
+            (invalidity, answers) = (error, [.invalid(error.text, revision: state.revision)])
         }
-        return State.Version(
-            values: Values(state: state, content: try delivery.render(state.prefixes)),
-            revision: state.revision,
-            changedAt: state.modified > 0 ? state.modified : state.revision)
-    }
-
-    /// The states that are present and valid.
-    private func versions(of states: ConfigurationState?...) -> [State.Version] {
-        var copy: ProgramRunner = self
-        return states.compactMap { $0.flatMap { try? copy.version(of: $0) } }
+        let versions: [State.Version] = await startup.versions(
+            given: state, newest: newest.map { [$0] } ?? [])
+        if let invalidity, versions.isEmpty {
+            recorder.record(.failed(invalidity.text, revision: state.revision))
+            throw invalidity
+        }
+        return State(
+            options.policy, versions: versions, newest: newest,
+            rolling: try await join(isOnline: true))
     }
 
     /// An outage must not prevent the start, but a missing permission does.
@@ -155,27 +139,26 @@ struct ProgramRunner {
             await registration?.setRegistered(true)
             return nil
         }
-        if isOnline { try await application.checkPermissions() }
         await supervisor.beforeTermination { [events, registration, time = options.policy.drain] in
             // The other instances learn that this one is no longer available.
             events.send(.other(.tick))
             await registration?.drain(for: time)
         }
         begin(.application) { [client, events] in
-            await keys.follow(client) { events.send(.other(.application($0))) }
+            await keys.follow(client) { events.send(.other(.rolling(.application($0)))) }
         }
         var host: [CChar] = Array(repeating: 0, count: 256)
         gethostname(&host, host.count - 1)
         let name: String =
             source.subscriptions.first?.identity.name ?? "\(String(rawCString: host)):\(getpid())"
-        return RollingState(id: application.id, name: name, maxUnavailable: limit)
+        return RollingState(
+            id: application.id, name: name, prefixes: source.applicationPrefixes,
+            maxUnavailable: limit)
     }
 
     // MARK: - Events
 
-    private mutating func drive(_ initial: State) async throws -> Int32 {
-        var state: State = initial
-        defer { unreported = state.rolling?.unreported }
+    private mutating func drive(_ state: inout State) async throws -> Int32 {
         let start: ContinuousClock.Instant = .now
         events.send(.other(.tick))
         for await input in events.stream {
@@ -204,14 +187,14 @@ struct ProgramRunner {
         case .changed:
             guard !options.once, let state = events.takeState() else { return nil }
             do throws(CommandFailure) {
-                return .values(try version(of: state))
+                return .values(try delivery.version(of: state))
             } catch {
                 return .invalid(error.text, revision: state.revision)
             }
         case .interrupted(let error), .rejected(let error):
             Output.printError(
                 "\(error); the program keeps its values\(error.isRetryable ? "" : ", retrying")")
-            return .unreachable
+            return nil
         case .exited(let status):
             return .exited(status, isCausedByUser: await supervisor.isCausedBySignal(status))
         case .checked(let passed, let delivery):
@@ -226,41 +209,41 @@ struct ProgramRunner {
     private mutating func execute(_ effect: State.Effect) async throws -> Int32? {
         let send: @Sendable (State.Event) -> Void = { [events] in events.send(.other($0)) }
         switch effect {
-        case .start(let values): try await deliver(values.content, signal: nil)
-        case .reload(let values): try await deliver(values.content, signal: options.signal?.number)
+        case .validate, .start, .reload:
+            var failure: CommandFailure?
+            do { try await deliver(effect) } catch let error as CommandFailure { failure = error }
+            answers.insert(.done(failure), at: 0)
+            if let signal = await supervisor.endSignal {
+                answers.insert(.terminating(signal: signal), at: 0)
+            }
         case .stop:
+            guard let exit = process?.exit else { preconditionFailure("nothing has started") }
             jobs[.check]?.cancel()
             await supervisor.stop()
-            begin(.stop) { [exit, supervisor] in
-                await exit?.value
+            begin(.stop) { [supervisor] in
+                let status: Int32 = await exit.value
                 await supervisor.finish()
-                send(.treeGone)
+                send(.treeGone(exitStatus: status))
             }
         case .hurry: await supervisor.stop(within: ProgramPolicy.stuckGrace)
         case .register(let isRegistered):
-            await registration?.setRegistered(isRegistered) { send(.registered($0)) }
-        case .findFallbacks:
-            let stable: ConfigurationState? =
-                source.subscriptions.isEmpty ? nil : try? await source.read(withStagedValues: false)
-            answers.insert(.fallbacks(versions(of: source.cachedState(), stable)), at: 0)
+            await registration?.setRegistered(isRegistered) { send(.rolling(.registered($0))) }
         case .recall(let failure):
-            begin(.recall) { [self] in
-                let failed: Values? = versions(of: await source.pastState(at: failure.revision))
-                    .first?.values
-                let good: [State.Version] =
-                    versions(of: await source.pastState(at: failure.goodRevision))
-                    + versions(of: source.cachedState()).filter { $0.values != failed }
+            begin(.recall) { [source, delivery] in
+                let failed: Values? = await source.pastState(at: failure.revision).flatMap(
+                    delivery.validVersion)?.values
                 guard !Task.isCancelled else { return }
-                send(.recalled(.init(revision: failure.revision, failed: failed, good: good)))
+                send(.rolling(.recalled(failed, revision: failure.revision)))
             }
         case .write(let write):
             begin(.write) { [application] in
-                let isCommitted: Bool? = await application?.commit(write)
-                send(.written(isCommitted.map { $0 ? .committed : .conflict } ?? .unknown))
+                send(.rolling(.written(isCommitted: await application?.commit(write))))
             }
         case .applied(let revision): recorder.record(.applied(revision: revision))
         case .failed(let reason, let revision): recorder.record(.failed(reason, revision: revision))
-        case .cache(let values): recorder.record(.cache(values.state))
+        case .cache(let values):
+            let started: Values? = process?.values == values ? nil : process?.values
+            recorder.record(.cache(values.state, started: started?.state))
         case .note(let text): Output.printError(text)
         case .exit(let result):
             guard result.text.isEmpty else { throw result }
@@ -269,40 +252,46 @@ struct ProgramRunner {
         return nil
     }
 
-    /// Writes the files, and then signals or starts the program.
-    private mutating func deliver(_ content: Delivery.Content, signal: Int32?) async throws {
-        var variables: [String: String] = content.variables
-        if let identity = options.delivery.subscriber {
-            variables[SubscriberOption.variable] = identity
-        }
-        do {
-            try write(content)
-            if let signal {
-                if await supervisor.isIgnored(signal) { answers.insert(.signalIgnored, at: 0) }
-                await supervisor.notify(signal)
-                noteOutdatedVariables(variables)
-            } else {
-                let status: Task<Int32, Never> = try await supervisor.start {
-                    [options, variables] () throws(CommandFailure) in
-                    try ChildProcess.startGuarded(
-                        options.command, environment: variables, grace: options.grace.duration,
-                        stopSignal: options.stopSignal?.number ?? SIGTERM)
+    /// Executes an effect that `done` answers.
+    private mutating func deliver(_ effect: State.Effect) async throws {
+        switch (effect, options.signal?.number) {
+        case (.validate(let values), _): try await delivery.validate(values)
+        case (.start(let values, let validates), _):
+            if validates {
+                do { try await delivery.validate(values) } catch {
+                    try Task.checkCancellation()
+                    throw error
                 }
-                exported = variables
-                exit = Task { [events] in events.send(.exited(await status.value)) }
             }
-        } catch let error as CommandFailure {
-            // The files that could be replaced get their previous content back.
-            if let delivered { try? write(delivered) }
-            return answers.insert(.delivered(error), at: 0)
+            try delivery.publish(values)
+            let status: Task<Int32, Never> = try await supervisor.start {
+                [options, variables = delivery.variables(values)] () throws(CommandFailure) in
+                try ChildProcess.startGuarded(
+                    options.command, environment: variables, grace: options.grace.duration,
+                    stopSignal: options.stopSignal?.number ?? SIGTERM)
+            }
+            let exit: Task<Int32, Never> = Task { [events] in
+                events.send(.exited(await status.value))
+                return await status.value
+            }
+            process = (values, exit)
+            observe(values, isReady: false)
+        case (.reload(let values), let signal?):
+            try delivery.publish(values)
+            if await supervisor.isIgnored(signal) { answers.insert(.signalIgnored, at: 0) }
+            await supervisor.notify(signal)
+            observe(values, isReady: true)
+        default: preconditionFailure("not a delivery")
         }
-        (delivered, deliveries) = (content, deliveries + 1)
-        answers.insert(.delivered(nil), at: 0)
-        if options.rolling.hasCheck { beginChecks(variables, isReady: signal != nil) }
     }
 
-    private func noteOutdatedVariables(_ current: [String: String]) {
-        let names: [String] = exported.filter { current[$0.key] != $0.value }.keys.sorted()
+    private mutating func observe(_ values: Values, isReady: Bool) {
+        let variables: [String: String] = delivery.variables(values)
+        deliveries += 1
+        if options.rolling.hasCheck { beginChecks(variables, isReady: isReady) }
+        let exported: [String: String] = delivery.variables(process?.values ?? values)
+        let names: [String] = exported.filter { variables[$0.key] != $0.value }.keys.sorted()
+        answers.append(.rolling(.outdatedVariables(Array(names.prefix(Self.maxOutdatedNames)))))
         guard let first = names.first else { return }
         Output.printError(
             "warning: the program's environment keeps the old value of \(first.shellQuoted)"
@@ -310,14 +299,9 @@ struct ProgramRunner {
                 + " until it restarts; if it reads files, add --no-variables")
     }
 
-    private mutating func write(_ content: Delivery.Content) throws(CommandFailure) {
-        try delivery.writeDirectory(content)
-        try delivery.writeFiles(content)
-    }
-
     private mutating func beginChecks(_ variables: [String: String], isReady: Bool) {
         begin(.check) { [options, events, deliveries] in
-            let patience: ContinuousClock.Instant = .now + Self.startupPatience
+            let patience: ContinuousClock.Instant = .now + ProgramPolicy.startupPatience
             var (isStarting, isReported): (Bool, Bool) = (!isReady, false)
             while (try? await Task.sleep(
                 for: isStarting ? Self.startupCheckInterval : Self.checkInterval)) != nil

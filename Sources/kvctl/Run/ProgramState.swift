@@ -1,70 +1,36 @@
 import ClientCommand
 
-/// Values for a program, and where they stand in the store's history.
-struct ProgramVersion<Values: Equatable & Sendable>: Sendable {
-    let values: Values
-    /// The last revision that is known to have them; 0 for the cache file.
-    let revision: Int64
-    /// The revision at which they last changed.
-    var changedAt: Int64
-}
-
-/// The options of `kvctl run` that affect its decisions.
-struct ProgramPolicy: Sendable {
-    /// Without a minimum uptime, values are cached after this time.
-    static let cacheUptime: Duration = .seconds(2)
-    /// The grace period of a program that is stuck with a change, once newer values have arrived.
-    static let stuckGrace: Duration = .seconds(2)
-    /// A ready program becomes unready after this many failed checks in a row.
-    static let failedCheckLimit: Int = 3
-
-    var name: String
-    var reloadSignal: Int32?
-    var minimumUptime: Duration = .zero
-    var hasCheck: Bool = false
-    /// Whether the registration follows the program's readiness.
-    var registers: Bool = false
-    var drain: Duration = .zero
-    var readyTimeout: Duration = .zero
-}
-
 /// Decides how `kvctl run` keeps a program running with the latest values that work. It is pure:
 /// `ProgramRunner` supplies the events and the time, and executes the effects.
-struct ProgramState<Values: Equatable & Sendable> {
+struct ProgramState<Values: ProgramValues> {
     typealias Version = ProgramVersion<Values>
 
     enum Event: Sendable {
         /// `changedAt` is the revision of the newest key.
         case values(Version)
         case invalid(String, revision: Int64)
-        case unreachable
-        /// Answers `start` and `reload`, before any other event.
-        case delivered(CommandFailure?)
-        /// Answers `findFallbacks`, before any other event.
-        case fallbacks([Version])
+        /// Answers `validate`, `start` and `reload`, before any other event.
+        case done(CommandFailure?)
         case exited(Int32, isCausedByUser: Bool)
-        /// Follows `delivered` if the reload signal cannot reach the program.
+        /// Follows `done` if the reload signal cannot reach the program.
         case signalIgnored
-        case treeGone
+        case treeGone(exitStatus: Int32)
         case checked(passed: Bool)
-        case registered(Bool)
         /// A signal has asked the program to exit.
         case terminating(signal: Int32)
         case tick
-        case application(Application)
-        case recalled(RollingState<Values>.Recollection)
-        case written(RollingState<Values>.WriteResult)
+        case rolling(RollingState<Values>.Event)
     }
 
     enum Effect {
-        case start(Values)
+        case validate(Values)
+        case start(Values, validates: Bool)
         case reload(Values)
         /// `treeGone` follows.
         case stop
         /// Shortens the grace period of a stop to `stuckGrace`.
         case hurry
         case register(Bool)
-        case findFallbacks
         case recall(Application.Failure)
         case write(Application.Write)
         case applied(revision: Int64)
@@ -75,384 +41,312 @@ struct ProgramState<Values: Equatable & Sendable> {
     }
 
     private enum Phase {
-        case idle
-        case delivering(Version, isReload: Bool)
-        case running
-        case searching(reason: String, exitStatus: Int32?)
-        case stopping(isStuck: Bool)
+        case idle, launching
+        case running(Run)
+        case validating(Run)
+        case reloading(Run)
+        case stopping(stuckWith: Values?)
         case ended
     }
 
-    /// How the program came to its values.
-    private enum Origin { case start, change, settledChange, fallback }
+    /// A program since its last start or reload.
+    private struct Run {
+        /// Nil once it has been ready, or its time is up.
+        var startingSince: Duration?
+        var readySince: Duration?
+        var failedChecks: Int = 0
+        var wasReloaded: Bool = false
+        var isCached: Bool = false
+    }
+
+    /// How the program came to its values. With the last two, it has run for the minimum uptime.
+    private enum Standing { case first, fallback, change, spreading, settled }
 
     private let policy: ProgramPolicy
     private(set) var rolling: RollingState<Values>?
     /// When to send `tick`.
     private(set) var wakeAt: Duration?
+    /// Whether the program has a change and is not ready with it, so that leaving loses the turn.
+    private(set) var losesTurn: Bool = false
     private var now: Duration = .zero
     private var effects: [Effect] = []
 
     private var phase: Phase = .idle
-    /// The values that the program has, or starts with unless there are newer ones.
+    /// The values that the program has, or starts with unless it may take newer ones.
     private var current: Version
-    private var origin: Origin = .start
-    /// The newest valid values.
-    private var target: Version
-    /// The last version before `current` that ran for the minimum uptime, or else the first one.
-    private var previous: Version?
-    /// Why `target` is not tried again. An obstacle to its delivery may be gone by the next write.
-    private var rejection: (reason: String, isTransient: Bool)?
-    /// Why the newest values are invalid.
-    private var invalidity: String?
-    private var seenRevision: Int64
+    private var standing: Standing = .first
+    /// What to try if `current` fails, in order.
+    private var fallbacks: [Version]
+    private var target: ProgramTarget<Values>
     private var endSignal: Int32?
-    private var lastStatus: Int32 = ExitStatus.failure
-    /// Whether the first start waits to learn of a stopped change.
-    private var awaitsApplication: Bool
-
-    private var readySince: Duration?
-    private var readyDeadline: Duration?
-    private var failedChecks: Int = 0
-    /// Whether the program has run for the minimum uptime with its values.
-    private var isProven: Bool = false
-    private var isCached: Bool = false
-    private var wasSignalled: Bool = false
     private var hasAdvisedExec: Bool = false
-    private var notedFailure: Application.Failure?
-    private var wantsRegistration: Bool = false
-    /// When the store confirmed `wantsRegistration`.
-    private var confirmedAt: Duration? = .zero
 
-    init(_ policy: ProgramPolicy, first: Version, rolling: RollingState<Values>?) {
+    /// - Parameter versions: the values to start with, and their fallbacks.
+    init(
+        _ policy: ProgramPolicy, versions: [Version], newest: Version?,
+        rolling: RollingState<Values>?
+    ) {
         (self.policy, self.rolling) = (policy, rolling)
-        (current, target, seenRevision) = (first, first, first.revision)
-        awaitsApplication = rolling != nil && first.revision > 0
+        (current, fallbacks) = (versions[0], Array(versions.dropFirst()))
+        target = ProgramTarget(newest ?? current, after: current)
+        if !isBehind { current = target.version }
     }
 
     mutating func step(_ event: Event, at time: Duration) -> [Effect] {
         (now, effects, wakeAt) = (time, [], nil)
         handle(event)
         switch phase {
-        case .idle: startNext()
-        case .running: supervise()
-        case .stopping, .delivering, .searching, .ended: break
-        }
-        if case .stopping(isStuck: true) = phase, isChangeDue {
-            effects.append(.hurry)
-            phase = .stopping(isStuck: false)
+        case .idle: launch()
+        case .running(let run): supervise(run)
+        case .stopping(let stuck?) where stuck != target.values:
+            enter(.stopping(stuckWith: nil), .hurry)
+        default: break
         }
         coordinate()
+        precondition(!isChange || !fallbacks.isEmpty, "a change must have a way back")
         return effects
     }
+
+    private mutating func enter(_ next: Phase, _ effect: Effect) {
+        phase = next
+        effects.append(effect)
+    }
+
+    private mutating func note(_ text: String) { effects.append(.note(text)) }
+
+    private var isBehind: Bool { current.values != target.values }
+    private var isChange: Bool { standing == .change || standing == .spreading }
+    private var isProven: Bool { standing == .spreading || standing == .settled }
+    private var isOnProbation: Bool { endSignal == nil && standing != .settled }
 
     // MARK: - Events
 
     private mutating func handle(_ event: Event) {
-        switch event {
-        case .values(let version): receive(version)
-        case .invalid(let reason, let revision):
-            if reason != invalidity, seenRevision > 0 {
-                effects.append(.note("\(reason); the program keeps its previous values"))
+        switch (event, phase) {
+        case (.terminating(let signal), _): endSignal = signal
+        case (.done(nil), .launching):
+            phase = .running(
+                policy.checksReadiness ? Run(startingSince: now) : Run(readySince: now))
+        case (.done(let error?), .launching): fail(error.text, orExit: error)
+        case (.done(nil), .validating(let run)): (phase, target.isValidated) = (.running(run), true)
+        case (.done(nil), .reloading):
+            adoptTarget()
+            phase = .running(Run(readySince: now, wasReloaded: true))
+        case (.done(let error?), .validating(let run)), (.done(let error?), .reloading(let run)):
+            phase = .running(run)
+            // The signal may have ended the check.
+            guard endSignal == nil else { return }
+            reject(target.version, error.text, good: current, isTransient: rolling == nil)
+            note("\(error.text); the program keeps its previous values")
+        case (.treeGone(let status), .stopping):
+            phase = .idle
+            if endSignal != nil { enter(.ended, .exit(CommandFailure("", status: status))) }
+        case (.done, _), (.treeGone, _), (_, .launching), (_, .validating), (_, .reloading):
+            preconditionFailure("an effect and its answer are out of order")
+        case (.values(let version), _): receive(version)
+        case (.invalid(let reason, let revision), _):
+            if reason != target.invalidity?.reason {
+                note("\(reason); the program keeps its previous values")
             }
-            (invalidity, seenRevision) = (reason, revision)
+            target.invalidity = (reason, revision)
             effects.append(.failed(reason, revision: revision))
-        case .unreachable: awaitsApplication = false
-        case .delivered(let error): finishDelivery(error)
-        case .fallbacks(let versions): fallBack(toOneOf: versions)
-        case .exited(let status, let isCausedByUser):
-            lastStatus = status
-            if case .running = phase { handleExit(status, isCausedByUser: isCausedByUser) }
-        case .signalIgnored:
-            if case .running = phase { restartAfterReload("is ignored under nohup by") }
-        case .treeGone: phase = .idle
-        case .checked(let passed): if case .running = phase { handleCheck(passed) }
-        case .registered(let isRegistered):
-            confirmedAt = isRegistered == wantsRegistration ? now : nil
-        case .terminating(let signal): endSignal = signal
-        case .tick: break
-        case .application(let application):
-            if application.retry != rolling?.application.retry { rejection = nil }
-            if let failure = rolling?.update(application) { effects.append(.recall(failure)) }
-        case .recalled(let recollection): rolling?.recollection = recollection
-        case .written(let result): rolling?.finishWrite(result)
+        case (.exited(let status, let isCausedByUser), .running(let run)):
+            handleExit(of: run, status, isCausedByUser: isCausedByUser)
+        case (.signalIgnored, .running): restartAfterReload("is ignored under nohup by")
+        case (.checked(let passed), .running(let run)): handleCheck(of: run, passed)
+        case (.rolling(let event), _):
+            let retry: Int64? = rolling?.application.retry
+            effects += rolling?.handle(event, at: now) ?? []
+            if retry != rolling?.application.retry { target.rejection = nil }
+        case (.exited, _), (.signalIgnored, _), (.checked, _), (.tick, _): break
         }
     }
 
     private mutating func receive(_ new: Version) {
-        var version: Version = new
-        let isSameHistory: Bool = target.revision > 0 && target.revision <= new.revision
-        if new.values != target.values {
-            // No key shows the revision of a deletion, or of a step of a rollout.
-            if isSameHistory, new.changedAt <= target.revision { version.changedAt = new.revision }
-            rolling?.differedAt = isSameHistory ? target.revision : 0
-            rejection = nil
-            if let endSignal {
-                effects.append(
-                    .note(
-                        "ignoring a change, because signal \(endSignal) has asked \(policy.name) to exit"
-                    ))
-            }
-        } else if isSameHistory {
-            version.changedAt = target.changedAt
+        if let endSignal, new.values != target.values {
+            note("ignoring a change, because signal \(endSignal) has asked \(policy.name) to exit")
         }
-        if rejection?.isTransient == true { rejection = nil }
-        (target, invalidity, seenRevision) = (version, nil, new.revision)
-        if let rejection { effects.append(.failed(rejection.reason, revision: new.revision)) }
-        guard version.values == current.values else { return }
-        (current, isCached) = (version, false)
+        target.update(new)
+        if let reason = target.objection { effects.append(.failed(reason, revision: new.revision)) }
+        guard !isBehind else { return }
+        current = target.version
         if isProven { effects.append(.applied(revision: new.revision)) }
+        guard case .running(var run) = phase else { return }
+        run.isCached = false
+        phase = .running(run)
     }
 
-    private mutating func finishDelivery(_ error: CommandFailure?) {
-        guard case .delivering(let version, let isReload) = phase else { return }
-        let isChange: Bool = version.values != current.values
-        rolling?.granted = nil
-        if let error {
-            reject(version, error.text, good: isChange ? current : nil, isTransient: rolling == nil)
-            guard isChange else { return end(error) }
-            effects.append(.note("\(error.text); the program keeps its previous values"))
-            phase = isReload ? .running : .idle
-            return
-        }
-        if isChange {
-            if isProven || previous == nil { previous = current }
-            (current, origin, isProven) = (version, .change, false)
-        }
-        (phase, wasSignalled, failedChecks, isCached) = (.running, isReload, 0, false)
-        readySince = isReload || !policy.hasCheck ? now : nil
-        readyDeadline = readySince == nil && !isProven ? now + policy.readyTimeout : nil
+    private mutating func handleCheck(of earlier: Run, _ passed: Bool) {
+        var run: Run = earlier
+        run.failedChecks = passed ? 0 : run.failedChecks + 1
+        if passed { (run.startingSince, run.readySince) = (nil, run.readySince ?? now) }
+        let isLost: Bool =
+            run.failedChecks >= ProgramPolicy.failedCheckLimit && run.readySince.take() != nil
+        phase = .running(run)
+        if passed || endSignal == nil { losesTurn = !passed && standing == .change }
+        // Only a check that ends after the minimum uptime shows that the program has not hung.
+        if passed, hasPassed(policy.minimumUptime, since: run.readySince) { prove() }
+        guard isLost else { return }
+        let reason: String = "\(policy.name) fails its readiness check"
+        if isOnProbation { fail(reason) } else { note(reason) }
     }
 
-    private mutating func handleCheck(_ passed: Bool) {
-        failedChecks = passed ? 0 : failedChecks + 1
-        if passed {
-            (readySince, readyDeadline) = (readySince ?? now, nil)
-            // Only a check that ends after the minimum uptime shows that the program has not hung.
-            if hasRun(for: policy.minimumUptime) { prove() }
-        } else if failedChecks >= ProgramPolicy.failedCheckLimit, readySince.take() != nil {
-            let reason: String = "\(policy.name) fails its readiness check"
-            if isOnProbation { fail(reason) } else { effects.append(.note(reason)) }
-        }
-    }
-
-    private mutating func handleExit(_ status: Int32, isCausedByUser: Bool) {
-        if !isCausedByUser, wasSignalled, policy.reloadSignal == status - 128 {
+    private mutating func handleExit(of run: Run, _ status: Int32, isCausedByUser: Bool) {
+        if !isCausedByUser, run.wasReloaded, policy.reloadSignal == status - 128 {
             return restartAfterReload("has terminated")
         }
-        // A program that ends successfully after its first start has done its work.
-        let isDone: Bool = !isCausedByUser && status == ExitStatus.success && origin == .start
-        if isDone { prove() }
-        if isDone || isCausedByUser && isProven { cache() }
-        if isCausedByUser || status == ExitStatus.success && !isOnProbation {
-            return end(CommandFailure("", status: status))
+        let result: CommandFailure = CommandFailure("", status: status)
+        // A program that ends successfully has done its work, unless a change has made it end.
+        guard isCausedByUser || status == ExitStatus.success && !isChange else {
+            let verb: String = status == ExitStatus.success ? "ended" : "failed"
+            return fail("\(policy.name) \(verb) with exit code \(status)", orExit: result)
         }
-        let verb: String = status == ExitStatus.success ? "ended" : "failed"
-        fail("\(policy.name) \(verb) with exit code \(status)", exitStatus: status)
+        if !isCausedByUser { prove() }
+        if isProven, !run.isCached { effects.append(.cache(current.values)) }
+        enter(.ended, .exit(result))
     }
 
     private mutating func restartAfterReload(_ outcome: String) {
         let advice: String =
             hasAdvisedExec ? "" : ". If it is a script, it must start the server with exec"
-        effects.append(
-            .note("the reload signal \(outcome) \(policy.name); starting it again\(advice)"))
+        note("the reload signal \(outcome) \(policy.name); starting it again\(advice)")
         hasAdvisedExec = true
         stop()
     }
 
     // MARK: - Failures
 
-    private var isOnProbation: Bool { endSignal == nil && (!isProven || origin == .change) }
-
-    private mutating func fail(_ reason: String, exitStatus: Int32? = nil) {
-        reject(current, reason, good: origin == .change ? previous : nil)
-        (phase, readySince, readyDeadline) = (
-            .searching(reason: reason, exitStatus: exitStatus), nil, nil
-        )
-        guard isOnProbation else { return fallBack(toOneOf: []) }
-        guard let previous, previous.values != current.values else {
-            return effects.append(.findFallbacks)
+    /// - Parameter result: ends kvctl if nothing is left to try; nil if the program still runs.
+    private mutating func fail(_ reason: String, orExit result: CommandFailure? = nil) {
+        if isChange || !isBehind {
+            let isTransient: Bool = if case .launching = phase { rolling == nil } else { false }
+            reject(current, reason, good: isChange ? fallbacks[0] : nil, isTransient: isTransient)
         }
-        fallBack(toOneOf: [previous])
+        let others: [Version] = fallbacks.filter { $0.values != current.values }
+        if isOnProbation, standing == .first, isBehind, target.objection == nil {
+            // New code or a rotated secret may need them.
+            note("\(reason); trying the newest values")
+            stop()
+            (current, fallbacks) = (target.version, others)
+        } else if isOnProbation, !others.isEmpty {
+            note("\(reason); restarting it with the previous values")
+            stop()
+            fallbacks = others
+            fallBack()
+        } else if let result {
+            enter(.ended, .exit(result))
+        } else {
+            enter(.running(Run()), .note("\(reason), and there are no previous values"))
+        }
     }
 
     /// - Parameter good: nil unless a change is to blame, which then stops for all instances.
     private mutating func reject(
-        _ version: Version, _ reason: String, good: Version?, isTransient: Bool = false
+        _ version: Version, _ reason: String, good: Version?, isTransient: Bool
     ) {
         effects.append(.failed(reason, revision: version.revision))
-        if version.values == target.values { rejection = (reason, isTransient) }
-        guard let good, let name = rolling?.name else { return }
-        rolling?.unreported = Application.Failure(
-            instance: name, reason: reason, revision: min(version.revision, seenRevision),
-            goodRevision: good.revision)
+        if version.values == target.values { target.rejection = (reason, isTransient) }
+        if let good { rolling?.report(reason, of: version, good: good, target) }
     }
 
-    private mutating func fallBack(toOneOf versions: [Version]) {
-        guard case .searching(let reason, let exitStatus) = phase else { return }
-        guard let fallback = versions.first(where: { $0.values != current.values }) else {
-            if let exitStatus { return end(CommandFailure("", status: exitStatus)) }
-            phase = .running
-            return effects.append(.note("\(reason), and there are no previous values"))
-        }
-        effects.append(.note("\(reason); restarting it with the previous values"))
-        stop()
-        // A failure with these values ends kvctl, and their success needs no new report.
-        (current, origin, isProven) = (fallback, .fallback, true)
-        if fallback.values == target.values, rejection == nil {
-            current = target
-            effects.append(.applied(revision: target.revision))
-        }
-    }
-
-    private mutating func end(_ result: CommandFailure) {
-        phase = .ended
-        effects.append(.exit(result))
+    private mutating func fallBack() {
+        (current, standing, losesTurn) = (fallbacks.removeFirst(), .fallback, false)
+        if !isBehind { current = target.version }
     }
 
     // MARK: - Progress
 
-    /// Whether there are newer values that nothing but the lack of a slot holds back.
+    /// Whether there are newer values that nothing but the lack of a turn holds back.
     private var isChangeDue: Bool {
-        guard target.values != current.values, rejection == nil, endSignal == nil else {
-            return false
-        }
-        guard let rolling else { return true }
-        return invalidity == nil && rolling.isInformed && rolling.failure(of: target) == nil
-            && !rolling.hasLostSlots(during: target)
+        isBehind && target.objection == nil && endSignal == nil && rolling?.allows(target) != false
     }
 
+    private var mayChange: Bool { isChangeDue && rolling?.hasTurn(for: target) != false }
+
     /// Also asks to be woken at that time.
-    private mutating func hasPassed(_ time: Duration?) -> Bool {
-        guard let time else { return false }
+    private mutating func hasPassed(_ span: Duration, since start: Duration?) -> Bool {
+        guard let time = start.map({ $0 + span }) else { return false }
         if time > now { wakeAt = min(wakeAt ?? time, time) }
         return time <= now
     }
 
-    private mutating func hasRun(for uptime: Duration) -> Bool {
-        hasPassed(readySince.map { $0 + uptime })
+    private mutating func adoptTarget() {
+        precondition(isBehind && rolling?.hasTurn(for: target) != false, "a change needs a turn")
+        // A reload proves nothing about a start, so the last values that started stay.
+        if standing != .change { fallbacks = [current] + fallbacks.suffix(1) }
+        (current, standing, losesTurn) = (target.version, .change, policy.checksReadiness)
     }
 
-    private mutating func startNext() {
-        guard endSignal == nil else { return end(CommandFailure("", status: lastStatus)) }
-        if awaitsApplication {
-            guard let rolling, rolling.isInformed else { return }
-            (awaitsApplication, current) = (false, target)
-            if let failure = rolling.failure(of: target) {
-                let good: Version? = rolling.recollection?.good.first
-                (current, notedFailure) = (good ?? target, failure)
-                effects.append(
-                    .note(
-                        "a change has stopped (\(failure.summary)); starting with "
-                            + (good == nil
-                                ? "it, because the last good values are gone"
-                                : "the last good values")))
-            }
-        }
-        let next: Version = isChangeDue ? target : current
-        if isChangeDue { rolling?.holdsSlot = true }
-        phase = .delivering(next, isReload: false)
-        effects.append(.start(next.values))
+    private mutating func launch() {
+        let validates: Bool = mayChange ? !target.isValidated : standing == .first
+        if mayChange { adoptTarget() }
+        enter(.launching, .start(current.values, validates: validates))
     }
 
-    private mutating func supervise() {
-        if !policy.hasCheck, hasRun(for: policy.minimumUptime) { prove() }
-        if isProven, hasRun(for: policy.minimumUptime > .zero ? .zero : ProgramPolicy.cacheUptime) {
-            cache()
+    private mutating func supervise(_ earlier: Run) {
+        var run: Run = earlier
+        if !policy.checksReadiness, hasPassed(policy.minimumUptime, since: run.readySince) {
+            prove()
         }
-        if isProven, origin == .change, rolling?.isSpreading != true { origin = .settledChange }
-        guard isChangeDue else {
-            if hasPassed(readyDeadline) {
-                fail("\(policy.name) was not ready within --ready-timeout")
-            }
-            return
+        if standing == .spreading, rolling?.isSpreading != true { standing = .settled }
+        if standing == .settled, !run.wasReloaded { fallbacks = [] }
+        let uptime: Duration = policy.minimumUptime > .zero ? .zero : ProgramPolicy.cacheUptime
+        if isProven, !run.isCached, hasPassed(uptime, since: run.readySince) {
+            run.isCached = true
+            enter(.running(run), .cache(current.values))
         }
+        if isChangeDue, run.readySince ?? run.startingSince == nil {
+            rolling?.seizeTurn(for: target)
+        }
+        guard mayChange else {
+            guard hasPassed(policy.readyTimeout, since: run.startingSince) else { return }
+            return fail("\(policy.name) was not ready within --ready-timeout")
+        }
+        guard target.isValidated else { return enter(.validating(run), .validate(target.values)) }
         // An unready program has no requests to lose, and may not react to a signal.
-        if readySince != nil {
-            guard rolling == nil || rolling?.granted == target.values else { return }
-            if policy.reloadSignal != nil {
-                phase = .delivering(target, isReload: true)
-                return effects.append(.reload(target.values))
-            }
-            guard
-                !policy.registers
-                    || !wantsRegistration && hasPassed(confirmedAt.map { $0 + policy.drain })
-            else { return }
+        if run.readySince != nil {
+            if policy.reloadSignal != nil { return enter(.reloading(run), .reload(target.values)) }
+            if policy.registers, !hasPassed(policy.drain, since: rolling?.withdrawnAt) { return }
         }
         let isAlone: Bool = rolling?.others.isEmpty == true
-        effects.append(
-            .note(
-                "restarting \(policy.name) for revision \(target.changedAt)"
-                    + (isAlone ? "; it is the only instance, so the application has downtime" : ""))
-        )
-        rolling?.holdsSlot = true
+        note(
+            "restarting \(policy.name) for revision \(target.version.changedAt)"
+                + (isAlone ? "; it is the only instance, so the application has downtime" : ""))
         stop()
+        // If the change is withdrawn meanwhile, the program must not return to unproven values.
+        if standing == .change { fallBack() }
     }
 
     private mutating func stop() {
-        phase = .stopping(
-            isStuck: policy.hasCheck && isOnProbation && (readySince == nil || failedChecks > 0))
-        readySince = nil
-        effects.append(.stop)
+        guard case .running(let run) = phase else { return phase = .idle }
+        let isStuck: Bool = isOnProbation && (run.readySince == nil || run.failedChecks > 0)
+        enter(.stopping(stuckWith: isStuck ? current.values : nil), .stop)
     }
 
     private mutating func prove() {
         guard !isProven else { return }
-        isProven = true
-        if current.values == target.values { rejection = nil }
-        if invalidity == nil { effects.append(.applied(revision: current.revision)) }
+        standing = standing == .change ? .spreading : .settled
+        guard !isBehind else { return }
+        target.rejection = nil
+        if target.invalidity == nil { effects.append(.applied(revision: current.revision)) }
     }
 
-    private mutating func cache() {
-        if !isCached { effects.append(.cache(current.values)) }
-        isCached = true
-    }
-
-    // MARK: - Rolling changes
-
-    /// Brings the registration, the slot and the published status in line with the program.
     private mutating func coordinate() {
-        guard var shared = rolling else { return }
+        var run: Run = Run()
         switch phase {
-        case .idle, .running, .stopping: break
-        case .delivering, .searching, .ended: return
+        case .running(let running): run = running
+        case .stopping: break
+        default: return
         }
-        let isReady: Bool = readySince != nil && endSignal == nil
-        let isGranted: Bool = isChangeDue && shared.granted == target.values
-        let keepsTurn: Bool =
-            isGranted || isChangeDue && shared.holdsSlot && shared.mayClaim(for: target)
-        let registers: Bool = isReady && !isGranted && (wantsRegistration || !keepsTurn)
-        if policy.registers, registers != wantsRegistration {
-            (wantsRegistration, confirmedAt) = (registers, nil)
-            effects.append(.register(registers))
-        }
-        let isAvailable: Bool =
-            isReady && (!policy.registers || wantsRegistration && confirmedAt != nil)
-        if !isGranted { shared.granted = nil }
-        if isAvailable, !keepsTurn, isProven || isChangeDue { shared.holdsSlot = false }
-
-        let failure: Application.Failure? = shared.failure(of: target)
-        let isBehind: Bool = target.values != current.values
-        if let failure, isBehind, rejection == nil, failure != notedFailure {
-            notedFailure = failure
-            effects.append(
-                .note("a change has stopped (\(failure.summary)); the program keeps its values"))
-        }
-        let isStopped: Bool = invalidity != nil || rejection != nil || isBehind && failure != nil
-        let health: Application.Instance.State =
-            !isProven ? .starting : isAvailable ? .ready : .unready
-        let status: Application.Instance = Application.Instance(
-            name: shared.name,
-            state: shared.holdsSlot
-                ? .updating : isStopped ? .stopped : isBehind ? .waiting : health,
-            available: isAvailable, revision: current.changedAt,
-            probe: seenRevision >= shared.application.probe ? shared.application.probe : 0,
-            reason: invalidity ?? rejection?.reason ?? failure?.summary)
-        if let write = shared.write(
-            status, current: current, target: target, wantsSlot: isChangeDue && isReady)
-        {
-            effects.append(.write(write))
-        }
-        rolling = shared
+        // A new instance first gets the time to become ready with the proven version.
+        let isPatient: Bool =
+            standing == .first && target.rejection == nil && run.startingSince != nil
+            && !hasPassed(ProgramPolicy.startupPatience, since: run.startingSince)
+        let program: RollingState<Values>.Program = .init(
+            current: current, good: standing == .change ? fallbacks[0] : current, target: target,
+            wantsTurn: isChangeDue && !isPatient,
+            isReady: run.readySince != nil && endSignal == nil,
+            isProven: isProven, isOnTrial: standing == .change, registers: policy.registers)
+        effects += rolling?.coordinate(program) ?? []
     }
 }

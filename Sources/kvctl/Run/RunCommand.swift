@@ -64,6 +64,12 @@ struct RunCommand: AsyncParsableCommand {
     @Option(help: "Stop the program with this signal, instead of TERM.")
     var stopSignal: Signal?
 
+    @Option(
+        help: ArgumentHelp(
+            "Use values only if this shell command succeeds with their files and variables. "
+                + "{{.src}} is a staged copy of --dir, --env or --json.", valueName: "command"))
+    var check: String?
+
     @Option(help: "The time between TERM and KILL for the program's processes.")
     var grace: DurationArgument = DurationArgument(.seconds(30))
 
@@ -117,6 +123,10 @@ struct RunCommand: AsyncParsableCommand {
         if let signal, signal.number == stopSignal?.number {
             throw ValidationError("--signal and --stop-signal must differ")
         }
+        if check?.allSatisfy(\.isWhitespace) == true { throw ValidationError("--check is empty") }
+        if check?.contains(ProgramDelivery.stagedPlaceholder) == true, !delivery.hasFiles {
+            throw ValidationError("{{.src}} in --check requires --dir, --env or --json")
+        }
         if cache == "" { throw ValidationError("--cache has an empty name") }
         if once, signal != nil || debounce != nil || minUptime != nil || rolling.app != nil {
             throw ValidationError(
@@ -147,7 +157,7 @@ struct RunCommand: AsyncParsableCommand {
         return ProgramPolicy(
             name: command[0], reloadSignal: signal?.number,
             minimumUptime: minUptime?.duration ?? (isReported ? .seconds(5) : .zero),
-            hasCheck: rolling.hasCheck, registers: isRolling && !registration.put.isEmpty,
+            checksReadiness: rolling.hasCheck, registers: isRolling && !registration.put.isEmpty,
             drain: rolling.drain?.duration ?? .seconds(2),
             readyTimeout: rolling.readyTimeout?.duration ?? .seconds(300))
     }

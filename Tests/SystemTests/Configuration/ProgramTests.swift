@@ -25,4 +25,11 @@ struct RollingChangeTests {
     func scenario(name: String) throws {
         try PythonScript.check("programs/changes.py", [name, PythonScript.programs])
     }
+
+    @Test(
+        "a bad value is kept from the instances",
+        arguments: ["sources", "supervisors", "canaries", "reloads", "checks"])
+    func proven(name: String) throws {
+        try PythonScript.check("programs/proven.py", [name, PythonScript.programs])
+    }
 }

@@ -36,6 +36,12 @@ scenario() {
     eventually printed signal "reloaded 82"
     stop signal
 
+    background check
+    eventually printed check "started 82"
+    kvctl put /shop/http/port ''
+    eventually printed check "keeps its previous values"
+    stop check
+
     background watch
     eventually printed watch "systemctl restart shop"
     kvctl put /shop/http/port 83

@@ -200,11 +200,8 @@ def turns(martlet: Martlet) -> None:
     martlet.kvctl("put", "martlet/apps/shop/failure", json.dumps(stale))
     martlet.kvctl("put", "app/v", "hang")
     assert wait_for(Path("hung").exists) and registered() == 2
-    # An instance that starts during the change must not block the fix either.
-    Path("hung").unlink()
     instance("web4")
-    assert wait_for(Path("hung").exists)
-    assert expect(4, "hang hang", "0")["outcome"] == "timed_out"
+    assert expect(4, "hang bad", "0")["outcome"] == "timed_out"
     revision = json.loads(martlet.kvctl("put", "app/v", "2", "-w", "json").stdout)["header"]["revision"]
     assert [each["revision"] for each in expect(0, "2 2 2 2")["instances"]] == [revision] * 4 and registered() == 4
     for name in ("web1", "web2", "web3", "web4"):

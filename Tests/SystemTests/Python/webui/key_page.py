@@ -453,7 +453,7 @@ def shows_a_stopped_rolling_change(page: Page) -> None:
     put("martlet/apps/shop/instances/1f", json.dumps(status))
     put("martlet/apps/shop/failure", json.dumps({"instance": "web2", "reason": "exit code <3>"}))
     open_as(page, "carol", "#/changes")
-    for text in ("Application shop", "web1\t41\tstopped\tno", "stopped by web2: exit code <3>"):
+    for text in ("Application shop", "web1\t41\theld\tno", "stopped by web2: exit code <3>"):
         page.until(text, lambda text=text: text in page.driver.execute_script("return document.body.innerText"))
 
 

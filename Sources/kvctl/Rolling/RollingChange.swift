@@ -1,0 +1,91 @@
+import ClientCommand
+import FoundationEssentials
+import JSONCoding
+import KVClient
+
+/// An application's rolling change, as `kvctl rollout` shows it.
+struct RollingChange {
+    let name: String
+    let state: Application
+    private var causes: [FailedChange] = []
+
+    init(name: String, state: Application) { (self.name, self.state) = (name, state) }
+
+    /// Those that are in progress or have stopped.
+    static func all(_ client: KVClient) async throws(KVClientError) -> [RollingChange] {
+        do throws(KVClientError) {
+            return try await ApplicationKeys.readAll(client).map(RollingChange.init).filter {
+                $0.state.obstacle != nil || $0.state.hasAbandonedChange
+                    || $0.state.statuses.contains(where: \.isInChange)
+            }
+        } catch {
+            guard error.kind == .refused(.permissionDenied) else { throw error }
+            Output.note(
+                "kvctl: rolling changes are omitted without permission to read martlet/apps/; "
+                    + "see kvctl rollout status --app NAME")
+            return []
+        }
+    }
+
+    var prefixes: [Application.Prefix] {
+        state.proven.filter(\.value.record.isOpen).keys.sorted { $0.lexicographicallyPrecedes($1) }
+    }
+
+    var appliedCount: Int { state.statuses.count { $0.state == .ready } }
+
+    func overlaps(_ prefix: [UInt8]) -> Bool {
+        prefix.isEmpty || prefixes.contains { $0.starts(with: prefix) || prefix.starts(with: $0) }
+    }
+
+    /// Adds what has changed, if the change has stopped.
+    func explained(_ client: KVClient, _ globals: GlobalOptions) async -> RollingChange {
+        var result: RollingChange = self
+        for prefix in prefixes where state.obstacle != nil {
+            guard let revision = state.proven[prefix]?.record.revision else { continue }
+            let cause: FailedChange = await FailedChange(prefix, since: revision, client, globals)
+            if !cause.isEmpty { result.causes.append(cause) }
+        }
+        return result
+    }
+
+    func text(_ printer: Printer) -> [UInt8] {
+        var head: TextBuilder = TextBuilder()
+        if let obstacle = state.obstacle {
+            head.line("STOPPED by \(obstacle)")
+        }
+        for line in causes.flatMap({ $0.lines(printer) }) { head.line(line) }
+        let hasOutdated: Bool = state.statuses.contains { $0.outdated != nil }
+        let rows: [[String]] = state.statuses.map {
+            // It is the change that has stopped. The program runs.
+            [
+                $0.name, "\($0.revision)", $0.state == .stopped ? "held" : $0.state.rawValue,
+                $0.available ? "yes" : "no",
+            ]
+                + (hasOutdated ? [$0.outdated?.joined(separator: ",") ?? ""] : [])
+        }
+        let header: [String] = ["INSTANCE", "REVISION", "STATE", "AVAILABLE"]
+        return head.bytes
+            + printer.columns(header + (hasOutdated ? ["OUTDATED VARIABLES"] : []), rows)
+    }
+
+    func json(outcome: RolloutOutcome? = nil) -> JSON {
+        let instances: [JSON] = state.statuses.map { status in
+            let outdated: [(String, JSON)] =
+                status.outdated.map { [("outdated_variables", .array($0.map { .string($0) }))] }
+                ?? []
+            return .object(
+                [
+                    ("name", .string(status.name)), ("revision", .integer(status.revision)),
+                    ("state", .string(status.state.rawValue)),
+                    ("available", .bool(status.available)),
+                ] + outdated)
+        }
+        return JSONObject {
+            $0.add("app", .string(name))
+            $0.add("instances", .array(instances))
+            if let obstacle = state.obstacle { $0.add("failure", .string(obstacle)) }
+            if !causes.isEmpty { $0.add("changes", .array(causes.map(\.json))) }
+            if let outcome { $0.add("outcome", .string(outcome.rawValue)) }
+        }.json
+    }
+}

@@ -1,0 +1,106 @@
+import ClientCommand
+import FoundationEssentials
+
+/// Renders, validates and writes the values of `kvctl run`.
+struct ProgramDelivery {
+    /// A state, and what the program sees of it.
+    struct Values: ProgramValues {
+        let state: ConfigurationState
+        let content: Delivery.Content
+
+        static func == (left: Values, right: Values) -> Bool { left.content == right.content }
+
+        func changedPrefixes(since other: Values) -> [Application.Prefix] {
+            zip(state.prefixes, other.state.prefixes).filter(!=).map { Data($0.0.prefix) }
+        }
+    }
+
+    /// Both are as in the agent's templates.
+    static let stagedPlaceholder: String = "{{.src}}"
+    private static let checkTimeout: Duration = .seconds(30)
+
+    private let options: RunCommand
+    private var delivery: Delivery
+    /// What the program has got last.
+    private var published: Values?
+
+    init(_ options: RunCommand) {
+        self.options = options
+        delivery = Delivery(options.delivery, setsEnvironment: !options.noVariables)
+    }
+
+    mutating func version(of state: ConfigurationState) throws(CommandFailure) -> ProgramVersion<
+        Values
+    > {
+        guard options.allowEmpty || !state.isEmpty else {
+            throw Delivery.noKeys(under: state.prefixes)
+        }
+        return ProgramVersion(
+            values: Values(state: state, content: try delivery.render(state.prefixes)),
+            revision: state.revision,
+            changedAt: state.modified > 0 ? state.modified : state.revision)
+    }
+
+    /// For states other than the newest, whose warnings are not to be remembered.
+    func validVersion(of state: ConfigurationState) -> ProgramVersion<Values>? {
+        var copy: ProgramDelivery = self
+        return try? copy.version(of: state)
+    }
+
+    func variables(_ values: Values) -> [String: String] {
+        var variables: [String: String] = values.content.variables
+        if let identity = options.delivery.subscriber {
+            variables[SubscriberOption.variable] = identity
+        }
+        return variables
+    }
+
+    /// Runs `--check`. A command that does not name the staged copy, such as `nginx -t`, reads the
+    /// real paths, so the new files are there while it runs.
+    mutating func validate(_ values: Values) async throws(CommandFailure) {
+        guard var command = options.check else { return }
+        var staged: Delivery.StagedCopy?
+        defer { if let staged { staged.remove() } else { restore() } }
+        if command.contains(Self.stagedPlaceholder) {
+            let copy: Delivery.StagedCopy = try delivery.stage(values.content)
+            // nginx and the shell's `.` look for a relative path elsewhere.
+            let base: String =
+                copy.path.hasPrefix("/") ? "" : FileManager.default.currentDirectoryPath + "/"
+            command.replace(Self.stagedPlaceholder, with: (base + copy.path).shellQuoted)
+            staged = copy
+        } else {
+            try write(values)
+        }
+        let check: ShellCheck = ShellCheck(
+            flag: "--check", command: "exec >&2; " + command, timeout: Self.checkTimeout)
+        if let problem = try await check.run(environment: variables(values)) {
+            throw CommandFailure(problem)
+        }
+    }
+
+    /// Writes the files. After a failure, they have their previous content.
+    mutating func publish(_ values: Values) throws(CommandFailure) {
+        do throws(CommandFailure) {
+            try write(values)
+            published = values
+        } catch {
+            restore()
+            throw error
+        }
+    }
+
+    func finish() { delivery.directory?.removeReplacedVersions() }
+
+    private mutating func restore() {
+        do throws(CommandFailure) {
+            if let published { try write(published) }
+        } catch {
+            Output.printError("cannot restore the previous files: \(error.text)")
+        }
+    }
+
+    private mutating func write(_ values: Values) throws(CommandFailure) {
+        try delivery.writeDirectory(values.content)
+        try delivery.writeFiles(values.content)
+    }
+}

@@ -1,0 +1,70 @@
+/// Finds the values that `kvctl run` starts with, and those to try if the program fails with them.
+struct ProgramStartup {
+    typealias Version = ProgramRunner.State.Version
+
+    let options: RunCommand
+    let source: ConfigurationSource
+    let delivery: ProgramDelivery
+
+    private var cached: [Version] { source.cachedStates().compactMap(delivery.validVersion) }
+
+    /// The cache file's versions, in place of values that cannot be read or used.
+    func versions(after cause: String) -> [Version] {
+        let versions: [Version] = cached
+        if let path = source.cache?.path, !versions.isEmpty {
+            Output.printError("\(cause); starting with the values in \(path)")
+        }
+        return options.once ? Array(versions.prefix(1)) : versions
+    }
+
+    /// Empty if no valid values are known.
+    func versions(given state: ConfigurationState, newest: [Version]) async -> [Version] {
+        guard !options.once else { return newest }
+        var first: [Version] = newest
+        var rest: [ConfigurationState?] = []
+        if let keys = options.rolling.app {
+            let application: Application? = try? await keys.read(source.client)
+            first = await proven(state, application, newest: newest)
+            // Also if no change is open, the values of the application's last run may help.
+            if let application,
+                source.applicationPrefixes.contains(where: {
+                    application.startingPoint(of: $0) == nil
+                })
+            {
+                rest.append(await source.provenState(state) { application.proven[$0]?.record })
+            }
+        }
+        if !source.subscriptions.isEmpty {
+            rest.append(try? await source.read(withStagedValues: false))
+        }
+        let saved: [Version] = first.isEmpty ? versions(after: "the values are invalid") : cached
+        return first + saved + rest.compactMap { $0.flatMap(delivery.validVersion) }
+    }
+
+    private func proven(_ state: ConfigurationState, _ application: Application?, newest: [Version])
+        async -> [Version]
+    {
+        let cause: String =
+            application?.obstacle.map { "a change has stopped (\($0))" }
+            ?? "a change is in progress"
+        if let application,
+            let proven = await source.provenState(state, at: application.startingPoint)
+        {
+            guard let version = delivery.validVersion(of: proven),
+                version.values != newest.first?.values
+            else {
+                return newest
+            }
+            Output.printError(
+                "\(cause); starting with the proven values of revision \(version.revision)")
+            return [version]
+        }
+        let loss: String =
+            application == nil
+            ? "the proven values cannot be read"
+            : "\(cause), and the store no longer has the proven values"
+        let saved: [Version] = versions(after: loss)
+        if saved.isEmpty { Output.printError("\(loss); trying the newest values") }
+        return saved.isEmpty ? newest : saved
+    }
+}

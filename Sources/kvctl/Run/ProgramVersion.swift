@@ -1,0 +1,52 @@
+/// What a program sees of its configuration. Values are equal if it cannot tell them apart.
+protocol ProgramValues: Equatable, Sendable {
+    func changedPrefixes(since other: Self) -> [Application.Prefix]
+}
+
+/// Values for a program, and where they stand in the store's history.
+struct ProgramVersion<Values: ProgramValues>: Sendable {
+    let values: Values
+    /// The last revision that is known to have them; 0 for the cache file.
+    let revision: Int64
+    /// The revision at which they last changed.
+    var changedAt: Int64
+}
+
+/// The newest valid values, and what speaks against them.
+struct ProgramTarget<Values: ProgramValues> {
+    private(set) var version: ProgramVersion<Values>
+    /// The last revision that is known to have had other values.
+    private(set) var differedAt: Int64 = 0
+    /// Why the store's newer values cannot be used.
+    var invalidity: (reason: String, revision: Int64)?
+    /// Why they are not tried again. An obstacle to their delivery may be gone by the next write.
+    var rejection: (reason: String, isTransient: Bool)?
+    /// Whether they have passed `--check`.
+    var isValidated: Bool = false
+
+    /// - Parameter first: the version that the program starts with.
+    init(_ newest: ProgramVersion<Values>, after first: ProgramVersion<Values>) {
+        version = newest
+        guard newest.values != first.values else { return }
+        version.changedAt = max(newest.changedAt, min(first.revision + 1, newest.revision))
+    }
+
+    var values: Values { version.values }
+    var objection: String? { invalidity?.reason ?? rejection?.reason }
+    var seenRevision: Int64 { invalidity?.revision ?? version.revision }
+
+    mutating func update(_ new: ProgramVersion<Values>) {
+        let old: ProgramVersion<Values> = version
+        let isSameHistory: Bool = old.revision > 0 && old.revision <= new.revision
+        (version, invalidity) = (new, nil)
+        if new.values != old.values {
+            // No key shows the revision of a deletion, or of a step of a rollout.
+            if isSameHistory, new.changedAt <= old.revision { version.changedAt = new.revision }
+            (differedAt, rejection, isValidated) = (old.revision, nil, false)
+        } else if isSameHistory {
+            version.changedAt = old.changedAt
+        }
+        if !isSameHistory { differedAt = 0 }
+        if rejection?.isTransient == true { rejection = nil }
+    }
+}

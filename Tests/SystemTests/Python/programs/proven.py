@@ -1,0 +1,196 @@
+"""How a bad value is kept from an application's instances.
+
+Usage: proven.py SCENARIO PROGRAMS
+"""
+
+import base64
+import json
+import shlex
+import urllib.request
+from pathlib import Path
+
+from harness import HANG_SECONDS
+from harness.martlet import KVCTL_TIMEOUTS, Martlet, run_scenario
+from harness.processes import wait_for
+
+SERVER = """
+    echo $V$W >>$0.starts
+    case $V in crash | $(cat $0.refuses 2>/dev/null)) exit 3 ;; hang) ;; *) echo $$ >$0.pid ;; esac
+    exec sleep 1200"""
+WAIT = f"rollout status --app shop --wait --timeout {HANG_SECONDS}s".split()
+
+
+def background(martlet: Martlet, name: str, *arguments: str) -> None:
+    martlet.start(name, [martlet.programs / "kvctl", "--endpoints", martlet.endpoint, *KVCTL_TIMEOUTS, *arguments])
+
+
+def start(martlet: Martlet, name: str, starts: str, *flags: str, script: str = SERVER) -> None:
+    Path(f"{name}.starts").write_text("")
+    Path(f"{name}.pid").unlink(missing_ok=True)
+    background(martlet, name, "run", "app/", *flags, *"--app shop --max-unavailable 1 --min-uptime 0 --ttl 1h".split(),
+               "--as", name, "--ready-command", f"kill -0 $(cat {name}.pid)", "--", "sh", "-c", script, name)
+    expect(martlet, name, starts)
+    assert wait_for(lambda: name in [each["name"] for each in status(martlet).get("instances", [])])
+
+
+def stop(martlet: Martlet, name: str) -> None:
+    martlet.processes[name].terminate()
+    assert martlet.processes[name].wait(HANG_SECONDS) == 143
+
+
+def expect(martlet: Martlet, name: str, starts: str) -> None:
+    file = Path(f"{name}.starts")
+    assert wait_for(lambda: file.read_text().split() == starts.split()), (file.read_text(), martlet.log(name))
+
+
+def status(martlet: Martlet) -> dict:
+    return json.loads(martlet.kvctl(*"rollout status --app shop -w json".split(), check=False).stdout or "{}")
+
+
+def settle(martlet: Martlet) -> None:
+    """Also waits until the proven version has followed."""
+    before = revision(martlet)
+    martlet.kvctl(*WAIT)
+    read = "get martlet/apps/shop/proven/app/ --print-value-only".split()
+    assert wait_for(lambda: json.loads(martlet.kvctl(*read, check=False).stdout or "{}").get("revision", 0) >= before)
+
+
+def stopped(martlet: Martlet) -> str:
+    result = martlet.kvctl(*WAIT, check=False)
+    assert result.returncode == 1, result
+    return result.stdout
+
+
+def revision(martlet: Martlet) -> int:
+    return json.loads(martlet.kvctl("put", "other", "1", "-w", "json").stdout)["header"]["revision"]
+
+
+def sources(martlet: Martlet) -> None:
+    def compact() -> None:
+        martlet.kvctl("compaction", str(revision(martlet)))
+
+    def newcomer(starts: str, *flags: str) -> str:
+        start(martlet, "new", starts, *flags)
+        stop(martlet, "new")
+        return martlet.log("new")
+
+    martlet.kvctl("put", "app/v", "1")
+    start(martlet, "old", "1", "--cache=cache")
+    settle(martlet)
+    martlet.kvctl("put", "app/v", "crash")
+    text = stopped(martlet)
+    assert "changed: app/v, by 127.0.0.1" in text, text
+    assert "STOPPED by old" in martlet.kvctl("rollout", "status", "app").stdout
+    [listed] = json.loads(martlet.kvctl("rollout", "list", "-w", "json").stdout)
+    assert (listed["app"], listed["state"]) == ("shop", "stopped")
+    assert wait_for(lambda: " held " in martlet.kvctl("rollout", "status").stdout)
+    newcomer("1")
+    compact()
+    newcomer("1")
+    martlet.kvctl(*shlex.split(status(martlet)["changes"][0]["undo"])[1:])
+    settle(martlet)
+    assert martlet.kvctl("rollout", "list").stdout == ""
+
+    # An application's write is not in the change history.
+    compact()
+    Path("old.refuses").write_text("2")
+    body = {"key": base64.b64encode(b"app/v").decode(), "value": base64.b64encode(b"2").decode()}
+    address = martlet.endpoint.removeprefix("http://")
+    urllib.request.urlopen(f"http://{address}/v3/kv/put", json.dumps(body).encode(), HANG_SECONDS).close()
+    stopped(martlet)
+    newcomer("1")
+    Path("new.refuses").write_text("1")
+    newcomer("1 2")
+    Path("new.refuses").unlink()
+    martlet.kvctl("history", "purge", "app/v")
+    compact()
+    assert "no longer has the proven values" in newcomer("2")
+    newcomer("1", "--cache=cache")
+
+
+def supervisors(martlet: Martlet) -> None:
+    martlet.kvctl("put", "app/a.yml", "v: 1")
+    start(martlet, "web", "1", "--expand")
+    settle(martlet)
+    stop(martlet, "web")
+    martlet.kvctl("put", "app/a.yml", "v: 2")
+    start(martlet, "web", "2", "--expand")
+    settle(martlet)
+
+    martlet.kvctl("put", "app/a.yml", "v: hang")
+    expect(martlet, "web", "2 hang")
+    for starts in "2 hang", "2":
+        stop(martlet, "web")
+        start(martlet, "web", starts, "--expand")
+    assert "lost during their turns" in stopped(martlet)
+
+    martlet.kvctl("put", "app/a.yml", "v: [")
+    stopped(martlet)
+    stop(martlet, "web")
+    start(martlet, "web", "2", "--expand")
+    martlet.kvctl("put", "app/a.yml", "v: 2")
+    settle(martlet)
+
+    change = json.loads(martlet.kvctl("put", "app/a.yml", "v: hang", "--confirm-within=1h", "-w", "json").stdout)
+    background(martlet, "wait", *WAIT)
+    assert wait_for(lambda: "up to date" in martlet.log("wait"))
+    martlet.kvctl("lease", "revoke", change["confirmation_id"])
+    assert martlet.processes["wait"].wait(HANG_SECONDS) == 1 and "reverted" in martlet.log("wait")
+
+
+def canaries(martlet: Martlet) -> None:
+    martlet.kvctl("put", "app/v", "1")
+    start(martlet, "web", "1")
+    martlet.kvctl(*"rollout start app/v 2 --to 100%".split())
+    settle(martlet)
+    start(martlet, "during", "2")
+    martlet.kvctl(*"rollout promote app/v".split())
+    settle(martlet)
+    start(martlet, "after", "2")
+    martlet.kvctl(*"rollout start app/v crash --to 100%".split())
+    text = martlet.kvctl(*"rollout status app/v --wait".split(), check=False).stdout
+    assert "changed: app/v, by 127.0.0.1" in text and "rollout abort app/v" in text, text
+
+
+def reloads(martlet: Martlet) -> None:
+    script = """
+        echo $V >>$0.starts; [ $V != typo ] || exit 1
+        trap 'echo HUP >>$0.starts' HUP; echo $$ >$0.pid
+        while :; do sleep 0.1; done"""
+    flags = "--dir=live", "--signal=HUP", "--cache=cache"
+    martlet.kvctl("put", "app/v", "1")
+    start(martlet, "web", "1", *flags, script=script)
+    settle(martlet)
+    martlet.kvctl("put", "app/v", "typo")
+    settle(martlet)
+    assert status(martlet)["instances"][0]["outdated_variables"] == ["V"]
+    stop(martlet, "web")
+    start(martlet, "web", "typo 1", *flags, script=script)
+
+
+def checks(martlet: Martlet) -> None:
+    for flag, command, file in (
+        ("--dir=my files", "! grep bad {{.src}}/v", "my files/v"), ("--dir=live", "! grep bad live/v", "live/v"),
+        ("--env=env", "cd /; ! grep bad {{.src}}", "env"), ("--json=json", "[ $V != bad ]", "json"),
+    ):
+        flags = flag, "--put=svc/web=1", "--drain=0", "--check", f"cat '{file}' >>published; {command}"
+        Path("published").write_text("")
+        martlet.kvctl("put", "app/v", "1")
+        start(martlet, "web", "1", *flags)
+        settle(martlet)
+        registration = json.loads(martlet.kvctl("get", "svc/web", "-w", "json").stdout)["kvs"]
+        martlet.kvctl("put", "app/v", "bad")
+        assert "--check exits with 1" in stopped(martlet) and "bad" not in Path(file).read_text()
+        assert ("bad" in Path("published").read_text()) == ("{{.src}}" not in command)
+        assert json.loads(martlet.kvctl("get", "svc/web", "-w", "json").stdout)["kvs"] == registration
+        martlet.kvctl("put", "app/v", "2")
+        settle(martlet)
+        expect(martlet, "web", "1 2")
+        stop(martlet, "web")
+    assert not list(Path().glob(".martlet-*"))
+    result = martlet.kvctl("run", "app/", "--check", "echo why; false", "--", "echo", "started", check=False)
+    assert result.returncode == 1 and not result.stdout and "why" in result.stderr, result
+
+
+if __name__ == "__main__":
+    run_scenario(sources, supervisors, canaries, reloads, checks)
