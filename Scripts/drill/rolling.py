@@ -9,7 +9,7 @@ import signal
 import subprocess
 import sys
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -19,10 +19,13 @@ from .cluster import POLL_SECONDS, Cluster, Placement, Server, eventually
 from .system import reserve_port, spawn
 
 CHANGES, INSTANCES, REQUESTS_PER_SECOND, REQUEST_SECONDS = 20, 5, 50, 5
-SECONDS_PER_CHANGE, OTHER_STEPS_SECONDS, MAX_LAG_SECONDS = 40, 300, 4
+SECONDS_PER_CHANGE, OTHER_STEPS_SECONDS, MAX_LAG_SECONDS = 40, 600, 4
+LIVENESS_SECONDS = 6
+# Only "hang" ignores TERM.
+BAD_VALUES = ("crash", "hang", "stall")
 # Without exec, so that the server is not the command itself. Python rejects the port of "crash".
 START = """echo "$RELEASE" >>"$1/starts"
-case $RELEASE in crash) set -- "$1" none "$3" ;; hang) trap '' TERM; sleep 600 ;; esac
+case $RELEASE in crash) set -- "$1" none "$3" ;; hang) trap '' TERM; sleep 600 ;; stall) exec sleep 600 ;; esac
 "$3" -S -m http.server --bind 127.0.0.1 --directory "$1/site" "$2" >/dev/null 2>&1
 exit $?"""
 # nginx does not retry, which would hide a server that is down.
@@ -44,6 +47,7 @@ class Step:
     failed: Counter[str] = field(default_factory=Counter)
     bad_starts: int = 0
     """Starts with a value that crashes or hangs."""
+    allowed_bad_starts: int = 1
     seconds: float = 0
     wrong_outcomes: int = 0
 
@@ -75,6 +79,7 @@ class Shop:
         self._front = reserve_port(cluster.resources)
         self._ports = {f"web{number}": reserve_port(cluster.resources) for number in range(INSTANCES)}
         self._instances: dict[str, subprocess.Popen[bytes]] = {}
+        self._restarts: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._release = 0
         self._step = Step()
 
@@ -150,7 +155,7 @@ class Shop:
         await self._settle()
 
     async def measure(self, action: Callable[[], Awaitable[None]]) -> Step:
-        self._step = step = Step(bad_starts=-self._starts("crash", "hang"))
+        self._step = step = Step(bad_starts=-self._starts(*BAD_VALUES))
         requests: list[asyncio.Task[str | None]] = []
         start, work = time.monotonic(), asyncio.ensure_future(action())
         try:
@@ -166,7 +171,7 @@ class Shop:
         work.result()
         step.seconds, step.requests = time.monotonic() - start, len(requests)
         step.failed = Counter(filter(None, await asyncio.gather(*requests)))
-        step.bad_starts += self._starts("crash", "hang")
+        step.bad_starts += self._starts(*BAD_VALUES)
         return step
 
     async def _turn(self) -> str:
@@ -208,6 +213,47 @@ class Shop:
         await self._put()
         await self._settle()
 
+    async def _stop_instance(self, name: str) -> None:
+        process = self._instances[name]
+        process.terminate()
+        await _until(f"{name} to exit", lambda: process.poll() is not None)
+
+    async def _restart_instance(self, name: str) -> None:
+        async with self._restarts[name]:
+            await self._stop_instance(name)
+            self._start_instance(name)
+
+    async def _check_liveness(self, name: str) -> None:
+        failures = 0
+        while True:
+            await asyncio.sleep(1)
+            failures = failures + 1 if await _get(self._ports[name]) else 0
+            if failures == LIVENESS_SECONDS:
+                failures = 0
+                await self._restart_instance(name)
+
+    async def supervised(self, value: str | None) -> None:
+        """A change under liveness checks, during which an instance is added, and a deploy replaces all others."""
+        self._step.allowed_bad_starts = 2
+        deployed = list(self._instances)
+        await self._change(value, False)
+        self._ports["added"] = reserve_port(self._cluster.resources)
+        self._start_instance("added")
+        checks = [asyncio.create_task(self._check_liveness(name)) for name in self._instances]
+        try:
+            for name in deployed:
+                await self._restart_instance(name)
+                await self._in_upstream(name)
+            await self._settle(exit_code=1 if value else 0)
+        finally:
+            for check in checks:
+                check.cancel()
+        await self._stop_instance("added")
+        del self._instances["added"], self._ports["added"]
+
+    async def _in_upstream(self, name: str) -> None:
+        await _until(f"{name} to serve", lambda: name in self._upstreams())
+
     async def kill_instance(self) -> None:
         await self._change(None, False)
         name = await self._turn()
@@ -226,13 +272,19 @@ async def _variant(cluster: Cluster, programs: Path, nginx: str, limit: int | No
         actions: dict[str, Callable[[], Awaitable[None]]] = {
             f"{changes} good changes": lambda: shop.good(changes), "crash": shop.crash, "hang, fix": shop.hang,
             "good, leader killed": lambda: shop.good(1, True), "crash, leader killed": lambda: shop.crash(True),
-            "hang, fix, leader killed": lambda: shop.hang(True), "instance killed": shop.kill_instance,
+            "hang, fix, leader killed": lambda: shop.hang(True),
         }
+        if limit:
+            actions |= {
+                "good, supervised": lambda: shop.supervised(None),
+                "crash, supervised": lambda: shop.supervised("crash"),
+                "hang, supervised": lambda: shop.supervised("stall")}
+        actions["instance killed"] = shop.kill_instance
         return {name: await shop.measure(action) for name, action in actions.items()}
 
 
 async def run(server: Server, directory: Path, changes: int) -> bool:
-    """Returns whether rolling changes failed no request, and tried each bad value on one instance."""
+    """Returns whether rolling changes failed no request, and kept each bad value from spreading."""
     nginx = shutil.which("nginx", path=f"{os.environ['PATH']}:/usr/sbin:.build/test-nginx/usr/sbin")
     if not nginx:
         raise DrillError("nginx is missing; install it, or run Scripts/test-tools.sh install nginx")
@@ -250,7 +302,8 @@ async def run(server: Server, directory: Path, changes: int) -> bool:
             raise DrillError(f"{name} did not end in time; run it on an idle machine") from error
         (directory / "results.json").write_text(json.dumps(results, default=vars, indent=2) + "\n")
         for title, step in results[name].items():
-            verdict = "BROKEN" if step.failed or step.bad_starts > 1 or step.wrong_outcomes else "ok"
+            has_spread = step.bad_starts > step.allowed_bad_starts
+            verdict = "BROKEN" if step.failed or has_spread or step.wrong_outcomes else "ok"
             rows.append([
                 name, title, f"{step.failed.total()} of {step.requests}", str(step.bad_starts), f"{step.seconds:.0f}",
                 verdict if limit else "-"])

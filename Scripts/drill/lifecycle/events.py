@@ -15,8 +15,8 @@ from ..gateway import encode, revision_of
 from .access import agent_role
 from .production import AGENTS, INSTANCES, MACHINES, ROLES, Production
 from .record import (
-    AGENT_LEASE, AGENT_TTL_SECONDS, BANNER, CONTENDERS, DATABASE, FILES, KVCTL_LEASE, LOCK, LOCK_LEASE, RELEASE,
-    RESTORED, RESTORED_REPORTS, ROLLING, Service)
+    AGENT_LEASE, AGENT_TTL_SECONDS, BANNER, CONTENDERS, DATABASE, FAULT, FAULTS, FILES, KVCTL_LEASE, LOCK, LOCK_LEASE,
+    RELEASE, RESTORED, RESTORED_REPORTS, ROLLING, TURN_SECONDS, Service)
 
 Action = Callable[[Production, Random], Awaitable[None]]
 BEYOND_TTL_SECONDS = AGENT_TTL_SECONDS + 4
@@ -137,7 +137,7 @@ async def handover(system: Production, random: Random) -> None:
 
 @event("a snapshot is saved, and then values, services and health change", is_routine=True)
 async def backup(system: Production, random: Random) -> None:
-    async with _holding(system, "members", "data"):
+    async with _holding(system, "fault", "members", "data"):
         await system.store.back_up()
         system.backed_up_values = dict(system.record.values)
         system.note("saved a backup")
@@ -350,6 +350,22 @@ async def client_restarted(system: Production, random: Random) -> None:
         async with system.locks[machine]:
             await _stop(system, random, machine)
             system.start(machine)
+
+
+@event("a value crashes or hangs the application, instances restart, and it is deleted")
+async def bad_value(system: Production, random: Random) -> None:
+    async with system.locks["fault"]:
+        await system.write(FAULT, f"{random.choice(FAULTS)}{next(system.numbers)}-")
+        system.note(f"wrote the bad value {system.record.values[FAULT]}")
+        for machine in _some(random, INSTANCES):
+            await asyncio.sleep(random.uniform(0, TURN_SECONDS))
+            async with system.locks[machine]:
+                await _stop(system, random, machine)
+                system.start(machine)
+        await asyncio.sleep(TURN_SECONDS)
+        system.record.waits.add(ROLLING)
+        await system.write(FAULT, None)
+        system.note("deleted the bad value")
 
 
 @event("an agent or an instance restarts with its state and a new name")

@@ -9,11 +9,12 @@ from typing import NamedTuple
 from ..gateway import Json
 from .observer import AgentView, View
 from .record import (
-    BANNER, CONTENDERS, DISCOVERY, FILES, LOCK, LOCKS, RELEASE, REPORT_CLAIMS, REPORTS, SERVICES, SHOP, WEB, WORKER,
-    Record, Registration)
+    BANNER, CONTENDERS, DISCOVERY, FAULTS, FILES, LOCK, LOCKS, RELEASE, REPORT_CLAIMS, REPORTS, SERVICES, SHOP,
+    WEB, WORKER, Record, Registration)
 from .store import Key
 
 Keys = dict[str, Key]
+MAX_BAD_STARTS = 2
 UP_TO_DATE = "up to date"
 
 
@@ -193,6 +194,12 @@ def needless_losses(record: Record, first: View, view: View) -> Iterator[Finding
     if record.is_undisturbed and view.keys is not None:
         yield from _compare("locks lost to routine events", view.lost_locks[len(first.lost_locks):], [])
         yield from _compare("leases lost to routine events", len(_leases(first) - _leases(view)), 0)
+
+
+def spreading_values(view: View) -> Iterator[Finding]:
+    for value, count in Counter(start.value for start in view.starts if start.value.startswith(FAULTS)).items():
+        if count > MAX_BAD_STARTS:
+            yield Finding(f"bad value {value}", f"{count} programs started with it")
 
 
 def falling_tokens(view: View) -> Iterator[Finding]:

@@ -7,7 +7,7 @@ from .events import EVENTS, LAST, Event
 
 MAX_ROUND_EVENTS, MAX_DELAY_SECONDS = 4, 5
 # A backup is of interest only before a restore, which brings its own.
-WEIGHTS = {"backup": 0, "restore": 3, "release": 2, "compaction": 2}
+WEIGHTS = {"backup": 0, "restore": 3, "release": 2, "bad-value": 3, "compaction": 2}
 
 
 class Step(NamedTuple):

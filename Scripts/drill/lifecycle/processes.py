@@ -69,7 +69,9 @@ class Start(NamedTuple):
 class Journal:
     """A file in which programs note their starts, in order."""
 
-    SCRIPT = 'read -r stat </proc/$$/stat; echo "$0 ${%s:-none} $stat" >>"$1"; exec sleep 86400'
+    SCRIPT = (
+        'read -r stat </proc/$$/stat; echo "$0 $FAULT${%s:-none} $stat" >>"$1"; '
+        'case $FAULT in crash*) exit 3 ;; esac; exec sleep 86400')
     STATE, START_TIME = 2, 21
 
     def __init__(self, path: Path) -> None:

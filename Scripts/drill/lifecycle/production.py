@@ -21,8 +21,8 @@ from .certificates import MACHINE
 from .front import Front
 from .processes import Journal, Process, replace_file
 from .record import (
-    BANNER, CONTENDERS, DATABASE, FILES, LOCK, LOCK_LEASE, RELEASE, WORKER_ADDRESS, Instance, Node, Record, Service,
-    Wait)
+    BANNER, CONTENDERS, DATABASE, FAULTS, FILES, LOCK, LOCK_LEASE, RELEASE, WORKER_ADDRESS, Instance, Node, Record,
+    Service, Wait)
 from .store import Store
 
 AGENTS, INSTANCES = ("agent-a", "agent-b"), ("shop-1", "shop-2", "shop-3")
@@ -49,7 +49,7 @@ class Production:
         self.former_leases: set[Wait] = set()
         """A restore can bring back the leases of clients that have ended."""
         self.locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
-        """For actions that exclude each other. Take a machine, a role or "members" before "data"."""
+        """For actions that exclude each other. Take "fault" first, and a machine, a role or "members" before "data"."""
         self.actions: list[str] = []
         self.numbers = itertools.count(8001)
         """For ports, names and values that were never used."""
@@ -137,7 +137,7 @@ class Production:
             if node := self.record.nodes.get(machine):
                 is_healthy = int(port) in node.services and node.services[int(port)].is_healthy
             else:
-                is_healthy = bool(self.journal.running(machine))
+                is_healthy = any(not start.value.startswith(FAULTS) for start in self.journal.running(machine))
             status = "200 OK" if is_healthy else "503 Service Unavailable"
             writer.write(f"HTTP/1.1 {status}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n".encode())
 

@@ -7,6 +7,8 @@ from typing import NamedTuple
 AGENT_TTL_SECONDS, KVCTL_TTL_SECONDS, TURN_SECONDS, RESTORE_GRACE_SECONDS = 15, 10, 2 + 5, 15
 
 RELEASE, BANNER, FILES, LOCK = "/shop/release", "site/banner", "/files/", "locks/job"
+# While this key exists, a program that starts crashes or hangs.
+FAULT, FAULTS = "/shop/fault", ("crash", "hang")
 # Registered by the agents, `kvctl run`, `kvctl lease run` and the operator.
 SERVICES = WEB, SHOP, WORKER, DATABASE = "web", "shop", "worker", "db"
 # A service's name is a topic too.

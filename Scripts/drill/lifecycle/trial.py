@@ -90,7 +90,7 @@ class Trial:
     async def _look(self, asks_dns: bool) -> View:
         self._last = view = await observe(self._system, asks_dns)
         self._claims.add(time.monotonic(), list(oracle.false_claims(self._record, view)))
-        findings = list(oracle.falling_tokens(view))
+        findings = [*oracle.falling_tokens(view), *oracle.spreading_values(view)]
         # A slow machine can lose a lease at any time.
         if self._first and self._has_goal:
             findings += oracle.needless_losses(self._record, self._first, view)

@@ -38,6 +38,7 @@ def right_view():
 def subjects(view, record=RECORD):
     return [finding.subject for finding in (
         *oracle.differences(record, view), *oracle.false_claims(record, view), *oracle.falling_tokens(view),
+        *oracle.spreading_values(view),
         *oracle.needless_losses(record, right_view(), view))]
 
 
@@ -55,6 +56,7 @@ DAMAGE = {
     "contenders for the lock": lambda view: view.keys.pop("locks/job/8"),
     "tokens of running holders": lambda view: view.starts.append(Start("job-2", 4, "8", True)),
     "fencing tokens": lambda view: view.starts.append(Start("job-2", 4, "7", False)),
+    "bad value crash1": lambda view: view.starts.extend([Start("s", 4, "crash1", False)] * 3),
     "programs of s": lambda view: view.starts.append(Start("s", 4, "old", True)),
     "programs of worker": lambda view: view.starts.pop(1),
     "watched directory": lambda view: view.files.update(deleted="old"),
