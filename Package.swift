@@ -72,6 +72,7 @@ let package = Package(
         library("Sources/Support/C/CCRC32C"),
         library("Sources/Support/C/CAsyncIO"),
         library("Sources/Support/C/CGuard"),
+        library("Sources/Support/C/CServiceProcess"),
         .target(
             name: "CJemalloc", path: "Sources/Support/C/CJemalloc",
             linkerSettings: [.linkedLibrary("jemalloc")]),
@@ -93,7 +94,7 @@ let package = Package(
             path: "Sources/Support/ConfigDocuments",
             swiftSettings: scriptSettings("ConfigDocuments"),
             linkerSettings: [.linkedLibrary("iconv", .when(platforms: [.macOS]))]),
-        library("Sources/Support/ServiceProcess", ["JSONCoding", "Logging"]),
+        library("Sources/Support/ServiceProcess", ["CServiceProcess", "JSONCoding", "Logging"]),
         library("Sources/Support/TextDecoding"),
         library("Sources/Support/RegularExpressions", ["TextDecoding"]),
         library("Sources/Support/PrefixMap"),
@@ -183,13 +184,13 @@ let package = Package(
         program(
             "Sources/kvctl",
             [
-                "ArgumentParser", "ByteCoding", "CGuard", "ClientCommand", "ConfigDocuments",
-                "ConsulRecords",
+                "ArgumentParser", "ByteCoding", "CGuard", "CServiceProcess", "ClientCommand",
+                "ConfigDocuments", "ConsulRecords",
                 "Crypto", "DataDirectory", "DurableLog", "EtcdBackup", "EtcdMessages", "EtcdWire",
                 "FileAccess", "HTTP1Client", "IPAddresses", "JSONCoding", "KVClient", "KVCore",
                 "KVDiscovery", "KVRollouts",
-                "LineDiff", "NIOCore", "NIOPosix", "Release", "Replica", "Settings",
-                "SocketTransport", "TextDecoding", "Validation",
+                "LineDiff", "NIOCore", "NIOPosix", "Release", "Replica", "ServiceProcess",
+                "Settings", "SocketTransport", "TextDecoding", "Validation",
             ]),
 
         library("Sources/Agent/GoTemplate", ["TextDecoding"]),

@@ -6,10 +6,12 @@ import ClientCommand
 import Glibc
 import KVClient
 import Release
+import ServiceProcess
 
 @main
 enum Entry {
     static func main() async {
+        FirstProcess.exitOnSignals()
         do {
             var command = try KVAgentCommand.parseAsRoot()
             if var asynchronous = command as? any AsyncParsableCommand {
@@ -38,6 +40,7 @@ enum Entry {
     }
 
     private static func exit(_ status: Int32, saying lines: [String]) -> Never {
+        let lines: [String] = lines.map { JournalPriority.error.prefix + $0 }
         try? FileIO.writeAll(TerminalLines.bytes(lines), to: STDERR_FILENO, name: "stderr")
         Glibc.exit(status)
     }

@@ -15,11 +15,13 @@ import ClientCommand
 import FileAccess
 import Glibc
 import KVClient
+import ServiceProcess
 import Settings
 
 @main
 enum Entry {
     static func main() async {
+        FirstProcess.exitOnSignals()
         occupyClosedStreams()
         _ = Inheritance.atStart
         exit(await run(arguments()))
@@ -62,13 +64,13 @@ enum Entry {
             }
             return ExitStatus.success
         } catch let failure as CommandFailure {
-            if !failure.text.isEmpty { Output.printError(lines: failure.lines) }
+            if !failure.text.isEmpty { Output.printError(lines: failure.lines, as: .error) }
             return failure.status
         } catch let error as FileError {
-            Output.printError(error.description)
+            Output.printError(lines: [error.description], as: .error)
             return ExitStatus.failure
         } catch let error as KVClientError {
-            Output.printError(error.description)
+            Output.printError(lines: [error.description], as: .error)
             return ExitStatus.of(error)
         } catch {
             return report(error, parsing: arguments)
@@ -84,10 +86,10 @@ enum Entry {
             return ExitStatus.success
         case .validationFailure:
             let failure: CommandFailure = .usage(error, of: KVCtl.self, arguments: arguments)
-            Output.printError(lines: failure.lines)
+            Output.printError(lines: failure.lines, as: .error)
             return failure.status
         case let code:
-            if !text.isEmpty { Output.printError(KVCtl.message(for: error)) }
+            if !text.isEmpty { Output.printError(lines: [KVCtl.message(for: error)], as: .error) }
             return code.rawValue
         }
     }

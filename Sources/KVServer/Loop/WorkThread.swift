@@ -20,7 +20,7 @@ final class WorkThread<State>: @unchecked Sendable {
     /// Starts the thread. `makeState` creates its state, and `finish` receives the state at the
     /// end.
     ///
-    /// - Parameter niceness: The thread's `nice` value, from 0 (normal priority) to 19 (lowest).
+    /// - Parameter niceness: What the thread adds to the process's `nice` value, from 0 to 19.
     init(
         niceness: Int32 = 0,
         makeState: @escaping @Sendable () -> State,
@@ -30,8 +30,8 @@ final class WorkThread<State>: @unchecked Sendable {
         group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         loop = group.next()
         loop.execute {
-            // On Linux, process 0 is the calling thread. Lowering the priority is best effort.
-            if niceness > 0 { _ = setpriority(Int32(PRIO_PROCESS.rawValue), 0, niceness) }
+            // On Linux, this affects only the calling thread. It is best effort.
+            if niceness > 0 { _ = nice(niceness) }
             self.state = makeState()
         }
     }

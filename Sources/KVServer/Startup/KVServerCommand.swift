@@ -12,11 +12,13 @@ enum KVServerCommand {
         + (Release.commit.map { ", commit \($0))" } ?? ")")
 
     static func main() {
+        FirstProcess.exitOnSignals()
         let arguments = Array(CommandLine.arguments.dropFirst())
         do throws(StartupError) {
             try run(arguments, environment: EnvironmentSettings.ofProcess())
         } catch {
-            StandardError.write("Error: kvserver: \(LogText.escaped("\(error)"))")
+            StandardError.write(
+                JournalPriority.error.prefix + "Error: kvserver: \(LogText.escaped("\(error)"))")
             exit(
                 arguments.first == "check" ? ExitStatus.failed.rawValue : error.exitStatus.rawValue)
         }

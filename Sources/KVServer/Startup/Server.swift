@@ -107,6 +107,7 @@ enum Server {
         signals.cancel()
         if code == ExitCode.restart {
             for number in stopSignals { signal(number, SIG_DFL) }
+            FirstProcess.exitOnSignals()
             if !isStopRequested.load(ordering: .relaxed) { throw RestoreYield.restartProcess() }
         }
         withExtendedLifetime(lock) {}

@@ -79,7 +79,7 @@ package struct LineLogHandler: LogHandler {
             ]
             line = JSON.object(head + fields).text
         }
-        return LogText.escaped(line)
+        return JournalPriority(level).prefix + LogText.escaped(line)
     }
 
     /// Formats a field value, quoting a string only if it would be ambiguous without quotes.

@@ -1,5 +1,6 @@
 import ClientCommand
 import Glibc
+import ServiceProcess
 import Settings
 
 /// The output streams. Data goes to stdout, and everything else to stderr.
@@ -34,9 +35,11 @@ enum Output {
     /// Prints an error, with the program's name as its prefix.
     static func printError(_ text: String) { printError(lines: [text]) }
 
-    static func printError(lines: [String]) {
+    /// In the journal, an error is a warning unless it ends kvctl.
+    static func printError(lines: [String], as priority: JournalPriority = .warning) {
         let prefix: [UInt8] = Style.error("kvctl:", on: STDERR_FILENO) + [UInt8(ascii: " ")]
-        put(prefix + TerminalLines.bytes(lines), to: STDERR_FILENO)
+        let marked: [String] = lines.prefix(1) + lines.dropFirst().map { priority.prefix + $0 }
+        put(Array(priority.prefix.utf8) + prefix + TerminalLines.bytes(marked), to: STDERR_FILENO)
     }
 
     static func isTerminal(_ descriptor: Int32) -> Bool {

@@ -2,6 +2,7 @@ import CGuard
 import ClientCommand
 import Dispatch
 import Glibc
+import ServiceProcess
 import Settings
 
 /// A command that kvctl has started.
@@ -32,9 +33,10 @@ final class ChildProcess: Sendable {
 
     let pid: pid_t
     private let treeGuard: Guard?
+    private let relay: NotificationRelay?
 
-    private init(pid: pid_t, treeGuard: Guard? = nil) {
-        (self.pid, self.treeGuard) = (pid, treeGuard)
+    private init(pid: pid_t, treeGuard: Guard? = nil, relay: NotificationRelay?) {
+        (self.pid, self.treeGuard, self.relay) = (pid, treeGuard, relay)
     }
 
     deinit { if let treeGuard { close(treeGuard.channel) } }
@@ -76,7 +78,7 @@ final class ChildProcess: Sendable {
             &attributes, Int16(POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK))
 
         let arguments = CStrings(command.map(\.rawBytes))
-        let variables = CStrings(merged(environment))
+        let variables = CStrings(merged(environment, relay: .shared))
         let pid: pid_t = Children.start {
             var pid: pid_t = 0
             let error: Int32 = FileIO.withPath(command[0].rawBytes) { program in
@@ -86,7 +88,7 @@ final class ChildProcess: Sendable {
             return error == 0 ? pid : -error
         }
         guard pid > 0 else { throw CommandFailure(failure(command, -pid).text) }
-        return ChildProcess(pid: pid)
+        return ChildProcess(pid: pid, relay: .shared)
     }
 
     /// Starts a command whose process tree must not outlive kvctl. Call `finish` after its exit.
@@ -97,7 +99,9 @@ final class ChildProcess: Sendable {
         grace: Duration, stopSignal: Int32 = SIGTERM
     ) throws(CommandFailure) -> ChildProcess {
         let arguments: CStrings = CStrings(command.map(\.rawBytes))
-        let variables: CStrings = CStrings(merged(environment))
+        let relay: NotificationRelay? = purpose == .check ? nil : .shared
+        relay?.commandWillStart()
+        let variables: CStrings = CStrings(merged(environment, relay: relay))
         let options: martlet_guard_options = martlet_guard_options(
             default_signals: Inheritance.atStart.defaultSignals.reduce(0) { $0 | 1 << UInt64($1) },
             grace_milliseconds: Int64(grace / .milliseconds(1)), stop_signal: stopSignal,
@@ -113,7 +117,8 @@ final class ChildProcess: Sendable {
         let child: ChildProcess = ChildProcess(
             pid: report(from: channel) ?? -ECHILD,
             treeGuard: Guard(
-                pid: guardID, channel: channel, strangers: strangers, stopSignal: stopSignal))
+                pid: guardID, channel: channel, strangers: strangers, stopSignal: stopSignal),
+            relay: relay)
         guard child.pid > 0 else {
             Children.wait(for: guardID)
             throw failure(command, -child.pid)
@@ -160,6 +165,7 @@ final class ChildProcess: Sendable {
     /// Waits until the tree is gone. The daemons of a command that has exited by itself stay,
     /// unless `stop` was called.
     func finish() async {
+        defer { relay?.commandHasEnded() }
         guard let treeGuard else { return }
         martlet_guard_request(treeGuard.channel, .release, 0)
         await blocking {
@@ -198,6 +204,7 @@ final class ChildProcess: Sendable {
     /// Asks the command and its orphans to stop, and kills them after the grace period or `limit`.
     func stop(within limit: Duration? = nil) {
         guard let treeGuard else { preconditionFailure("only a guarded command can be stopped") }
+        relay?.commandWillStop()
         martlet_guard_request(
             treeGuard.channel, .stop, limit.map { Int64($0 / .milliseconds(1)) } ?? .max)
     }
@@ -222,7 +229,10 @@ final class ChildProcess: Sendable {
     }
 
     /// The environment with the changes applied, preserving bytes that are not UTF-8.
-    private static func merged(_ changes: [String: String?]) -> [[UInt8]] {
+    private static func merged(_ changes: [String: String?], relay: NotificationRelay?) -> [[UInt8]]
+    {
+        var changes: [String: String?] = changes
+        if let relay { changes[ServiceManager.socketVariable] = relay.name }
         var variables: [String] = []
         var entry = environ
         while let text = entry.pointee {

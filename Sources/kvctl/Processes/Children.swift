@@ -11,7 +11,6 @@ struct Inheritance {
     let descriptors: [Int32] = numbers(in: "/proc/self/fd").filter { fcntl($0, F_GETFD) == 0 }
     /// The signals that a command gets with their default action.
     let defaultSignals: [Int32]
-    let launchThread: LaunchThread = .init()
 
     private init() {
         // While SIGCHLD is ignored, the kernel discards exit codes.
@@ -33,7 +32,7 @@ enum Children {
     /// - Parameter launch: returns a process ID, or a negative errno value.
     static func start(_ launch: () -> pid_t) -> pid_t {
         started.withLock { started in
-            let pid: pid_t = Inheritance.atStart.launchThread.run(launch)
+            let pid: pid_t = launch()
             if pid > 0 { started[pid] = .some(nil) }
             return pid
         }
