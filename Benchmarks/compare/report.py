@@ -112,20 +112,19 @@ def svg(lines, other):
         f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{height}" '
         'font-family="sans-serif" font-size="12">',
         f'<rect width="{WIDTH}" height="{height}" fill="white"/>',
-        '<text x="16" y="24" font-size="15">Requests a second on the same two cores, '
+        '<text x="16" y="24" font-size="15">Throughput relative to etcd, side by side on the same two cores, '
         'three members each, fsync on</text>',
     ]
     top = 44
     for line in rates:
         parts.append(f'<text x="{LEFT - 8}" y="{top + BAR + 4}" text-anchor="end">'
                      f'{line.row.title}</text>')
-        for place, (value, ratio, colour) in enumerate([
-                (statistics.median(line.etcd), 1, "#9aa5b1"),
-                (statistics.median(line.martlet), line.ratio, "#1f6f8b")]):
+        # Only the two bars of one row were measured together, so absolute rates would mislead.
+        for place, (ratio, colour) in enumerate([(1, "#9aa5b1"), (line.ratio, "#1f6f8b")]):
             y = top + place * BAR
             parts.append(f'<rect x="{LEFT}" y="{y}" width="{ratio * scale:.1f}" '
                          f'height="{BAR - 1}" fill="{colour}"/>')
-            label = f"{value:,.0f}" + (f"  ({ratio:.1f} ×)" if place else "")
+            label = f"{ratio:.1f} ×" if place else "1"
             parts.append(f'<text x="{LEFT + ratio * scale + 6:.1f}" y="{y + BAR - 3}">{label}</text>')
         top += 2 * BAR + GAP
     parts.append(f'<text x="{LEFT}" y="{height - 6}" fill="#9aa5b1">{other}</text>'

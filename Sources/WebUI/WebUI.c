@@ -16,6 +16,12 @@ static const unsigned char icon_svg[] = {
 static const unsigned char app_js[] = {
 #embed "Files/app.js"
 };
+static const unsigned char applications_js[] = {
+#embed "Files/applications.js"
+};
+static const unsigned char badges_js[] = {
+#embed "Files/badges.js"
+};
 static const unsigned char bidi_js[] = {
 #embed "Files/bidi.js"
 };
@@ -174,6 +180,8 @@ static const martlet_web_asset assets[] = {
     ASSET(style, css),
     ASSET(icon, svg),
     ASSET(app, js),
+    ASSET(applications, js),
+    ASSET(badges, js),
     ASSET(bidi, js),
     ASSET(bytes, js),
     ASSET(changelog, js),

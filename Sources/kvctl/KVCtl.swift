@@ -11,7 +11,8 @@ struct KVCtl: AsyncParsableCommand {
             details. Select servers with --endpoints, MARTLET_ENDPOINTS or ETCDCTL_ENDPOINTS.
 
             With -w json, every command prints one JSON document on stdout, or one per line if it \
-            streams. Notes and errors go to stderr. A command that kvctl runs keeps its own output.
+            streams. Notes and errors go to stderr. A command that kvctl runs keeps its own output. \
+            -w fields applies to keys, leases, member list and endpoint status.
 
             For tab completion, add this line to ~/.bashrc:
               eval "$(kvctl --generate-completion-script bash)"

@@ -20,12 +20,27 @@ struct UsageErrorTests {
             ("member lst", #"unknown command "lst"; did you mean "list"?"#, "kvctl member"),
             ("rm key", #"unknown command "rm"; did you mean "del"?"#, "kvctl"),
             ("set key 1", #"unknown command "set"; did you mean "put"?"#, "kvctl"),
+            ("lease ttl 1", #"unknown command "ttl"; did you mean "timetolive"?"#, "kvctl lease"),
+            ("lease renew", #"unknown command "renew"; did you mean "keep-alive"?"#, "kvctl lease"),
+            ("status", #"unknown command "status"; did you mean "endpoint status"?"#, "kvctl"),
             ("xy", #"unknown command "xy""#, "kvctl"),
             ("frobnicate", #"unknown command "frobnicate""#, "kvctl"),
         ])
     func unknownCommand(line: String, cause: String, command: String) throws {
         let expected = [cause, "Run '\(command) --help' for usage."]
         #expect(try failure(line) == CommandFailure(lines: expected, status: 2))
+    }
+
+    @Test(
+        "an unknown option is misplaced, a value, or misspelled",
+        arguments: [
+            ("lease grant --ttl 5", "it can follow kvctl lease run"),
+            ("rollout list --app a", "it can follow kvctl rollout status, kvctl rollout retry"),
+            ("put a -5", "put -- before it, after all options"),
+            ("get a --prefx", "did you mean '--prefix'?"),
+        ])
+    func unknownOption(line: String, advice: String) throws {
+        #expect(try failure(line).lines[0].hasSuffix(advice))
     }
 
     @Test("a parser error starts in lower case and has no usage summary")

@@ -18,6 +18,7 @@ extension CommandFailure {
             command = subcommand
             path.append(word)
         }
+        if cause == nil { cause = root.misplacedOption(error, in: path) }
         let hint: String = "Run '\(path.joined(separator: " ")) --help' for usage."
         let lines: [String] = cause.map { [$0] } ?? root.parserLines(error, arguments)
         return CommandFailure(lines: lines + [hint], status: ExitStatus.usage)
@@ -27,7 +28,8 @@ extension CommandFailure {
 /// Commands that other tools use, with their equivalents here. Spelling would suggest wrong ones.
 private let synonyms: [String: [String]] = [
     "rm": ["del", "remove", "delete"], "remove": ["del", "delete"], "set": ["put"],
-    "list": ["ls"], "ls": ["list"],
+    "list": ["ls"], "ls": ["list"], "ttl": ["timetolive"], "renew": ["keep-alive"],
+    "status": ["timetolive", "endpoint status"],
 ]
 
 extension ParsableCommand {
@@ -44,6 +46,36 @@ extension ParsableCommand {
             + TerminalLines.split(fullMessage(for: error)).filter { $0.hasPrefix("Help:") }
     }
 
+    /// The cause of an unknown option that is a value or another command's, and not misspelled.
+    fileprivate static func misplacedOption(_ error: any Error, in path: [String]) -> String? {
+        let parts: [Substring] = message(for: error).split(separator: "'")
+        guard parts.count > 1, parts[0] == "Unknown option " else { return nil }
+        let cause: String = "unknown option '\(parts[1])'"
+        guard parts[1].hasPrefix("--") else {
+            return parts.count > 2
+                ? nil : "\(cause); if it is a key or a value, put -- before it, after all options"
+        }
+        // The parser has completed an abbreviation.
+        if parts.count > 3, parts[3].hasPrefix(parts[1]) { return nil }
+        let all: [[String]] = commands(taking: parts[1])
+        let related: [[String]] = all.filter { $0.prefix(2) == path.prefix(2) }
+        let owners: [String] = (related.isEmpty ? all : related).map { $0.joined(separator: " ") }
+        return owners.isEmpty ? nil : "\(cause); it can follow \(owners.joined(separator: ", "))"
+    }
+
+    /// The parser reveals a command's options only in its help.
+    private static func commands(taking option: Substring) -> [[String]] {
+        guard configuration.subcommands.isEmpty else {
+            return configuration.subcommands.flatMap { $0.commands(taking: option) }.map {
+                [_commandName] + $0
+            }
+        }
+        let takesIt: Bool = helpMessage(columns: 10_000).split(separator: "\n").contains {
+            $0.hasPrefix("  -") && $0.split(separator: " ").prefix(2).contains(option)
+        }
+        return takesIt ? [[_commandName]] : []
+    }
+
     private static var names: [String] { [_commandName] + configuration.aliases }
 
     fileprivate static func subcommand(named word: String) -> (any ParsableCommand.Type)? {
@@ -54,7 +86,7 @@ extension ParsableCommand {
     fileprivate static func unknownSubcommand(_ word: String) -> String? {
         let known: [String] = configuration.subcommands.map { $0._commandName }
         let nearest: String? =
-            synonyms[word]?.first(where: known.contains)
+            synonyms[word]?.first { known.contains(String($0.prefix { $0 != " " })) }
             ?? known.first { word.count >= 3 && $0.hasPrefix(word) }
             ?? (word.count >= 3 ? NearestName.find(word, among: known) : nil)
             ?? known.first { word.hasPrefix($0) }

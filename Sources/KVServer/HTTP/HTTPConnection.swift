@@ -127,7 +127,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         if case .rejected(let reason) = router.origins.verdict(head) {
             return reject(head, .forbidden, .permissionDenied, reason, context)
         }
-        switch router.route(head.method, HTTPRequest.path(of: head.uri)) {
+        switch router.route(head.method, HTTPRequest.path(of: head.uri), head.headers) {
         case .endpoint(let endpoint):
             let announced = head.headers.first(name: "content-length").flatMap { Int($0) }
             guard announced ?? 0 <= endpoint.maxBodyBytes else {

@@ -22,6 +22,8 @@ final class HTTPRouter {
     let origins: Origins
     /// Moves a connection to the share of the user that a request's headers name.
     var identify: (ClientAccount, HTTPHeaders) -> Void = { _, _ in }
+    /// The path that serves a browser's request for `/`. Other clients get 404 there, as from etcd.
+    var homePage: String?
     private var endpoints: [String: Endpoint] = [:]
 
     init(origins: Origins = Origins()) { self.origins = origins }
@@ -46,7 +48,12 @@ final class HTTPRouter {
         case wrongMethod(allowed: [HTTPMethod])
     }
 
-    func route(_ method: HTTPMethod, _ path: String) -> Route {
+    func route(_ method: HTTPMethod, _ path: String, _ headers: HTTPHeaders = [:]) -> Route {
+        if path == "/", let homePage,
+            headers["accept"].contains(where: { $0.contains("text/html") })
+        {
+            return route(method, homePage)
+        }
         guard let endpoint = endpoints[path] else { return .unknownPath }
         if method == .OPTIONS { return .endpoint(preflight) }
         let isServed =

@@ -20,6 +20,7 @@ struct WebUIEndpoints {
                 .permanentRedirect, type: "text/plain; charset=utf-8", "the web UI is at /ui/\n",
                 headers: [("location", Self.root)])
         }
+        router.homePage = "/ui"
         for file in WebAsset.all {
             let path = Self.root + (file.name == "index.html" ? "" : file.name)
             router.on(path) { request, exchange in serve(file, request, exchange) }

@@ -3,6 +3,7 @@
 // A view is made with `open(place, address, page)`, told of new addresses with `update(address)`,
 // and ended with `close()`. The address is `#/view?name=value&…`, and its values are bytes.
 
+import { refreshBadges } from './badges.js';
 import { fromAddress, toAddress } from './bytes.js';
 import { ask, button, el, show as fill } from './dom.js';
 import { discardDrafts, hasDrafts } from './editor.js';
@@ -70,6 +71,7 @@ async function start() {
   current = null;
   addEventListener('hashchange', show);
   show();
+  refreshBadges();
 }
 
 async function leave() {

@@ -1,10 +1,13 @@
 // Service instances and their overrides, read from keys and values. KVDiscovery defines the formats
 // (InstanceReader.swift, InstanceOverride.swift); this file must agree with it.
 
+import { utf8 } from './bytes.js';
+
+export const defaultPrefix = utf8('/services/');
 export const states = ['passing', 'warning', 'critical', 'maintenance'];
 export const maxWeight = 65535;
 
-const outOfService = '.critical/';
+export const outOfService = '.critical/';
 const overrides = '.override:';
 
 const isText = (value) => typeof value === 'string';
@@ -65,6 +68,9 @@ function readInstance(id, isHidden, value) {
   return {
     address: (host.includes(':') ? `[${host}]` : host) + (port ? `:${port}` : ''),
     node: String(record.node ?? ''),
+    zone: isText(record.zone) ? record.zone : '',
+    metadata: Object.entries([record.metadata, record.meta].find(isObject) ?? {})
+      .map(([name, text]) => [name, isText(text) ? text : JSON.stringify(text)]),
     tags: list(record.tags, isText, 'tags'),
     status: isText(applied.drain) ? state(applied.registeredStatus) : hidden,
     weight: count(applied.registeredWeight ?? record.weight ?? 1, 2 ** 31 - 1, 'weight'),

@@ -1,6 +1,6 @@
 // The leases: how long each still has, and which keys go with it.
 
-import { fromBase64, keyText } from './bytes.js';
+import { fromBase64, keyFrom, keyText } from './bytes.js';
 import { button, duration, el, emptyHint, failure, number, plural, say, show } from './dom.js';
 import { call, codes } from './gateway.js';
 import { parentOf } from './listing.js';
@@ -15,6 +15,7 @@ const leasesAtOnce = 50;
 /** Keys that are named of each lease. */
 const keysNamed = 20;
 const refreshMilliseconds = 5_000;
+const typingPauseMilliseconds = 300;
 /** Keys that are searched for leases when the user may not list them all. */
 const keysSearched = 2_000;
 
@@ -34,6 +35,23 @@ async function listLeases(pending, signal) {
   return { ids, remark: `Only the leases of ${keys} that you may read are listed. ` };
 }
 
+/**
+ * Keeps the leases whose ID contains a text, or that have a key with that prefix.
+ * @param {{ids: string[], remark: string}} list
+ * @param {string} text
+ * @param {AbortSignal} signal
+ */
+async function filtered(list, text, signal) {
+  if (!text) return list;
+  const { kvs, count } = await readPermitted(prefixSpan(keyFrom(text)),
+    { limit: keysSearched, keys_only: true, serializable: true }, signal);
+  const byID = list.ids.filter((ID) => hexadecimal(ID).padStart(16, '0').includes(text.toLowerCase()));
+  return {
+    ids: [...new Set([...kvs.map(({ lease }) => lease).filter(Boolean), ...byID])],
+    remark: count > kvs.length ? `Only the first ${number(kvs.length)} keys with this prefix were searched. ` : list.remark,
+  };
+}
+
 export const open = (place, address, page) => new LeasesView(place, page);
 
 class LeasesView {
@@ -45,8 +63,13 @@ class LeasesView {
     this.rows = el('tbody');
     this.foot = el('div', { class: 'foot' }, 'Loading …');
     this.locks = el('section');
+    this.filter = el('input', {
+      id: 'filter', type: 'search', placeholder: 'Lease ID or key prefix', spellcheck: 'false',
+      autocapitalize: 'off', autocomplete: 'off', input: () => this.readAfter(typingPauseMilliseconds),
+    });
     const heads = ['Lease', 'Remaining', 'TTL', 'Keys', ''];
     place.append(el('h1', {}, 'Leases'),
+      el('div', { class: 'tools' }, el('label', { for: 'filter' }, 'Filter'), this.filter),
       el('div', { class: 'scroll' }, el('table', { class: 'leases' }, el('thead', {}, el('tr', {},
         heads.map((head) => el('th', { scope: 'col' }, head)))), this.rows)), this.foot, this.locks);
     this.ticking = setInterval(() => this.tick(), 1_000);
@@ -61,18 +84,27 @@ class LeasesView {
     this.#ending.abort();
   }
 
+  /** @param {number} milliseconds */
+  readAfter(milliseconds) {
+    clearTimeout(this.refreshing);
+    this.#ending.abort();
+    this.#ending = new AbortController();
+    this.refreshing = setTimeout(() => this.read(), milliseconds);
+  }
+
   async read() {
     clearTimeout(this.refreshing);
     const { signal } = this.#ending;
     try {
       const { pending = [] } = await call('memory/wills', {}, signal).catch(() => ({}));
-      const { ids, remark } = await listLeases(pending, signal);
+      const { ids, remark } = await filtered(await listLeases(pending, signal), this.filter.value.trim(), signal);
       const leases = await Promise.all(ids.slice(0, this.#shown).map((ID) =>
         readLease(ID, pending.find((will) => will.lease === ID), signal)));
+      signal.throwIfAborted();
       // One that ended meanwhile has no time that it was granted.
       this.show(leases.filter((lease) => lease.grantedTTL));
       this.foot.replaceChildren(
-        ids.length === 0
+        ids.length === 0 && !this.filter.value
           ? emptyHint('There are no leases. Expiring keys, locks and registrations have them.', 'kvctl put --ttl 60s KEY VALUE')
           : plural(ids.length, 'lease') + '.', ' ', remark,
         ids.length > this.#shown ? button('Show more', () => {
@@ -84,7 +116,7 @@ class LeasesView {
       if (error.name === 'AbortError') return;
       this.foot.replaceChildren(failure(error, () => this.read()));
     }
-    this.refreshing = setTimeout(() => this.read(), refreshMilliseconds);
+    if (!signal.aborted) this.readAfter(refreshMilliseconds);
   }
 
   show(leases) {

@@ -68,7 +68,7 @@ export class ListValues {
     const count = run.filter(({ key }) => covers([{ ...span, end }], keySpan(key))).length;
     for (const { key, place } of run.splice(0, count)) {
       const value = values.get(keyText(key));
-      show(place, !value ? el('i', {}, 'deleted') : value.length ? preview(value) : el('i', {}, 'empty'));
+      show(place, !value ? el('i', {}, 'deleted') : value.length ? preview(key, value) : el('i', {}, 'empty'));
     }
   }
 }

@@ -113,7 +113,7 @@ class LiveView {
       el('td', {}, what),
       el('td', {}, el('a', { href: this.page.address('keys', { in: parentOf(key), key }) },
         keyText(key))),
-      el('td', { class: 'preview' }, type === 'DELETE' ? '' : preview(fromBase64(kv.value)))));
+      el('td', { class: 'preview' }, type === 'DELETE' ? '' : preview(key, fromBase64(kv.value)))));
     while (this.rows.childElementCount > maxRows) this.rows.lastChild.remove();
   }
 

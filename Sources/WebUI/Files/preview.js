@@ -1,34 +1,59 @@
 // Short forms of a value, for lists.
 
-import { el, size } from './dom.js';
+import { keyText } from './bytes.js';
+import { button, el, size } from './dom.js';
 import { printableText } from './value.js';
 
 const maxCharacters = 160;
 const maxLines = 3;
 /** Characters before a match. */
 const leadCharacters = 20;
+const secretWords = 'passw(or)?d|passphrase|secret|token|credential|(api|access|private)key|[_.-]key(?![a-z])|' +
+  '(?<![a-z])(pass|pwd)(?![a-z])';
+const secretName = new RegExp(secretWords, 'i');
+/** A setting with such a name, a URL with a password, or a PEM key. */
+const secretContent = new RegExp(`(${secretWords})[\\w"' ]{0,40}[:=]|://[^\\s/:@]*:[^\\s/@]+@|PRIVATE KEY-`, 'i');
+
+/**
+ * Hides what looks like a secret until a click. With a keyboard, the key's own page shows it.
+ * @param {string} name
+ * @param {string} text What the content is taken from.
+ * @param {unknown} content
+ * @returns {unknown} Children for `show`.
+ */
+export function masked(name, text, content) {
+  if (!secretName.test(name) && !secretContent.test(text)) return content;
+  const mask = button('••••••', (event) => {
+    // It may be within a link.
+    event.preventDefault();
+    mask.replaceWith(el('span', {}, content));
+  }, { class: 'mask', title: 'Show the value', 'aria-label': 'Show the value', tabindex: -1 });
+  return mask;
+}
 
 /**
  * The beginning of a value.
+ * @param {Uint8Array} key
  * @param {Uint8Array} value
- * @returns {string}
+ * @returns {unknown} Children for `show`.
  */
-export function preview(value) {
+export function preview(key, value) {
   const text = printableText(value);
   if (text === null) return `${size(value.length)}, binary`;
   const start = text.split('\n', maxLines).join('\n').slice(0, maxCharacters);
-  return start.length < text.trimEnd().length ? start + ' …' : start;
+  return masked(keyText(key), start, start.length < text.trimEnd().length ? start + ' …' : start);
 }
 
 /**
  * A match within its line.
+ * @param {Uint8Array} key
  * @param {RegExpExecArray} match
  * @returns {unknown} Children for `show`.
  */
-export function excerpt({ 0: found, index, input }) {
+export function excerpt(key, { 0: found, index, input }) {
   const end = index + found.length;
   const lead = input.slice(Math.max(0, index - leadCharacters), index).split('\n').pop();
   const [tail] = input.slice(end, end + maxCharacters).split('\n', 1);
-  return [index > lead.length && '… ', lead, el('mark', {}, found), tail,
-    end + tail.length < input.trimEnd().length && ' …'];
+  return masked(keyText(key), input, [index > lead.length && '… ', lead, el('mark', {}, found), tail,
+    end + tail.length < input.trimEnd().length && ' …']);
 }

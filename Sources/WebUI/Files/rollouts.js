@@ -8,7 +8,7 @@ import { call, codes } from './gateway.js';
 import { readKey } from './listing.js';
 import { carryOut, pairs, partsOf, stateAt } from './memory.js';
 import { mayEdit, mayRead, mayWrite, mayWriteKey } from './permissions.js';
-import { appsPrefix, instancesPrefix, reserved, rolloutsPrefix } from './reserved.js';
+import { instancesPrefix, reserved, rolloutsPrefix } from './reserved.js';
 import { prefixSpan } from './spans.js';
 import { willsOf } from './wills.js';
 
@@ -26,7 +26,7 @@ export function readRecord(bytes) {
 }
 
 /** Keys that begin so, and when they were read. Not everybody who looks at changes may see these. */
-async function readBelow(prefix, signal) {
+export async function readBelow(prefix, signal) {
   if (!mayRead(prefixSpan(prefix))) return { found: [] };
   try {
     return await pairs(prefix, 0, signal);
@@ -127,20 +127,12 @@ export const isAppliedAnywhere = async ({ revision }) => (await readReports()).s
   !refusal && Array.isArray(rollouts) && rollouts.includes(Number(revision)));
 
 /**
- * The applications of `kvctl run --max-unavailable` that have an instance or a stopped change.
- * @param {AbortSignal} signal
- * @returns {Promise<{name: string, instances: object[], failure?: object}[]>}
+ * Reads no staged values.
+ * @returns {Promise<number>}
  */
-export async function readApplications(signal) {
-  const applications = new Map();
-  for (const { key, value } of below((await readBelow(appsPrefix, signal)).found, appsPrefix)) {
-    const [name, kind] = keyText(key).split('/');
-    if (kind !== 'instances' && kind !== 'failure') continue;
-    if (!applications.has(name)) applications.set(name, { name, instances: [] });
-    if (kind === 'failure') applications.get(name).failure = readRecord(value);
-    else applications.get(name).instances.push(readRecord(value));
-  }
-  return [...applications.values()];
+export async function countStoppedRollouts() {
+  const parts = await Promise.all([records, refusals].map((prefix) => readBelow(prefix, null)));
+  return rolloutsIn(parts.flatMap(({ found }) => found), 0).filter(({ isStopped }) => isStopped).length;
 }
 
 /** Who is meant by `10%` or `region=eu,tier=canary`, as it is stored. */

@@ -48,7 +48,7 @@ export class Search {
         if (matches === maxMatches) break;
         const match = this.pattern.exec(textOf(kv.value) ?? '');
         if (match || this.pattern.test(keyText(kv.key))) {
-          found(kv, match ? excerpt(match) : !this.scan.keysOnly && preview(kv.value));
+          found(kv, match ? excerpt(kv.key, match) : !this.scan.keysOnly && preview(kv.key, kv.value));
           matches += 1;
         }
         this.start = after(kv.key);

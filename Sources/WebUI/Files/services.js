@@ -5,12 +5,12 @@ import { prose } from './bidi.js';
 import { concat, isEqual, keyFrom, keyText, utf8 } from './bytes.js';
 import { button, el, emptyHint, failure, number, plural, show } from './dom.js';
 import { follow } from './follow.js';
-import { groupServices, overrideKey, readEntry, states } from './instances.js';
+import { defaultPrefix, groupServices, overrideKey, readEntry, states } from './instances.js';
 import { drain, resume, setWeight } from './overrides.js';
 import { mayRead, mayWriteKey, notPermitted } from './permissions.js';
+import { masked } from './preview.js';
 import { prefixSpan } from './spans.js';
 
-const defaultPrefix = utf8('/services/');
 const rowsAtOnce = 200;
 const faultsShown = 20;
 /** Changes within this time cause one redraw. */
@@ -171,8 +171,8 @@ class ServicesView {
   drawInstances() {
     const { service } = this;
     const words = (instance) => {
-      const { address = '', node = '', tags = [] } = instance.registered ?? {};
-      return [instance.id, address, node, ...tags, statusText(instance)];
+      const { address = '', node = '', zone = '', tags = [], metadata = [] } = instance.registered ?? {};
+      return [instance.id, address, node, zone, ...tags, ...metadata.map((pair) => pair.join('=')), statusText(instance)];
     };
     this.drawRows(service.instances, words, (instance) => this.instanceRow(instance));
     const counts = states.filter((state) => countOf(service, state))
@@ -213,7 +213,8 @@ class ServicesView {
     const failing = (registered?.checks ?? []).filter((check) => check.status !== 'passing');
     return el('tr', {},
       el('th', { scope: 'row' }, id), el('td', { class: 'address' }, registered?.address),
-      el('td', { class: 'node' }, registered?.node),
+      el('td', { class: 'node' }, registered?.node,
+        registered?.zone && el('p', { class: 'quiet' }, `zone ${registered.zone}`)),
       el('td', { class: `status ${status ?? 'quiet'}` }, statusText(instance)),
       el('td', { class: 'figure', 'data-label': 'weight' },
         String(override.weight ?? registered?.weight ?? ''),
@@ -224,7 +225,8 @@ class ServicesView {
         failing.map((check) => el('div', {},
           el('p', { class: check.status }, `${check.name}: ${check.status}`),
           check.output && el('pre', { class: 'value' }, check.output))),
-        el('p', { class: 'quiet' }, registered?.tags.join(', '))),
+        el('p', { class: 'quiet' }, registered?.tags.join(', ')),
+        registered?.metadata.map(([name, text]) => el('p', { class: 'quiet' }, `${name}=`, masked(name, text, text)))),
       el('td', {}, el('div', { class: 'actions' },
         isDrained ? action('Resume', 'drain', resume) : action('Drain', 'drain', drain),
         action('Weight', 'weight', setWeight))));

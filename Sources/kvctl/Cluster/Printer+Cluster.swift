@@ -4,6 +4,17 @@ import KVClient
 
 extension Printer {
     func members(_ response: Etcd.MemberListResponse) -> [UInt8] {
+        if showsFields {
+            return Fields.of(response.header) {
+                for member in response.members {
+                    $0.add(["ID": member.id, "Name": Fields.quoted(member.name.utf8)])
+                    for url in member.peerUrls { $0.add(["PeerURL": Fields.quoted(url.utf8)]) }
+                    for url in member.clientUrls { $0.add(["ClientURL": Fields.quoted(url.utf8)]) }
+                    $0.add(["IsLearner": member.isLearner])
+                    $0.endItem()
+                }
+            }
+        }
         switch format {
         case .simple:
             var text = TextBuilder()

@@ -86,6 +86,21 @@ extension Printer {
     }
 
     func status(_ responses: [(endpoint: Endpoint, status: Etcd.StatusResponse)]) -> [UInt8] {
+        if showsFields {
+            return responses.flatMap { endpoint, status in
+                Fields.of(status.header) {
+                    $0.add([
+                        "Version": Fields.quoted(status.version.utf8), "DBSize": status.dbSize,
+                        "Leader": status.leader, "IsLearner": status.isLearner,
+                        "RaftIndex": status.raftIndex, "RaftTerm": status.raftTerm,
+                        "RaftAppliedIndex": status.raftAppliedIndex,
+                        "Errors": "[\(status.errors.joined(separator: " "))]",
+                        "Endpoint": Fields.quoted(endpoint.description.utf8),
+                    ])
+                    $0.endItem()
+                }
+            }
+        }
         switch format {
         case .json: return jsonLine(.array(responses.map { Self.json($0.endpoint, $0.status) }))
         case .simple:

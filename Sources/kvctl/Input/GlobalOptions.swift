@@ -5,10 +5,16 @@ import KVClient
 
 /// The flags that every command takes.
 struct GlobalOptions: ParsableArguments {
+    private enum FormatName: String, ExpressibleByArgument, CaseIterable {
+        case simple, table, json, fields
+    }
+
     @OptionGroup var connection: ConnectionOptions
 
-    @Option(name: [.customShort("w"), .customLong("write-out")], help: "Output format.")
-    var writeOut = OutputFormat.simple
+    @Option(
+        name: [.customShort("w"), .customLong("write-out")],
+        help: ArgumentHelp("Output format.", valueName: "write-out"))
+    private var format: FormatName = .simple
 
     @Flag(help: "Print keys and values in hexadecimal.")
     var hex = false
@@ -24,8 +30,10 @@ struct GlobalOptions: ParsableArguments {
         }
     }
 
+    var writeOut: OutputFormat { OutputFormat(rawValue: format.rawValue) ?? .simple }
+
     var printer: Printer {
-        Printer(format: writeOut, isHex: hex)
+        Printer(format: writeOut, isHex: hex, showsFields: format == .fields)
     }
 
     /// Prints a result that appears on stdout only with `-w json`.
@@ -34,8 +42,8 @@ struct GlobalOptions: ParsableArguments {
     }
 }
 
-/// The values of `--write-out`.
-enum OutputFormat: String, ExpressibleByArgument, CaseIterable {
+/// The formats that every command has.
+enum OutputFormat: String {
     case simple
     case table
     case json

@@ -150,7 +150,8 @@ struct GetCommand: AsyncParsableCommand {
 
     /// Whether the output is the whole range in key order, without a header or a count.
     private var isStreamable: Bool {
-        !range.isSingleKey && globals.writeOut == .simple && !countOnly && limit == 0
+        !range.isSingleKey && globals.writeOut == .simple && !globals.printer.showsFields
+            && !countOnly && limit == 0
             && sortBy == nil && order == nil && consistency == .linearizable
             && subscriber.text == nil
     }

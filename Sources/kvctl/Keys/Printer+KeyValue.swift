@@ -13,6 +13,12 @@ extension Printer {
         _ response: Etcd.RangeResponse, content: KeyContent = .keysAndValues,
         isCountOnly: Bool = false
     ) -> [UInt8] {
+        if showsFields {
+            return Fields.of(response.header) {
+                for pair in response.kvs { $0.add(pair) }
+                $0.add(["More": response.more, "Count": response.count])
+            }
+        }
         switch format {
         case .json: return jsonLine(Self.json(response))
         case .simple:
@@ -29,6 +35,11 @@ extension Printer {
 
     /// - Parameter granted: the lease of `--ttl`, which JSON output names.
     func put(_ response: Etcd.PutResponse, _ granted: Etcd.LeaseGrantResponse? = nil) -> [UInt8] {
+        if showsFields {
+            return Fields.of(response.header) {
+                if response.hasPrevKv { $0.add(response.prevKv, prefix: "Prev") }
+            }
+        }
         guard format != .json else {
             guard let granted, case .object(let members) = Self.json(response) else {
                 return jsonLine(Self.json(response))
@@ -43,6 +54,12 @@ extension Printer {
     }
 
     func delete(_ response: Etcd.DeleteRangeResponse) -> [UInt8] {
+        if showsFields {
+            return Fields.of(response.header) {
+                $0.add(["Deleted": response.deleted])
+                for pair in response.prevKvs { $0.add(pair, prefix: "Prev") }
+            }
+        }
         guard format != .json else { return jsonLine(Self.json(response)) }
         var text = TextBuilder()
         text.line("\(response.deleted)")
@@ -53,9 +70,13 @@ extension Printer {
     func txn(_ response: Etcd.TxnResponse) -> [UInt8] {
         guard format != .json else { return jsonLine(Self.json(response)) }
         var text = TextBuilder()
-        text.line(response.succeeded ? "SUCCESS" : "FAILURE")
+        if showsFields {
+            text.raw(Fields.of(response.header) { $0.add(["Succeeded": response.succeeded]) })
+        } else {
+            text.line(response.succeeded ? "SUCCESS" : "FAILURE")
+        }
         for operation in response.responses {
-            text.line("")
+            if !showsFields { text.line("") }
             switch operation.response {
             case .responseRange(let range): text.raw(get(range))
             case .responsePut(let put): text.raw(self.put(put))

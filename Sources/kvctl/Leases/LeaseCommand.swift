@@ -105,12 +105,19 @@ struct LeaseCommand: AsyncParsableCommand {
     }
 
     struct List: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "List all leases.")
+        static let configuration = CommandConfiguration(
+            abstract: "List all leases; with -w table, also their times and keys.")
 
         @OptionGroup var globals: GlobalOptions
 
         func run() async throws {
-            Output.write(globals.printer.leaseList(try await globals.makeClient().leaseList()))
+            let client: KVClient = try globals.makeClient()
+            let response: Etcd.LeaseLeasesResponse = try await client.leaseList()
+            guard globals.writeOut == .table else {
+                return Output.write(globals.printer.leaseList(response))
+            }
+            let table: LeaseTable = LeaseTable(client: client, printer: globals.printer)
+            Output.write(try await table.text(of: response.leases.map(\.id)))
         }
     }
 }

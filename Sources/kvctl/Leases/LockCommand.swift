@@ -32,7 +32,7 @@ struct LockCommand: AsyncParsableCommand {
 
     func run() async throws {
         try await LockHolder(
-            globals: globals, options: options, name: name, value: [], command: command
+            globals: globals, options: options, name: name, proposal: nil, command: command
         ).run()
     }
 }
@@ -81,7 +81,7 @@ struct ElectCommand: AsyncParsableCommand {
     func run() async throws {
         guard listen else {
             return try await LockHolder(
-                globals: globals, options: options, name: name, value: (proposal ?? "").rawBytes,
+                globals: globals, options: options, name: name, proposal: (proposal ?? "").rawBytes,
                 command: command
             ).run()
         }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import ClientCommand
+import FoundationEssentials
 import KVClient
 import Settings
 import Synchronization
@@ -27,15 +28,17 @@ struct LockHolder {
     let globals: GlobalOptions
     let options: LockOptions
     let name: String
-    let value: [UInt8]
+    /// Nil for a lock, whose key names its owner instead.
+    let proposal: [UInt8]?
     let command: [String]
 
     /// Runs the command, and exits with its exit code.
     func run() async throws {
         let client: KVClient = try globals.makeClient()
+        let value: [UInt8] = proposal ?? Array(ApplicationKeys.encoded(ProcessIdentity.current))
         let hint = Task {
             await Self.noteTwin(of: name, client)
-            try await noteOrdinaryKey(client)
+            try await noteHolder(client, except: value)
         }
         defer { hint.cancel() }
         try await Supervisor.supervise { supervisor in
@@ -48,7 +51,9 @@ struct LockHolder {
                 ) { lock in
                     isHolder.store(true, ordering: .relaxed)
                     guard command.isEmpty else { return try await runCommand(lock, supervisor) }
-                    let pair = try await client.range(.keys(.key(lock.key)))
+                    var pair = try await client.range(.keys(.key(lock.key)))
+                    // Scripts expect etcdctl's empty value.
+                    if proposal == nil, !pair.kvs.isEmpty { pair.kvs[0].value = Data() }
                     isIdle.store(true, ordering: .relaxed)
                     Output.write(globals.printer.get(pair))
                     while true { try await Task.sleep(for: .seconds(86_400)) }
@@ -59,8 +64,10 @@ struct LockHolder {
                     "stopped waiting for \(name.shellQuoted): "
                         + (error.cause.map { "\($0)" } ?? "the waiter's lease has ended"))
             } catch let error as LockTimeoutError {
+                let holder: Etcd.KeyValue? = try? await client.range(.keys(.key(error.holder))).kvs
+                    .first
                 throw CommandFailure(
-                    "\(name.shellQuoted) is held by \(String(rawBytes: error.holder).shellQuoted)",
+                    "\(name.shellQuoted) is held by \(Self.describe(error.holder, holder))",
                     status: ExitStatus.timedOut)
             } catch {
                 // Without a command, a signal is the regular way to release the lock.
@@ -84,12 +91,19 @@ struct LockHolder {
                 + "\(name.shellQuoted); did you mean that name?")
     }
 
-    /// Every key under the lock's name is in its queue, and one without a lease never leaves.
-    private func noteOrdinaryKey(_ client: KVClient) async throws {
+    private static func describe(_ key: some Sequence<UInt8>, _ pair: Etcd.KeyValue?) -> String {
+        String(rawBytes: key).shellQuoted
+            + (pair.flatMap(ProcessIdentity.of).map { " (process \($0.pid) on \($0.host))" } ?? "")
+    }
+
+    private func noteHolder(_ client: KVClient, except own: [UInt8]) async throws {
         try await Task.sleep(for: .seconds(1))
-        guard let holder = try await client.leader(of: name.rawBytes), holder.lease == 0 else {
-            return
+        guard let holder = try await client.leader(of: name.rawBytes) else { return }
+        guard holder.lease == 0 else {
+            if holder.value.elementsEqual(own) { return }
+            return Output.note("kvctl: waiting for \(Self.describe(holder.key, holder))")
         }
+        // Every key under the lock's name is in its queue, and one without a lease never leaves.
         Output.printError(
             "waiting for \(String(rawBytes: holder.key).shellQuoted), which has no lease and blocks "
                 + "the lock for ever; choose a name under which no data is stored")

@@ -8,33 +8,57 @@ import KVClient
 /// `kvctl locks`.
 struct LocksCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
-        commandName: "locks", abstract: "List the locks of Consul clients, and who holds them.",
+        commandName: "locks", abstract: "List locks, and who holds them.",
         discussion: """
-            A lock is `held` while its session is alive, and `ending` until an agent has released \
+            With a name, shows the holder and the waiters of each lock or election at or under it, \
+            in order, and their fencing tokens.
+
+            The locks of Consul clients need no name. Such a lock is `held` while its session is \
+            alive, and `ending` until an agent has released \
             it. It is then `delayed` for the session's lock delay.
 
-              kvctl locks
+              kvctl locks backups/nightly
               kvctl locks vault/
             """)
 
-    @Argument(help: "List only the keys with this prefix.")
+    @Argument(help: "A lock's name, or a key prefix.")
     var prefix: String = ""
 
     @OptionGroup var globals: GlobalOptions
 
     func run() async throws {
-        let locks: [ConsulLock] = try await ConsulLock.read(
-            under: prefix.rawBytes, globals.makeClient())
-        Output.write(globals.printer.locks(locks))
-        guard globals.writeOut != .json else { return }
-        if locks.isEmpty {
-            Output.note(
-                "kvctl: no Consul client holds a lock"
-                    + (prefix.isEmpty ? "" : " under \(prefix.shellQuoted)"))
+        let client: KVClient = try globals.makeClient()
+        var denial: KVClientError?
+        // A user may have the permissions for one kind only.
+        func permitted<Item>(_ read: () async throws -> [Item]) async throws -> [Item] {
+            do { return try await read() } catch let error as KVClientError {
+                guard error.kind == .refused(.permissionDenied), denial == nil, !prefix.isEmpty
+                else { throw error }
+                denial = error
+                return []
+            }
         }
-        Output.note(
-            "kvctl: for a `kvctl lock`, this lists the holder, then the waiters: "
-                + "kvctl get --prefix NAME/ --keys-only --sort-by create")
+        let locks: [ConsulLock] = try await permitted {
+            try await ConsulLock.read(under: prefix.rawBytes, client)
+        }
+        let consulDenial: KVClientError? = denial
+        let queue: [LockQueue.Entry] = try await permitted {
+            prefix.isEmpty ? [] : try await LockQueue.read(prefix.rawBytes, client)
+        }
+        // A script would take an empty list for a free Consul lock.
+        if let consulDenial, queue.isEmpty, globals.writeOut == .json { throw consulDenial }
+        Output.write(globals.printer.locks(locks, queue))
+        if let denial, locks.isEmpty, queue.isEmpty {
+            return Output.note("kvctl: no lock that you may read is held; others may be: \(denial)")
+        }
+        guard globals.writeOut != .json else { return }
+        if prefix.isEmpty {
+            if locks.isEmpty { Output.note("kvctl: no Consul client holds a lock") }
+            Output.note("kvctl: for other locks and elections, run: kvctl locks NAME")
+        } else if locks.isEmpty, queue.isEmpty {
+            Output.note("kvctl: no lock is held at or under \(prefix.shellQuoted)")
+            await LockHolder.noteTwin(of: prefix, client)
+        }
     }
 }
 
@@ -98,8 +122,8 @@ struct ConsulLock {
 }
 
 extension Printer {
-    /// One row for each lock.
-    func locks(_ locks: [ConsulLock]) -> [UInt8] {
+    /// One row for each Consul lock, and for each holder or waiter of other locks.
+    func locks(_ locks: [ConsulLock], _ queue: [LockQueue.Entry]) -> [UInt8] {
         let names: [String] = ["key", "state", "node", "name", "ttl", "session"]
         let rows: [[String]] = locks.map { lock in
             [
@@ -108,9 +132,30 @@ extension Printer {
                 lock.sessionID,
             ]
         }
-        if format == .json {
-            return jsonLine(.array(rows.map { .object(Array(zip(names, $0.map(JSON.string)))) }))
+        let queueNames: [String] = ["key", "state", "token", "node", "pid", "proposal"]
+        let queueRows: [[String]] = queue.map { pair, isHolder in
+            let owner: ProcessIdentity? = ProcessIdentity.of(pair)
+            return [
+                String(validating: pair.key, as: UTF8.self) ?? cell(pair.key),
+                isHolder ? "held" : "waiting",
+                "\(pair.createRevision)", owner?.host ?? "", owner.map { "\($0.pid)" } ?? "",
+                owner == nil
+                    ? String(validating: pair.value, as: UTF8.self) ?? cell(pair.value) : "",
+            ]
         }
-        return rows.isEmpty ? [] : columns(names.map { $0.uppercased() }, rows)
+        let tables: [(names: [String], rows: [[String]])] = [
+            (names, rows), (queueNames, queueRows),
+        ]
+        guard format == .json else {
+            return tables.flatMap { $1.isEmpty ? [] : columns($0.map { $0.uppercased() }, $1) }
+        }
+        let objects: [JSON] = tables.flatMap { own, rows in
+            // Released scripts expect a Consul lock's fields in every object.
+            let absent: [(String, JSON)] = names.filter { !own.contains($0) }.map {
+                ($0, .string(""))
+            }
+            return rows.map { JSON.object(Array(zip(own, $0.map(JSON.string))) + absent) }
+        }
+        return jsonLine(.array(objects))
     }
 }

@@ -3,6 +3,9 @@ import KVClient
 
 extension Printer {
     func leaseGrant(_ response: Etcd.LeaseGrantResponse) -> [UInt8] {
+        if showsFields {
+            return Fields.of(response.header) { $0.add(["ID": response.id, "TTL": response.ttl]) }
+        }
         guard format != .json else {
             return jsonLine(
                 Self.flat(response.header) {
@@ -16,6 +19,7 @@ extension Printer {
     }
 
     func leaseRevoke(_ id: Int64, _ response: Etcd.LeaseRevokeResponse) -> [UInt8] {
+        if showsFields { return Fields.of(response.header) }
         guard format != .json else {
             return jsonLine(.object([("header", Self.json(response.header))]))
         }
@@ -23,6 +27,9 @@ extension Printer {
     }
 
     func leaseKeepAlive(_ response: Etcd.LeaseKeepAliveResponse) -> [UInt8] {
+        if showsFields {
+            return Fields.of(response.header) { $0.add(["ID": response.id, "TTL": response.ttl]) }
+        }
         guard format != .json else {
             return jsonLine(
                 Self.flat(response.header) {
@@ -38,6 +45,12 @@ extension Printer {
     }
 
     func leaseTimeToLive(_ response: Etcd.LeaseTimeToLiveResponse, keys: Bool) -> [UInt8] {
+        if showsFields {
+            return Fields.of(response.header) {
+                $0.add(["ID": response.id, "TTL": response.ttl, "GrantedTTL": response.grantedTtl])
+                for key in response.keys { $0.add(["Key": Fields.quoted(key)]) }
+            }
+        }
         guard format != .json else {
             return jsonLine(
                 Self.flat(response.header) {
@@ -66,6 +79,11 @@ extension Printer {
     }
 
     func leaseList(_ response: Etcd.LeaseLeasesResponse) -> [UInt8] {
+        if showsFields {
+            return Fields.of(response.header) {
+                for lease in response.leases { $0.add(["ID": lease.id]) }
+            }
+        }
         guard format != .json else {
             return jsonLine(
                 Self.flat(response.header) {

@@ -15,7 +15,7 @@ extension Printer {
 
     /// The printer for the result of a change that may need a confirmation.
     func awaitingConfirmation(of writer: ChangeWriter) -> Printer {
-        Printer(format: format, isHex: isHex, confirmation: writer.lease)
+        Printer(format: format, isHex: isHex, confirmation: writer.lease, showsFields: showsFields)
     }
 
     /// A line of text, or with `-w json` an object.

@@ -9,6 +9,8 @@ struct Printer {
     let isHex: Bool
     /// The lease of a confirmed commit, which JSON output names as `confirmation_id`.
     var confirmation: Int64?
+    /// Whether a response that has the format of `Fields` uses it.
+    var showsFields: Bool = false
 
     /// The raw bytes, or `\x66\x6f` with `--hex`.
     func bytes(_ data: Data) -> [UInt8] {

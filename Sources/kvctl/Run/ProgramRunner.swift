@@ -147,10 +147,8 @@ struct ProgramRunner {
         begin(.application) { [client, events] in
             await keys.follow(client) { events.send(.other(.rolling(.application($0)))) }
         }
-        var host: [CChar] = Array(repeating: 0, count: 256)
-        gethostname(&host, host.count - 1)
-        let name: String =
-            source.subscriptions.first?.identity.name ?? "\(String(rawCString: host)):\(getpid())"
+        let owner: ProcessIdentity = .current
+        let name: String = source.subscriptions.first?.identity.name ?? "\(owner.host):\(owner.pid)"
         return RollingState(
             id: application.id, name: name, prefixes: source.applicationPrefixes,
             maxUnavailable: limit)

@@ -4,6 +4,16 @@ import KVClient
 
 extension Printer {
     func watch(_ events: [Etcd.Event], revision: Int64) -> [UInt8] {
+        if showsFields {
+            return Fields.of(nil) {
+                $0.add(["Revision": revision])
+                for event in events {
+                    $0.add(["Type": event.typeName])
+                    if event.hasPrevKv { $0.add(event.prevKv, prefix: "Prev") }
+                    $0.add(event.kv)
+                }
+            }
+        }
         guard format != .json else {
             return jsonLine(
                 .object([

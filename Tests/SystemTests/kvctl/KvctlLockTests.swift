@@ -45,24 +45,26 @@ struct KvctlLockTests {
         let holder = try kvctl(cluster, "lock", "job")
         try await eventually("\(holder.errors)") { holder.output.hasSuffix("\n\n") }
         let key = String(holder.output.dropLast(2))
-        #expect(try await store.all(prefix: "job/") == [key: ""])
+        #expect(try await store.all(prefix: "job/").map(\.key) == [key])
         let waiting = try kvctl(cluster, "lock", "job", "echo", "never")
         try await eventually("the second kvctl waits") {
             try await store.all(prefix: "job/").count == 2
         }
-        // The command that `locks` suggests lists the holder first.
-        let locks = try kvctl(cluster, "locks")
-        #expect(try await locks.exitCode() == 0)
-        #expect(locks.errors.contains("kvctl get --prefix NAME/ --keys-only --sort-by create"))
-        let queue = try kvctl(
-            cluster, "get", "--prefix", "job/", "--keys-only", "--sort-by", "create")
-        #expect(try await queue.exitCode() == 0)
-        #expect(queue.output.hasPrefix(key + "\n"))
+        try await eventually(waiting.errors) {
+            waiting.errors.contains("waiting for \(key) (process ")
+        }
+        let listing = try cluster.control("locks", "job", "-w", "json").output
+        let queue = try JSONDecoder().decode([[String: String]].self, from: Data(listing.utf8))
+        try #require(queue.map { $0["state"] } == ["held", "waiting"])
+        #expect(queue[0]["key"] == key && queue[0]["pid"] != queue[1]["pid"])
+        #expect(try await store.all(prefix: "job/").values.allSatisfy { !$0.contains("never") })
+        let leases = try cluster.control("lease", "list", "-w", "table").output
+        #expect(leases.contains("REMAINING") && leases.contains(key))
         // A waiter leaves the queue and exits with the signal's code.
         waiting.send(SIGTERM)
         #expect(try await waiting.exitCode() == 128 + SIGTERM)
         #expect(waiting.output == "")
-        #expect(try await store.all(prefix: "job/") == [key: ""])
+        #expect(try await store.all(prefix: "job/").map(\.key) == [key])
         holder.send(SIGINT)
         #expect(try await holder.exitCode() == 0)
         #expect(try await store.all(prefix: "job/").isEmpty)

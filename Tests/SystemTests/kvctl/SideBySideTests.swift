@@ -64,6 +64,16 @@ struct SideBySideTests {
         try expectSame("member", "list", "-w", "json")
     }
 
+    @Test("-w fields prints the same output")
+    func fields() throws {
+        try call(.kvctl, ["put", "a", "\"é\\\t\u{1}\u{a0}\u{200b}😀", "--ttl", "1h"])
+        for line in ["get a z", "get a --count-only", "del none", "lease list", "member list"] {
+            let arguments = line.components(separatedBy: " ") + ["-w", "fields"]
+            #expect(try call(.kvctl, arguments) == call(.etcdctl, arguments))
+        }
+        try expectSame("txn", "-w", "fields", input: "\nget a\n\n\n")
+    }
+
     @Test("puts, deletions and transactions print the same output")
     func writes() throws {
         // Write the keys first, so that both programs see the same previous values.

@@ -455,6 +455,54 @@ def shows_a_stopped_rolling_change(page: Page) -> None:
     open_as(page, "carol", "#/changes")
     for text in ("Application shop", "web1\t41\theld\tno", "stopped by web2: exit code <3>"):
         page.until(text, lambda text=text: text in page.driver.execute_script("return document.body.innerText"))
+    assert page.texts(".applications button") == []
+
+
+def repairs_a_stopped_rolling_change(page: Page) -> None:
+    revision = int(call("kv/txn", writes(**{"/cart/port": "80"}))["header"]["revision"])
+    bob_writes("/cart/port", "none", "a slip")
+    call("kv/deleterange", {"key": b64("martlet/apps/"), "range_end": b64("martlet/apps0")})
+    put("martlet/apps/cart/proven//cart/", json.dumps({"revision": revision, "isOpen": True}))
+    put("martlet/apps/cart/failure", json.dumps({"instance": "web2", "reason": "exit code 3"}))
+    open_as(page, "root", "#/keys")
+    page.until("a badge", lambda: page.all('nav a[title*="stopped change"]'))
+    page.click("Changes", "nav")
+    page.click(f"Changes of /cart/ after revision {revision}")
+    page.shows(".change-log", "a slip")
+    page.click("Undo …", ".applications")
+    page.until("the plan", lambda: page.all("dialog button.danger:enabled"))[0].click()
+    page.until("the old value", lambda: get("/cart/port") == b"80")
+    page.click("Retry", ".applications")
+    page.until("the retry", lambda: get("martlet/apps/cart/failure") is None)
+
+
+def masks_secrets(page: Page) -> None:
+    for key, value in {"db_password": "hunter2", "env": "API_KEY=hunter3", "zone": "plain"}.items():
+        put(f"/masked/{key}", value)
+    open_as(page, "root", "#/keys?in=/masked/")
+    page.shows(".entries", "plain")
+    assert "hunter" not in page.driver.page_source
+    page.click("••••••")
+    page.shows(".entries", "hunter2")
+    page.open("#/live?in=/masked/")
+    page.shows("main", "Watching")
+    put("/masked/db_password", "hunter4")
+    page.click("••••••")
+    page.shows(".changes", "hunter4")
+
+
+def finds_leases_and_critical_instances(page: Page) -> None:
+    record = json.dumps({"Addr": "a:1", "node": "n1", "zone": "west", "metadata": {"rack": "<7>"}})
+    for key in "/services/.critical/cart/1", "/leased":
+        call("kv/put", {"key": b64(key), "value": b64(record), "lease": call("lease/grant", {"TTL": 3600})["ID"]})
+    open_as(page, "root", "#/services?name=cart")
+    for text in "zone west", "rack=<7>":
+        page.shows(".instances", text)
+    page.until("a badge", lambda: page.all('nav a[title="1 critical instance"]'))
+    page.driver.get(page.url.removesuffix("ui/") + "#/leases")
+    page.shows("table.leases", "/leased")
+    page.all("#filter")[0].send_keys("/services/")
+    page.until("one lease", lambda: page.texts("table.leases .bound") == ["/services/.critical/cart/1"])
 
 
 add_users()
@@ -463,5 +511,6 @@ run([
     merges_changes_to_different_lines, asks_where_changes_overlap, keeps_lines_that_both_append, merges_by_the_table,
     warns_of_broken_documents, checks_syntax_only_for_writable_keys, lists_and_searches_values,
     bounds_the_values_that_it_reads, offers_only_permitted_actions, isolates_right_to_left_text,
-    shows_a_stopped_rolling_change,
+    shows_a_stopped_rolling_change, repairs_a_stopped_rolling_change, masks_secrets,
+    finds_leases_and_critical_instances,
 ], globals())

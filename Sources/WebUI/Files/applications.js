@@ -1,0 +1,94 @@
+// The rolling changes of `kvctl run --app`. kvctl's Application.swift defines their keys.
+
+import { concat, keyText, prefixRange, toBase64, utf8 } from './bytes.js';
+import { button, el } from './dom.js';
+import { call } from './gateway.js';
+import { mayRead, mayWrite } from './permissions.js';
+import { appsPrefix } from './reserved.js';
+import { confirmAndRollBack } from './revert.js';
+import { readBelow, readRecord } from './rollouts.js';
+import { prefixSpan } from './spans.js';
+
+/**
+ * @typedef {object} Application
+ * @property {string} name
+ * @property {Uint8Array} root The prefix of its keys.
+ * @property {object[]} instances
+ * @property {{prefix: Uint8Array, revision: number}[]} changed With the last revision before the change.
+ * @property {object} [failure]
+ */
+
+/**
+ * Those that have an instance or a stopped change.
+ * @param {AbortSignal | null} signal
+ * @returns {Promise<Application[]>}
+ */
+export async function readApplications(signal) {
+  const applications = new Map();
+  for (const { key, value } of (await readBelow(appsPrefix, signal)).found) {
+    const [name, kind] = keyText(key.subarray(appsPrefix.length)).split('/');
+    const root = key.subarray(0, key.indexOf(0x2f, appsPrefix.length) + 1);
+    if (!applications.has(name)) applications.set(name, { name, root, instances: [], changed: [] });
+    const [application, record] = [applications.get(name), readRecord(value)];
+    if (kind === 'failure') application.failure = record;
+    if (kind === 'instances') application.instances.push(record);
+    if (kind === 'proven' && record.isOpen) {
+      application.changed.push({ prefix: key.subarray(root.length + 'proven/'.length), revision: Number(record.revision) });
+    }
+  }
+  return [...applications.values()].filter(({ instances, failure }) => instances.length > 0 || failure);
+}
+
+/**
+ * The record of what has stopped its change. A failure stays in the store while its fix is spreading.
+ * @param {Application} application
+ * @returns {object | undefined}
+ */
+export function obstacleOf({ instances, failure }) {
+  const affected = instances.find(({ reason }) => reason);
+  return affected || instances.length === 0 ? failure ?? affected : undefined;
+}
+
+/**
+ * @param {Application} application
+ * @returns {Promise<string>}
+ */
+async function retry({ root }) {
+  await call('kv/txn', { success: [
+    { request_delete_range: { key: toBase64(concat(root, utf8('failure'))) } },
+    { request_delete_range: prefixRange(concat(root, utf8('turns/'))) },
+    { request_put: { key: toBase64(concat(root, utf8('retry'))) } },
+  ] });
+  return 'The instances try the change again.';
+}
+
+/**
+ * Which instance runs which revision, and why a change has stopped.
+ * @param {Application} application
+ * @param {{address: Function}} page
+ * @param {(action: () => Promise<string | false>) => void} act Runs an action, which returns what it has done.
+ */
+export function applicationView(application, page, act) {
+  const { name, root, instances, changed } = application;
+  const cause = obstacleOf(application);
+  const rows = instances.map((each) =>
+    [each.name, each.revision, each.state === 'stopped' ? 'held' : each.state, each.available ? 'yes' : 'no'].map(String));
+  return [
+    el('h2', {}, `Application ${name}`),
+    cause && [
+      el('p', { class: 'failure' }, `The change was stopped by ${cause.instance ?? cause.name}: ${cause.reason}`),
+      el('div', { class: 'tools' },
+        changed.map(({ prefix, revision }) => [
+          el('a', { href: page.address('changes', { in: prefix }) }, `Changes of ${keyText(prefix)} after revision ${revision}`),
+          mayRead(prefixSpan(prefix)) && mayWrite(prefixSpan(prefix)) && button('Undo …',
+            () => act(async () => await confirmAndRollBack(prefix, revision) > 0 && 'The change is undone.'),
+            { 'aria-label': `Undo the change of ${keyText(prefix)}` }),
+        ]),
+        mayWrite(prefixSpan(root)) && button('Retry', () => act(() => retry(application)))),
+    ],
+    el('div', { class: 'scroll' }, el('table', {},
+      el('thead', {}, el('tr', {},
+        ['Instance', 'Revision', 'State', 'Available'].map((head) => el('th', { scope: 'col' }, head)))),
+      el('tbody', {}, rows.sort().map((row) => el('tr', {}, row.map((cell) => el('td', {}, cell))))))),
+  ];
+}

@@ -1,0 +1,49 @@
+// The navigation's counts of what needs attention, as far as the user may read it.
+
+import { obstacleOf, readApplications } from './applications.js';
+import { concat, fromBase64, keyText, textOf, utf8 } from './bytes.js';
+import { plural } from './dom.js';
+import { call } from './gateway.js';
+import { defaultPrefix, outOfService, readEntry } from './instances.js';
+import { readPermitted } from './permissions.js';
+import { countStoppedRollouts } from './rollouts.js';
+import { prefixSpan } from './spans.js';
+
+const refreshMilliseconds = 5000;
+const instancesRead = 500;
+let timer;
+
+/** @typedef {[number, string][]} Counts Each with the name of one item. */
+
+/** @returns {Promise<Counts>} */
+async function changes() {
+  const [{ pending = [] }, applications, rollouts] =
+    await Promise.all([call('memory/wills'), readApplications(null), countStoppedRollouts()]);
+  return [
+    [applications.filter(obstacleOf).length + rollouts, 'stopped change'],
+    [pending.filter((will) => will.key_count).length, 'pending revert'],
+  ];
+}
+
+/** @returns {Promise<Counts>} */
+async function services() {
+  const { kvs, count } = await readPermitted(prefixSpan(concat(defaultPrefix, utf8(outOfService))),
+    { limit: instancesRead, serializable: true }, null);
+  const critical = kvs.filter(({ key, value }) => readEntry(keyText(fromBase64(key).subarray(defaultPrefix.length)),
+    textOf(fromBase64(value)) ?? '')?.registered?.status === 'critical');
+  return [count > kvs.length ? [count, 'unavailable instance'] : [critical.length, 'critical instance']];
+}
+
+/** Updates the badges now, and from then on while the page is visible. */
+export async function refreshBadges() {
+  for (const [view, read] of document.hidden ? [] : Object.entries({ changes, services })) {
+    // The last counts stay, and the page's header reports the outage.
+    const counts = (await read().catch(() => null))?.filter(([count]) => count > 0);
+    if (!counts) continue;
+    const link = document.querySelector(`nav a[href="#/${view}"]`);
+    link.setAttribute('data-badge', String(counts.reduce((sum, [count]) => sum + count, 0)));
+    link.setAttribute('title', counts.map(([count, name]) => plural(count, name)).join(', '));
+  }
+  clearTimeout(timer);
+  timer = setTimeout(refreshBadges, refreshMilliseconds);
+}
