@@ -15,6 +15,8 @@ package struct ChangeLog {
     /// The request for the next page; nil after the last one.
     private var request: Martletpb_ChangesRequest?
     private var page: ArraySlice<Etcd.ChangeRecord> = []
+    /// As in `ChangeHistory`; known after the first call of `nextRevision`.
+    package private(set) var truncatedRevisions: [Int64] = []
 
     /// - Parameter ranges: the keys to list, as far as the caller may read them.
     package init(_ client: KVClient, ranges: [KeyRange]) {
@@ -41,6 +43,7 @@ package struct ChangeLog {
             }
             let response: Martletpb_ChangesResponse = try await client.call(
                 .changes, next, effect: .reads)
+            truncatedRevisions = response.truncatedRevisions
             (next.revision, next.fromKey) = (response.nextRevision, response.nextKey)
             (page, request) = (response.changes[...], next.revision > 0 ? next : nil)
         }

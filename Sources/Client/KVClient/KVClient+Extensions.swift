@@ -13,6 +13,8 @@ public struct ChangeHistory: Equatable, Sendable {
     public var changes: [Etcd.ChangeRecord] = []
     /// Changes before this revision may have been discarded; 0 if none were.
     public var oldestRevision: Int64 = 0
+    /// The revisions that changed too many keys for all of them to be recorded, in any range.
+    public var truncatedRevisions: [Int64] = []
     /// The store's revision at the time of the read.
     public var revision: Int64 = 0
 
@@ -32,6 +34,7 @@ extension KVClient {
         while true {
             let page: Martletpb_HistoryResponse = try await call(.history, request, effect: .reads)
             kept.changes += page.changes
+            kept.truncatedRevisions = page.truncatedRevisions
             (kept.oldestRevision, kept.revision) = (page.beginning, page.header.revision)
             guard page.more, let last = page.changes.last else { return kept }
             request.key = last.kv.key

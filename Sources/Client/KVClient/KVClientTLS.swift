@@ -34,7 +34,7 @@ public struct KVClientTLS: Sendable, Equatable {
     /// Whether any setting differs from its default.
     var isConfigured: Bool { self != KVClientTLS() }
 
-    func options() throws(TLSFileError) -> TLSOptions {
+    package func options() throws(TLSFileError) -> TLSOptions {
         var options = TLSOptions()
         options.protocols = ["h2"]
         options.verifiesPeer = !skipsVerification

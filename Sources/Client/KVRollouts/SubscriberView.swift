@@ -190,7 +190,7 @@ struct SubscriberView {
 }
 
 extension KeyRange {
-    func contains(_ key: [UInt8]) -> Bool {
+    package func contains(_ key: [UInt8]) -> Bool {
         switch self {
         case .key(let only): key == only
         case .prefix(let prefix): key.starts(with: prefix)

@@ -17,6 +17,10 @@ public struct MemberDetails: Equatable, Sendable {
     public var certificateNotAfter: UInt64?
     /// The purpose, subject and serial number of the certificate that expires first.
     public var expiringCertificate: String?
+    /// Why peers that have this member's TLS settings would reject its certificate.
+    public var peerCertificateProblem: String?
+    /// What starts and stops the member, if it can tell.
+    package var supervisor: MemberSupervisor?
     /// The quota used by past revisions. A compaction to the current revision frees it.
     public var historyBytes: UInt64?
     /// The quota used by leases.
@@ -90,6 +94,7 @@ public struct MemberDetails: Equatable, Sendable {
         static let clusterVersionLimit: UInt32 = 1_015
         static let behind: UInt32 = 1_016
         static let dataDirectoryMissing: UInt32 = 1_017
+        static let supervisor: UInt32 = 1_018
         static let emptyPasswordUsers: UInt32 = 1_020
         static let memoryLimit: UInt32 = 1_021
         static let memoryBudget: UInt32 = 1_022
@@ -97,6 +102,7 @@ public struct MemberDetails: Equatable, Sendable {
         static let clientMemory: UInt32 = 1_024
         static let certificateNotAfter: UInt32 = 1_040
         static let expiringCertificate: UInt32 = 1_041
+        static let peerCertificateProblem: UInt32 = 1_042
         static let zone: UInt32 = 1_050
         static let leaderPriority: UInt32 = 1_051
         static let leaderHold: UInt32 = 1_052
@@ -128,6 +134,7 @@ public struct MemberDetails: Equatable, Sendable {
         add(Field.clusterVersionLimit, clusterVersionLimit)
         WireWriter.appendBool(Field.behind, isBehind, to: &message)
         WireWriter.appendBool(Field.dataDirectoryMissing, isDataDirectoryMissing, to: &message)
+        WireWriter.appendString(Field.supervisor, supervisor?.rawValue ?? "", to: &message)
         if let emptyPasswordUsers {
             let list = WireWriter.beginMessage(Field.emptyPasswordUsers, to: &message)
             for name in emptyPasswordUsers { WireWriter.appendString(1, name, to: &message) }
@@ -139,6 +146,8 @@ public struct MemberDetails: Equatable, Sendable {
         add(Field.clientMemory, clientMemoryBytes)
         add(Field.certificateNotAfter, certificateNotAfter)
         WireWriter.appendString(Field.expiringCertificate, expiringCertificate ?? "", to: &message)
+        WireWriter.appendString(
+            Field.peerCertificateProblem, peerCertificateProblem ?? "", to: &message)
         WireWriter.appendString(Field.zone, zone ?? "", to: &message)
         add(Field.leaderPriority, leaderPriority)
         add(Field.leaderHold, leaderHoldSeconds)
@@ -160,6 +169,9 @@ public struct MemberDetails: Equatable, Sendable {
             case Field.wallClock: wallClockMicroseconds = try reader.readUInt64(tag)
             case Field.certificateNotAfter: certificateNotAfter = try reader.readUInt64(tag)
             case Field.expiringCertificate: expiringCertificate = try Self.text(&reader, tag)
+            case Field.peerCertificateProblem: peerCertificateProblem = try Self.text(&reader, tag)
+            case Field.supervisor:
+                supervisor = MemberSupervisor(rawValue: try Self.text(&reader, tag))
             case Field.history: historyBytes = try reader.readUInt64(tag)
             case Field.leases: leaseBytes = try reader.readUInt64(tag)
             case Field.emptyPasswordUsers:

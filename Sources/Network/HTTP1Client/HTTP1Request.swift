@@ -25,12 +25,14 @@ package struct HTTP1Request: Sendable {
         }
     }
 
-    /// Sends a GET request without TLS. The timeout applies to the connection and to the response.
+    /// Sends a GET request. The timeout applies to the connection and to the response.
     ///
+    /// - Parameter prepare: adds the handlers below HTTP, such as TLS.
     /// - Throws: `HTTP1Failure`, or the error of the channel or of the response's parser.
     package static func get(
         _ path: String, host: String, port: Int, maxResponseBytes: Int, timeout: TimeAmount,
-        on eventLoops: any EventLoopGroup
+        on eventLoops: any EventLoopGroup,
+        prepare: @escaping @Sendable (any Channel) throws -> Void = { _ in }
     ) async throws -> HTTP1Response {
         let headers: HTTPHeaders = ["host": Authority.text(host: host, port: port)]
         let request = HTTP1Request(
@@ -41,7 +43,8 @@ package struct HTTP1Request: Sendable {
             response = try await ClientBootstrap(group: eventLoops).connectTimeout(timeout)
                 .connect(host: host, port: port) { channel in
                     channel.eventLoop.makeCompletedFuture {
-                        try request.send(on: channel, deadline: .now() + timeout)
+                        try prepare(channel)
+                        return try request.send(on: channel, deadline: .now() + timeout)
                             .always { _ in channel.close(promise: nil) }
                     }
                 }

@@ -229,6 +229,18 @@ package struct TLSMaterial: Sendable {
         certificate.flatMap { CertificateRejection.dates(of: $0, now: Self.now) }
     }
 
+    /// The reason why this side would reject the chain of `other` in a handshake, host names aside.
+    package func rejection(ofChainOf other: TLSMaterial) -> CertificateRejection? {
+        guard options.verifiesPeer, let identity = other.contents.identity else { return nil }
+        do throws(CertificateRejection) {
+            let path: [ParsedCertificate] = try verifier.verify(
+                identity.chain.compactMap { ParsedCertificate($0) }, now: Self.now)
+            return rejection(of: path[0].facts, now: Self.now)
+        } catch {
+            return error
+        }
+    }
+
     /// The current time in seconds since 1970.
     static var now: Int64 { Int64(time(nil)) }
 }

@@ -135,6 +135,8 @@ public nonisolated struct Martletpb_HistoryResponse: Sendable {
 
   public var revisionAtTime: Int64 = 0
 
+  public var truncatedRevisions: [Int64] = []
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -517,6 +519,8 @@ public nonisolated struct Martletpb_ChangesResponse: Sendable {
 
   public var beginning: Int64 = 0
 
+  public var truncatedRevisions: [Int64] = []
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -761,7 +765,7 @@ nonisolated extension Martletpb_HistoryRequest: SwiftProtobuf.Message, SwiftProt
 
 nonisolated extension Martletpb_HistoryResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".HistoryResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}header\0\u{1}changes\0\u{1}more\0\u{1}beginning\0\u{3}revision_at_time\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}header\0\u{1}changes\0\u{1}more\0\u{1}beginning\0\u{3}revision_at_time\0\u{3}truncated_revisions\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -774,6 +778,7 @@ nonisolated extension Martletpb_HistoryResponse: SwiftProtobuf.Message, SwiftPro
       case 3: try { try decoder.decodeSingularBoolField(value: &self.more) }()
       case 4: try { try decoder.decodeSingularInt64Field(value: &self.beginning) }()
       case 5: try { try decoder.decodeSingularInt64Field(value: &self.revisionAtTime) }()
+      case 6: try { try decoder.decodeRepeatedInt64Field(value: &self.truncatedRevisions) }()
       default: break
       }
     }
@@ -799,6 +804,9 @@ nonisolated extension Martletpb_HistoryResponse: SwiftProtobuf.Message, SwiftPro
     if self.revisionAtTime != 0 {
       try visitor.visitSingularInt64Field(value: self.revisionAtTime, fieldNumber: 5)
     }
+    if !self.truncatedRevisions.isEmpty {
+      try visitor.visitPackedInt64Field(value: self.truncatedRevisions, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -808,6 +816,7 @@ nonisolated extension Martletpb_HistoryResponse: SwiftProtobuf.Message, SwiftPro
     if lhs.more != rhs.more {return false}
     if lhs.beginning != rhs.beginning {return false}
     if lhs.revisionAtTime != rhs.revisionAtTime {return false}
+    if lhs.truncatedRevisions != rhs.truncatedRevisions {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1386,7 +1395,7 @@ nonisolated extension Martletpb_ChangesRequest: SwiftProtobuf.Message, SwiftProt
 
 nonisolated extension Martletpb_ChangesResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ChangesResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}header\0\u{1}changes\0\u{3}next_revision\0\u{3}next_key\0\u{1}beginning\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}header\0\u{1}changes\0\u{3}next_revision\0\u{3}next_key\0\u{1}beginning\0\u{3}truncated_revisions\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1399,6 +1408,7 @@ nonisolated extension Martletpb_ChangesResponse: SwiftProtobuf.Message, SwiftPro
       case 3: try { try decoder.decodeSingularInt64Field(value: &self.nextRevision) }()
       case 4: try { try decoder.decodeSingularBytesField(value: &self.nextKey) }()
       case 5: try { try decoder.decodeSingularInt64Field(value: &self.beginning) }()
+      case 6: try { try decoder.decodeRepeatedInt64Field(value: &self.truncatedRevisions) }()
       default: break
       }
     }
@@ -1424,6 +1434,9 @@ nonisolated extension Martletpb_ChangesResponse: SwiftProtobuf.Message, SwiftPro
     if self.beginning != 0 {
       try visitor.visitSingularInt64Field(value: self.beginning, fieldNumber: 5)
     }
+    if !self.truncatedRevisions.isEmpty {
+      try visitor.visitPackedInt64Field(value: self.truncatedRevisions, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1433,6 +1446,7 @@ nonisolated extension Martletpb_ChangesResponse: SwiftProtobuf.Message, SwiftPro
     if lhs.nextRevision != rhs.nextRevision {return false}
     if lhs.nextKey != rhs.nextKey {return false}
     if lhs.beginning != rhs.beginning {return false}
+    if lhs.truncatedRevisions != rhs.truncatedRevisions {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -28,6 +28,9 @@ struct ChangeHistory {
     private(set) var byteCount: UInt64 = 0
     /// Changes before this revision may have been removed, because of their age or the size budget.
     private(set) var startRevision: Int64 = 0
+    /// The revisions that reached the limit on records per entry, so that some of their changes may
+    /// have no record. Oldest first. Snapshots omit this, and applying an entry never depends on it.
+    var truncatedRevisions: [Int64] = []
 
     var count: Int { byKey.count }
 
@@ -210,6 +213,21 @@ struct ChangeHistory {
     mutating func expire(through revision: Int64) {
         while let oldest = first(from: 0), oldest.modRevision <= revision { remove(oldest) }
         startRevision = max(startRevision, revision + 1)
+        truncatedRevisions.removeAll { $0 <= revision }
+    }
+
+    /// Derives `truncatedRevisions` from the records of a snapshot.
+    mutating func findTruncatedRevisions(limit: Int) {
+        guard count >= limit else { return }
+        var (found, revision, records): ([Int64], Int64, Int) = ([], 0, 0)
+        let start: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0)
+        byRevision.reader.scan(from: TreePosition(lead: 0, bytes: start)) { record in
+            records = record.modRevision == revision ? records + 1 : 1
+            revision = record.modRevision
+            if records == limit { found.append(revision) }
+            return true
+        }
+        truncatedRevisions = found
     }
 
     mutating func takeView() -> ChangeHistoryView {

@@ -58,7 +58,14 @@ extension Store {
             WireWriter.appendInt64(
                 5, isAmbiguous ? -1 : revision(at: request.time, now: now), to: &out)
         }
+        appendTruncatedRevisions(to: &out)
         return out
+    }
+
+    private func appendTruncatedRevisions(to out: inout [UInt8]) {
+        for revision in extensionState.history.records.truncatedRevisions {
+            WireWriter.appendInt64(6, revision, to: &out)
+        }
     }
 
     /// Returns the encoded `martletpb.ChangesResponse` for a request.
@@ -76,6 +83,7 @@ extension Store {
             if !next.key.isEmpty { WireWriter.appendPresentBytes(4, next.key, to: &out) }
         }
         WireWriter.appendInt64(5, changeHistoryStart, to: &out)
+        appendTruncatedRevisions(to: &out)
         return out
     }
 }

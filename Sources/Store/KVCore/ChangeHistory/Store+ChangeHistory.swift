@@ -90,6 +90,7 @@ extension Store {
         }
         let fitsBudget = replacedBytes <= budget / 2
         if !fitsBudget { Bound.keptBytes.reached() }
+        var recordCount: Int = 0
         for number in numbers {
             let version = history[number].version
             let limit = extensionState.reservedKeys.retainedPrefixes.entry(
@@ -97,8 +98,13 @@ extension Store {
                 .value
             guard isManual || limit != nil else { continue }
             recordChange(version, note, withReplaced: fitsBudget)
+            recordCount += 1
             extensionState.history.records.trim(
                 recordsOf: version, to: max(limit ?? 0, limits.retainedVersions))
+        }
+        if recordCount == limits.recordedChangesPerEntry, let last = numbers.last {
+            let truncated: Int64 = history[last].version.modRevision
+            extensionState.history.records.truncatedRevisions.append(truncated)
         }
         extensionState.history.records.trim(toBytes: budget)
     }

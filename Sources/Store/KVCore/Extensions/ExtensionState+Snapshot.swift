@@ -235,12 +235,13 @@ struct LoadedExtensionState {
         }
     }
 
-    func install(in extensionState: ExtensionState) {
+    func install(in extensionState: ExtensionState, limits: StoreLimits) {
         (extensionState.history.records, extensionState.wills, extensionState.history.times) = (
             changeHistory, wills, times
         )
         (extensionState.history.deletions, extensionState.reservedKeys.ruleDeletion) = (
             deletions, ruleDeletion
         )
+        extensionState.history.records.findTruncatedRevisions(limit: limits.recordedChangesPerEntry)
     }
 }

@@ -193,7 +193,7 @@ public struct SnapshotDecoder: ~Copyable {
         guard extensionState.wills.shards.joined().allSatisfy({ leases[$0.key] != nil }) else {
             throw .invalid("the lease of a last will does not exist")
         }
-        extensionState.install(in: store.extensionState)
+        extensionState.install(in: store.extensionState, limits: store.limits)
         store.readReservedKeys()
         return store
     }
