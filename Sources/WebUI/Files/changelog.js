@@ -17,7 +17,7 @@ const listed = [
 /**
  * Reads up to `limit` changes of some spans, from `cursor` on: `{changes, next}`. A cursor is
  * `{revision, from_key}`, and `next` is null after the oldest change. No further request is made
- * for revisions before `oldest`.
+ * for revisions before `oldest`. A change `isTruncated` if others of its revision may have no record.
  */
 export async function readChanges(spans, cursor, { limit, keysOnly = false, oldest = 0 }, signal) {
   const changes = [];
@@ -26,12 +26,17 @@ export async function readChanges(spans, cursor, { limit, keysOnly = false, olde
     const answer = await call('memory/changes', {
       ...next, ranges: spans.map(toRange), limit: String(limit - changes.length), keys_only: keysOnly,
     }, signal);
-    changes.push(...(answer.changes ?? []).map(changeOf));
+    const truncated = (answer.truncated_revisions ?? []).map(Number);
+    changes.push(...(answer.changes ?? []).map(changeOf)
+      .map((change) => ({ ...change, isTruncated: truncated.includes(change.revision) })));
     const hasMore = Number(answer.next_revision) >= oldest;
     next = hasMore ? { revision: answer.next_revision, from_key: answer.next_key } : null;
   }
   return { changes, next };
 }
+
+export const truncationText = (revision) =>
+  `Revision ${revision} changed too many keys for the change history, which lists only some of them.`;
 
 /** One page for the keys, rules and rollouts under a prefix. Only rollout records have values. */
 export async function readPage(prefix, cursor, limit, signal) {

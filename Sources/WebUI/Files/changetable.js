@@ -2,7 +2,7 @@
 
 import { prose } from './bidi.js';
 import { concat, keyText } from './bytes.js';
-import { readChanges } from './changelog.js';
+import { readChanges, truncationText } from './changelog.js';
 import { button, el, failure } from './dom.js';
 import { parentOf } from './listing.js';
 import { authorOf } from './notes.js';
@@ -55,6 +55,7 @@ async function details(listed, { page, signal, revert }) {
   const { changes: [change] } = await readChanges([keySpan(key)], { revision: String(revision) }, { limit: 1 }, signal);
   if (change?.revision !== revision) return el('p', {}, 'This change is no longer retained.');
   return [
+    change.isTruncated && el('p', { class: 'bad' }, truncationText(revision)),
     !change.before && change.kv?.version !== '1' && el('p', { class: 'quiet' }, 'The previous value is not retained.'),
     comparison(change.before?.value ?? nothing, change.kv?.value ?? nothing),
     el('div', { class: 'actions' },

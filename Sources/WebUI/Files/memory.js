@@ -34,7 +34,7 @@ export async function keptChanges(range, signal = null) {
   for (;;) {
     const page = await keptPage(request, signal);
     changes.push(...page.changes);
-    if (!page.more) return { changes, beginning: page.beginning };
+    if (!page.more) return { changes, beginning: page.beginning, truncated: page.truncated };
     const last = page.changes.at(-1);
     request = { ...request, key: toBase64(last.key), before_revision: String(last.revision) };
   }
@@ -44,11 +44,11 @@ export async function keptChanges(range, signal = null) {
  * One response of those.
  * @param {object} request A `HistoryRequest`.
  * @param {AbortSignal | null} signal
- * @returns {Promise<{changes: object[], more: boolean, beginning: number}>}
+ * @returns {Promise<{changes: object[], more: boolean, beginning: number, truncated: number[]}>}
  */
 export async function keptPage(request, signal = null) {
-  const { changes = [], more = false, beginning } = await call('memory/history', request, signal);
-  return { changes: changes.map(changeOf), more, beginning: revisionOf(beginning) };
+  const { changes = [], more = false, beginning, truncated_revisions: cut = [] } = await call('memory/history', request, signal);
+  return { changes: changes.map(changeOf), more, beginning: revisionOf(beginning), truncated: cut.map(Number) };
 }
 
 /**
@@ -104,7 +104,8 @@ const byKey = (list) => new Map(list.map((pair) => [toBase64(pair.key), pair]));
 
 /**
  * What the keys with a prefix were at a revision, by key in Base64, as are those of which nobody knows it:
- * `{past, unknown}`. `present` is what they are.
+ * `{past, unknown, isCompacted, truncated}`. `present` is what they are. `truncated` has the later revisions
+ * whose records are incomplete, if the result depends on them.
  */
 export async function stateAt(prefix, revision, present, signal = null) {
   const unknown = [];
@@ -113,7 +114,7 @@ export async function stateAt(prefix, revision, present, signal = null) {
   } catch (error) {
     if (error.code !== codes.outOfRange) throw error;
   }
-  const { changes, beginning } = await keptChanges(prefixRange(prefix), signal);
+  const { changes, beginning, truncated } = await keptChanges(prefixRange(prefix), signal);
   if (revision < beginning) throw new Error(`The change history begins at revision ${beginning}.`);
   const kept = Map.groupBy(changes, (change) => toBase64(change.key));
   const past = new Map();
@@ -122,7 +123,7 @@ export async function stateAt(prefix, revision, present, signal = null) {
     if (value) past.set(name, value);
     if (value === undefined) unknown.push(name);
   }
-  return { past, unknown };
+  return { past, unknown, isCompacted: true, truncated: truncated.filter((other) => other > revision) };
 }
 
 /**
@@ -131,13 +132,13 @@ export async function stateAt(prefix, revision, present, signal = null) {
  */
 export async function wayBack(prefix, revision, signal = null) {
   const present = byKey((await pairs(prefix, 0, signal)).found);
-  const { past, unknown } = await stateAt(prefix, revision, present, signal);
+  const { past, unknown, ...gaps } = await stateAt(prefix, revision, present, signal);
   for (const name of unknown) present.delete(name);
   const steps = [...new Set([...present.keys(), ...past.keys()])].sort().map((name) => ({
     key: fromBase64(name), now: present.get(name) ?? null, then: past.get(name) ?? null,
   })).filter(({ now, then }) => !now?.lease && !then?.lease &&
     !(now && then && isEqual(now.value, then.value)));
-  return { steps, unknown: unknown.map((name) => keyText(fromBase64(name))) };
+  return { steps, unknown: unknown.map((name) => keyText(fromBase64(name))), ...gaps };
 }
 
 /** The steps that fit into a transaction each; one without any if there are none. */

@@ -1,7 +1,7 @@
 // Reverts a change. The dialog starts with one key, and shows the effects of each wider scope.
 
 import { isEqual, keyText, toBase64 } from './bytes.js';
-import { readChanges } from './changelog.js';
+import { readChanges, truncationText } from './changelog.js';
 import { ask, el, failure, plural, show } from './dom.js';
 import { effectsLabel, effectsOf, effectsView } from './effects.js';
 import { call } from './gateway.js';
@@ -60,6 +60,7 @@ async function scopesOf(change, signal) {
   const changed = (await wholeRevision(revision, true, maxKeys, signal)).filter(isRevertible);
   if (changed.length > 1 && changed.every((other) => mayEdit(other.key))) {
     scopes.push({ label: `All keys changed in revision ${revision}`, plan: async () => {
+      if (change.isTruncated) throw new Error(`${truncationText(revision)} Use kvctl rollback.`);
       const changes = await wholeRevision(revision, false, maxKeys + 1, signal);
       if (changes.length > maxKeys) throw new Error(`It has over ${plural(maxKeys, 'key')}. Use kvctl rollback.`);
       return planFor(changes.filter(isRevertible), signal);
@@ -69,16 +70,18 @@ async function scopesOf(change, signal) {
   const span = prefixSpan(prefix);
   if (classify(key).kind === 'key' && prefix.length > 0 && mayRead(span) && mayWrite(span)) {
     scopes.push({ label: `All keys under ${keyText(prefix)}, including later changes`, plan: async () => {
-      const { steps, unknown } = await wayBack(prefix, revision - 1, signal);
-      return { steps, unknown: unknown.length };
+      const { unknown, ...plan } = await wayBack(prefix, revision - 1, signal);
+      return { ...plan, unknown: unknown.length };
     } });
   }
   return scopes;
 }
 
-function planView({ steps, unknown, leased, overwritten }) {
+function planView({ steps, unknown, leased, overwritten, isCompacted, truncated = [] }) {
   return [
-    steps.length === 0 && el('p', {}, 'There is nothing to revert.'),
+    steps.length === 0 && el('p', {}, isCompacted ? 'No recorded change is left to revert.' : 'There is nothing to revert.'),
+    isCompacted && el('p', {}, 'That revision is compacted, so keys that an application has deleted since stay missing.'),
+    truncated.map((revision) => el('p', { class: 'bad' }, `${truncationText(revision)} Only a backup has the others.`)),
     effectsView(effectsOf(steps)),
     overwritten > 0 && el('p', { class: 'bad' }, `This also overwrites later changes of ${plural(overwritten, 'key')}.`),
     unknown > 0 && el('p', {}, `Skips ${plural(unknown, 'key')} whose old value is not retained.`),

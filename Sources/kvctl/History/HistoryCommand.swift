@@ -53,6 +53,9 @@ struct HistoryCommand: AsyncParsableCommand {
                     "kvctl: revisions before \(past.compactedRevision) are compacted; only manual changes are retained"
                 )
             }
+            for revision in past.truncatedRevisions {
+                Output.note("kvctl: \(UnrecordedChanges.truncation(of: revision))")
+            }
             Output.write(globals.printer.history(past, namesKeys: prefix))
             if past.changes.isEmpty {
                 await SlashHint.note(forHistoryOf: subtree, client)

@@ -147,6 +147,7 @@ struct HistoryReader {
             let part = try await client.changeHistory(of: range)
             all.changes += part.changes
             all.oldestRevision = part.oldestRevision
+            all.truncatedRevisions = part.truncatedRevisions
         }
         cachedHistory = all
         return all
@@ -208,6 +209,12 @@ struct HistoryReader {
         Output.note(
             "kvctl: revision \(wanted) is compacted, so keys that an application has deleted since are missing"
         )
+        state.isReconstructed = true
+        for truncated in retained.truncatedRevisions where truncated > wanted {
+            Output.note(
+                "kvctl: warning: \(UnrecordedChanges.truncation(of: truncated)); only a backup has "
+                    + "the other keys that it deleted")
+        }
         let changes = Dictionary(grouping: retained.changes) { $0.kv.key }
         for key in Set(current.keys).union(changes.keys) {
             switch PastValue(at: wanted, changes[key] ?? [], present: current[key]) {
@@ -226,6 +233,8 @@ struct PastState {
     var pairs: [Data: Etcd.KeyValue] = [:]
     /// The keys whose state cannot be reconstructed.
     var unknown: Set<Data> = []
+    /// Whether it comes from the change history, and so lacks keys whose deletion has no record.
+    var isReconstructed: Bool = false
 }
 
 /// The difference between two states.

@@ -23,6 +23,8 @@ struct KeyChanges {
     /// Automatic changes before this revision are compacted; 0 if there was no compaction.
     private(set) var compactedRevision: Int64
     let revision: Int64
+    /// The compacted revisions of which the change history may lack some changes.
+    let truncatedRevisions: [Int64]
 
     /// Reads both histories of a range.
     static func read(_ client: KVClient, _ range: KeyRange) async throws -> KeyChanges {
@@ -54,6 +56,7 @@ struct KeyChanges {
 
     init(_ history: KeyHistory, _ retained: ChangeHistory) {
         (compactedRevision, revision) = (history.compactedRevision, history.revision)
+        truncatedRevisions = retained.truncatedRevisions.filter { $0 <= history.compactedRevision }
         struct Place: Hashable {
             let key: Data
             let revision: Int64

@@ -14,9 +14,21 @@ struct ManualChange {
 
     /// Newest revision first.
     private(set) var changes: [Etcd.ChangeRecord]
+    private var keys: Set<Data>
+    /// Small revisions of the same source, which are batches if a large one precedes them. An import
+    /// can end with two: its last files, and its deletions.
+    private var undecided: [[Etcd.ChangeRecord]] = []
 
     /// - Parameter changes: those of one revision, at least one.
-    init(_ changes: [Etcd.ChangeRecord]) { self.changes = changes }
+    init(_ changes: [Etcd.ChangeRecord]) {
+        (self.changes, keys) = (changes, Set(changes.map(\.kv.key)))
+    }
+
+    /// Such as `revision 7`.
+    var name: String {
+        let (first, last): (Int64, Int64) = (revisions.lowerBound, revisions.upperBound)
+        return first == last ? "revision \(last)" : "revisions \(first) to \(last)"
+    }
 
     var note: Etcd.ChangeNote { changes[0].note }
 
@@ -29,16 +41,17 @@ struct ManualChange {
         changes.filter { !$0.kv.key.starts(with: ReservedKeys.rollouts) }
     }
 
-    /// The latest manual change of a value in these ranges; nil if none is retained.
+    /// The latest manual change of a value in a log that satisfies a condition; nil if none is retained.
     static func latest(
-        in ranges: [KeyRange], _ client: KVClient
+        in log: inout ChangeLog, where isWanted: (Etcd.ChangeRecord) -> Bool = { _ in true }
     ) async throws(KVClientError) -> ManualChange? {
-        var log = ChangeLog(client, ranges: ranges)
         var latest: ManualChange?
         var strangers = 0
         while let changes = try await log.nextRevision() {
             if latest == nil {
-                guard !changes[0].note.automatic, !changes.allSatisfy(\.keptValue) else { continue }
+                guard !changes[0].note.automatic, !changes.allSatisfy(\.keptValue),
+                    isWanted(changes[0])
+                else { continue }
                 latest = ManualChange(changes)
             } else if latest?.absorb(changes) == false {
                 // Other clients may have written between two batches.
@@ -57,20 +70,53 @@ struct ManualChange {
     /// Adds an earlier revision if it is another batch of the same command: it came over the same
     /// connection for the same reason, has other keys, and one transaction could not hold both.
     mutating func absorb(_ earlier: [Etcd.ChangeRecord]) -> Bool {
-        var other = earlier[0].note
-        other.time = note.time
-        guard other == note, !note.address.isEmpty, isClose(to: earlier) else { return false }
-        let all = changes + earlier
-        let bytes = all.reduce(0) { $0 + $1.kv.key.count + $1.kv.value.count }
-        guard all.count > Self.batchKeys || bytes > Self.batchBytes else { return false }
-        let keys = Set(earlier.map(\.kv.key))
-        guard !changes.contains(where: { keys.contains($0.kv.key) }) else { return false }
-        changes = all
+        guard note.hasSameSource(as: earlier[0].note), !note.address.isEmpty, isClose(to: earlier),
+            hasNoKey(of: earlier)
+        else { return false }
+        undecided.append(earlier)
+        guard
+            changes.count + earlier.count > Self.batchKeys
+                || Self.byteCount(changes + earlier) > Self.batchBytes
+        else { return false }
+        for batch in undecided where hasNoKey(of: batch) {
+            changes += batch
+            keys.formUnion(batch.map(\.kv.key))
+        }
+        undecided = []
         return true
+    }
+
+    private func hasNoKey(of others: [Etcd.ChangeRecord]) -> Bool {
+        !others.contains { keys.contains($0.kv.key) }
+    }
+
+    private static func byteCount(_ changes: [Etcd.ChangeRecord]) -> Int {
+        changes.reduce(0) { $0 + $1.kv.key.count + $1.kv.value.count }
+    }
+
+    /// Whether this change only restores values that another one replaced.
+    func reverts(_ other: ManualChange) -> Bool {
+        let originals: [Data: Etcd.ChangeRecord] = Dictionary(
+            other.changes.map { ($0.kv.key, $0) }, uniquingKeysWith: { $1 })
+        return changes.allSatisfy { change in originals[change.kv.key].map(change.reverts) == true }
+    }
+}
+
+extension Etcd.ChangeNote {
+    /// Whether both came over one connection for the same reason.
+    func hasSameSource(as other: Etcd.ChangeNote) -> Bool {
+        (user, address, reason, automatic) == (
+            other.user, other.address, other.reason, other.automatic
+        )
     }
 }
 
 extension Etcd.ChangeRecord {
+    /// Whether it restores the value that an earlier change of its key replaced.
+    func reverts(_ earlier: Etcd.ChangeRecord) -> Bool {
+        (kv.version > 0 ? kv.value : nil) == (earlier.hasPrevKv ? earlier.prevKv.value : nil)
+    }
+
     /// Whether it wrote the value that the key already had.
     fileprivate var keptValue: Bool { hasPrevKv && kv.version > 0 && prevKv.value == kv.value }
 }

@@ -110,11 +110,15 @@ struct RollbackCommand: AsyncParsableCommand {
                 "kvctl: skipped keys that are attached to a lease: \(names)"
                     + (leased.count > 5 ? " and \(leased.count - 5) more" : ""))
         }
+        await UnconfirmedChanges.warn(in: Subtree(text: key).ranges, except: nil, globals, client)
         guard !difference.items.isEmpty else {
             if present.pairs.isEmpty {
                 await SlashHint.note(forHistoryOf: Subtree(text: key), client)
             }
             if !dryRun { globals.writeIfJSON(Self.json(revision: reader.revision, changed: 0)) }
+            guard !target.isReconstructed else {
+                return Output.note("kvctl: nothing was changed, but \(Self.doubt(about: target))")
+            }
             return Output.note(
                 "kvctl: nothing \(whole.unknown.isEmpty && leased.isEmpty ? "" : "else ")differs from revision "
                     + "\(target.revision)")
@@ -135,7 +139,17 @@ struct RollbackCommand: AsyncParsableCommand {
             globals.printer.awaitingConfirmation(of: writer).result(
                 "rolled back \(Words.count(difference.items.count, "key")) to revision \(target.revision)",
                 Self.json(revision: revision, changed: difference.items.count)))
+        if target.isReconstructed { Output.note("kvctl: \(Self.doubt(about: target))") }
         writer.printConfirmationHint(globals)
+    }
+
+    /// What a rollback to a compacted revision cannot know.
+    private static func doubt(about target: PastState) -> String {
+        let values: String =
+            target.unknown.isEmpty
+            ? "" : ", nor the old state of \(Words.count(target.unknown.count, "skipped key"))"
+        return "it is not known whether revision \(target.revision) had further keys\(values); "
+            + "compare with a backup of that time"
     }
 
     private static func json(revision: Int64, changed: Int) -> [(String, JSON)] {

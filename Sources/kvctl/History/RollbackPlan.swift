@@ -31,6 +31,8 @@ extension StateDifference {
 /// Restores a past state, in one transaction if it fits.
 struct RollbackPlan {
     private var changeset: Changeset<KeyWrite>
+    /// The number of keys that batches are known to have written.
+    private(set) var writtenCount: Int = 0
 
     /// - Parameter items: the differences from the current state to the target.
     init(_ items: [StateDifference.Item], _ atomicity: AtomicOption) {
@@ -79,7 +81,12 @@ struct RollbackPlan {
                 Output.note("kvctl: wrote \(count) of \(total) keys")
             }
         } catch {
-            if count > 0 { writer.printConfirmationHint(globals) }
+            writtenCount = count
+            if count > 0 {
+                Output.note(
+                    "kvctl: \(total - count) keys may remain; run this command again to finish")
+                writer.printConfirmationHint(globals)
+            }
             throw error
         }
         return revision
@@ -93,7 +100,9 @@ struct RollbackPlan {
     private static func commit(
         _ writes: [KeyWrite], _ writer: ChangeWriter, progress: String
     ) async throws -> Int64 {
-        let response = try await writing(check: "kvctl history \(text(writes[0].key))") {
+        let response = try await writing(
+            check: "kvctl history \(text(writes.first?.key ?? Data()))"
+        ) {
             () throws(KVClientError) in
             try await writer.txn(Etcd.TxnRequest(writes))
         }
@@ -105,6 +114,6 @@ struct RollbackPlan {
         let changed: String = conflict.map { text($0.key) } ?? "a key"
         throw CommandFailure(
             "another client changed \(changed) concurrently; \(progress). Check kvctl history "
-                + "\(changed), and roll back again")
+                + "\(changed), and run this command again")
     }
 }

@@ -1,5 +1,7 @@
 import ClientCommand
+import FoundationEssentials
 import KVClient
+import KVRollouts
 
 /// The confirmed commits that are still awaiting confirmation.
 enum UnconfirmedChanges {
@@ -8,15 +10,17 @@ enum UnconfirmedChanges {
         (try? await client.lastWills())?.pending ?? []
     }
 
-    /// Warns about pending confirmed commits under a prefix: a key that matches its file may still
-    /// be reverted.
+    /// Warns about pending confirmed commits in some ranges. A key that already has the wanted
+    /// value, as after an interrupted run, may still be reverted.
     ///
     /// - Parameter own: the lease of the caller's own change, which was already reported.
     static func warn(
-        below prefix: [UInt8], except own: Int64?, _ options: GlobalOptions, _ client: KVClient
+        in ranges: [KeyRange], except own: Int64?, _ options: GlobalOptions, _ client: KVClient
     ) async {
         for will in await all(client) where will.lease != own {
-            guard will.keys.contains(where: { $0.starts(with: prefix) }) else { continue }
+            guard
+                will.keys.contains(where: { key in ranges.contains { $0.contains([UInt8](key)) } })
+            else { continue }
             let command = options.connection.suggestion(
                 "kvctl confirm \(LeaseText.hex(will.lease))")
             Output.note(

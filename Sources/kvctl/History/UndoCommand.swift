@@ -14,7 +14,7 @@ struct UndoCommand: AsyncParsableCommand {
             Reverts only the keys of that change, and prints the diff first. On a terminal, it \
             asks before writing. It writes nothing if one of the keys has changed since. An undo \
             is a manual change too, so a second undo reverts the first; use rollback to go further \
-            back.
+            back. If an undo is interrupted, run it again to finish it.
 
               kvctl undo
               kvctl undo config --dry-run
@@ -37,14 +37,18 @@ struct UndoCommand: AsyncParsableCommand {
 
     private var printer: Printer { globals.printer }
 
+    private var subtree: Subtree { Subtree(text: prefix) }
+
     func run() async throws {
-        let client = try globals.makeClient()
-        let latest = try await latestChange(client)
-        let (first, last) = (latest.revisions.lowerBound, latest.revisions.upperBound)
-        let name = first == last ? "revision \(last)" : "revisions \(first) to \(last)"
-        Output.note("kvctl: the latest manual change is \(name), \(printer.note(latest.note))")
-        let difference = try await reversal(of: latest, client)
-        let asks = !yes && !dryRun && Output.isTerminal(STDIN_FILENO)
+        let client: KVClient = try globals.makeClient()
+        let unrecorded: UnrecordedChanges = UnrecordedChanges(subtree: subtree, client: client)
+        let (target, isResumed): (ManualChange, Bool) = try await target(unrecorded, client)
+        let difference: StateDifference = try await reversal(of: target, client)
+        guard !difference.items.isEmpty || isResumed else {
+            throw CommandFailure("nothing of that change is left to revert")
+        }
+        let asks: Bool =
+            !yes && !dryRun && !difference.items.isEmpty && Output.isTerminal(STDIN_FILENO)
         if globals.writeOut != .json || dryRun { Output.write(printer.difference(difference)) }
         try await StoredRules.check(difference.newValues, client)
         try change.check(keyCount: difference.items.count)
@@ -53,35 +57,75 @@ struct UndoCommand: AsyncParsableCommand {
         guard !dryRun else { return Output.note("kvctl: dry run; nothing was changed") }
         if asks { try ask(difference) }
 
-        var reason = change.reason
-        if reason.text.isEmpty { reason.text = "undo \(name)" }
-        let writer = try await ChangeWriter(try globals.makeClient(reason: reason), change)
-        let revision = try await plan.execute(writer, globals)
+        var reason: ReasonOption = change.reason
+        if reason.text.isEmpty { reason.text = "undo \(target.name)" }
+        let author: KVClient = try globals.makeClient(reason: reason)
+        let writer: ChangeWriter =
+            difference.items.isEmpty ? ChangeWriter(author) : try await ChangeWriter(author, change)
+        let marker: UndoMarker = UndoMarker(for: target.note, client)
+        if try await !marker.set() {
+            Output.note(
+                "kvctl: warning: the server grants no lease, so this undo cannot be resumed. If it is "
+                    + "interrupted, run \(unrecorded.rollbackCommand) \(target.revisions.lowerBound - 1)"
+            )
+        }
+        let revision: Int64
+        do {
+            revision = try await plan.execute(writer, globals)
+        } catch {
+            let isUnknown: Bool = (error as? CommandFailure)?.status == ExitStatus.outcomeUnknown
+            if !isResumed, !isUnknown, plan.writtenCount == 0 { await marker.clear() }
+            throw error
+        }
         Output.write(
             printer.awaitingConfirmation(of: writer).result(
-                "reverted \(name): \(difference.summary)",
+                "reverted \(target.name): "
+                    + (difference.items.isEmpty ? "no key was left" : difference.summary),
                 [
-                    ("revision", .integer(revision)), ("undone_revision", .integer(last)),
+                    ("revision", .integer(revision)),
+                    ("undone_revision", .integer(target.revisions.upperBound)),
                     ("changed", .integer(Int64(difference.items.count))),
                 ]))
         writer.printConfirmationHint(globals)
+        await UnconfirmedChanges.warn(in: subtree.ranges, except: writer.lease, globals, client)
+        await marker.clear()
     }
 
-    private func latestChange(_ client: KVClient) async throws -> ManualChange {
+    /// Finds and announces the change to revert.
+    private func target(
+        _ unrecorded: UnrecordedChanges, _ client: KVClient
+    ) async throws -> (change: ManualChange, isResumed: Bool) {
+        var log: ChangeLog = ChangeLog(client, ranges: subtree.ranges)
         let latest: ManualChange?
         do throws(KVClientError) {
-            latest = try await ManualChange.latest(in: Subtree(text: prefix).ranges, client)
+            latest = try await ManualChange.latest(in: &log)
         } catch {
             guard error.kind == .refused(.unimplemented) else { throw error }
             throw CommandFailure("this server does not support undo; upgrade it, or use rollback")
         }
+        var unfinished: ManualChange?
+        if let latest {
+            unfinished = try await UndoMarker.unfinishedChange(
+                before: latest, in: subtree.ranges, client)
+        }
+        try await unrecorded.check(truncated: log.truncatedRevisions, unfinished ?? latest)
+        if let unfinished {
+            Output.note(
+                "kvctl: resuming the interrupted undo of \(unfinished.name), "
+                    + printer.note(unfinished.note))
+            return (unfinished, true)
+        }
         guard let latest else {
-            await SlashHint.note(forHistoryOf: Subtree(text: prefix), client)
+            await SlashHint.note(forHistoryOf: subtree, client)
             throw CommandFailure(
                 "the change history has no manual change"
-                    + (prefix.isEmpty ? "" : " of \(prefix.shellQuoted)") + " that you may read")
+                    + (prefix.isEmpty ? "" : " of \(prefix.shellQuoted)")
+                    + " that you may read; \(unrecorded.otherClientsHint)")
         }
-        return latest
+        Output.note(
+            "kvctl: the latest manual change is \(latest.name), \(printer.note(latest.note))")
+        await unrecorded.noteLater(than: latest)
+        return (latest, false)
     }
 
     /// From the current values to those that the change replaced.
@@ -108,9 +152,6 @@ struct UndoCommand: AsyncParsableCommand {
             let count = Words.count(items.count - difference.items.count, "key")
             Output.note("kvctl: skipped \(count) attached to a lease")
         }
-        guard !difference.items.isEmpty else {
-            throw CommandFailure("nothing of that change is left to revert")
-        }
         return difference
     }
 
@@ -122,7 +163,7 @@ struct UndoCommand: AsyncParsableCommand {
         guard change.hasPrevKv || change.kv.version == 1 else {
             throw CommandFailure(
                 "the previous value of \(key) is not retained, so nothing was changed; see kvctl "
-                    + "history \(key)")
+                    + "history \(key). Until a compaction, kvctl rollback can restore it")
         }
         let old = change.hasPrevKv ? change.prevKv : nil
         guard now?.value != old?.value else { return nil }

@@ -97,7 +97,7 @@ struct ImportCommand: AsyncParsableCommand {
         }
         if plan.unchangedCount > 0 {
             await UnconfirmedChanges.warn(
-                below: plan.prefix.bytes, except: changes.lease, globals, client)
+                in: [.prefix(plan.prefix.bytes)], except: changes.lease, globals, client)
         }
         if failureCount > 0 {
             let noun: String = prune ? "change" : "file"

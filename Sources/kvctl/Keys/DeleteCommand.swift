@@ -49,6 +49,9 @@ struct DeleteCommand: AsyncParsableCommand {
         }
         guard response.deleted > 0 else {
             Output.write(globals.printer.delete(response))
+            if let lease = writer.lease {
+                await UnconfirmedChanges.warn(in: [range.range], except: lease, globals, client)
+            }
             return await range.noteNoMatch(client)
         }
         Output.write(globals.printer.awaitingConfirmation(of: writer).delete(response))

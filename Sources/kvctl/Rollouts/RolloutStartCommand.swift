@@ -127,7 +127,8 @@ extension RolloutCommand {
             }
             ImportCommand.show(plan.changes, globals.printer)
             if plan.unchangedCount > 0 {
-                await UnconfirmedChanges.warn(below: rollout.prefix, except: nil, globals, client)
+                await UnconfirmedChanges.warn(
+                    in: [.prefix(rollout.prefix)], except: nil, globals, client)
             } else {
                 await SlashHint.note(for: rollout.prefix, client)
             }

@@ -128,7 +128,9 @@ struct Rollouts {
         {
             let other = String(rawBytes: entry.rollout.prefix)
             throw CommandFailure(
-                "a rollout for \(other) is already in progress; end it first: "
+                "a rollout for \(other) is already in progress"
+                    + (entry.rollout.isDraft ? ", but its start has not finished" : "")
+                    + "; end it first: "
                     + (entry.rollout.isDraft
                         ? "" : "kvctl rollout promote \(other.shellQuoted), or ")
                     + "kvctl rollout abort \(other.shellQuoted)")

@@ -31,7 +31,7 @@ struct ChangeHistoryTests {
         #expect(try harness.kvctl("history", "config/a").output.contains(": too much\n"))
         #expect(
             try harness.kvctl("rollback", "config", "--to", "\(revision)").errors.contains(
-                "nothing differs"))
+                "nothing was changed, but it is not known"))
         for wrong in ["999999", "2999-01-01"] {
             let refused = try harness.kvctl("rollback", "config", "--to", wrong)
             #expect(refused.code == 1 && refused.errors.contains("in the future"), "\(refused)")

@@ -717,6 +717,23 @@ def pages_through_100_000_changes(page: browser.Page) -> None:
         shows(first)
 
 
+def knows_a_truncated_change(page: browser.Page) -> None:
+    """After `finds_its_way_among_100_000_keys`, which writes them."""
+    put("/many/last", "1")
+    deletion = call("kv/deleterange", {"key": b64("/many/"), "range_end": b64("/many0")}, reason="too many")
+    call("kv/compaction", {"revision": deletion["header"]["revision"]})
+    page.open("#/changes?in=/many/")
+    page.shows(".change-log", "too many")
+    page.click("Details")
+    page.shows(".expansion", "lists only some of them")
+    page.click("Revert …")
+    page.shows("dialog", "All keys changed in revision")
+    page.all("dialog [type=radio]")[1].click()
+    page.shows("dialog", "lists only some of them. Use kvctl rollback.")
+    page.all("dialog [type=radio]")[2].click()
+    page.shows("dialog", "Only a backup has the others.")
+
+
 def says_that_it_is_read_only(page):
     """Only where two of three members are gone."""
     page.open("#/keys")
@@ -794,6 +811,6 @@ behaviours = [
     gives_new_values_to_some_first, lists_what_breaks_a_rule, deletes_what_it_names,
     counts_leases_down, shows_consul_locks, shows_changes_as_they_happen, tells_how_the_cluster_is,
     works_by_keyboard_alone, says_when_the_member_is_unreachable, finds_its_way_among_100_000_keys,
-    pages_through_100_000_changes,
+    pages_through_100_000_changes, knows_a_truncated_change,
 ]
 run(behaviours, globals())

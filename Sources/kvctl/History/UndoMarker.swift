@@ -1,0 +1,65 @@
+import Crypto
+import EtcdWire
+import FoundationEssentials
+import KVClient
+
+/// Records that the undo of a change has begun and has not reported its result.
+///
+/// A second undo reverts a finished one, but completes an interrupted one. The history cannot tell
+/// them apart, because the interruption may come after the last write. The marker is a lease
+/// without keys, which needs no permission for a reserved key and creates no revision.
+struct UndoMarker {
+    /// The default retention of the change history.
+    private static let ttlSeconds: Int64 = 90 * 86_400
+
+    private let client: KVClient
+    private let lease: Int64
+
+    /// - Parameter note: that of any batch of the change that is reverted.
+    init(for note: Etcd.ChangeNote, _ client: KVClient) {
+        let source: String = ["undo", note.user, note.address, note.reason].joined(separator: "\n")
+        self.client = client
+        lease = SHA256.hash(data: Array(source.utf8)).prefix(7).reduce(Int64(1)) {
+            $0 << 8 | Int64($1)
+        }
+    }
+
+    /// Returns false if the server grants no lease. A full store does that, and may need the undo.
+    func set() async throws(KVClientError) -> Bool {
+        do throws(KVClientError) {
+            _ = try await client.leaseGrant(ttlSeconds: Self.ttlSeconds, id: lease)
+            return true
+        } catch {
+            guard error.isRequestRejected || error.cause == EtcdError.noSpace.message else {
+                throw error
+            }
+            return try await isSet()
+        }
+    }
+
+    /// If this fails, the next undo finds nothing left to do, and tries again.
+    func clear() async { _ = try? await client.leaseRevoke(lease) }
+
+    private func isSet() async throws(KVClientError) -> Bool {
+        try await client.leaseTimeToLive(lease).ttl >= 0
+    }
+
+    /// The change that `latest` was reverting, if `latest` is an interrupted undo.
+    static func unfinishedChange(
+        before latest: ManualChange, in ranges: [KeyRange], _ client: KVClient
+    ) async throws(KVClientError) -> ManualChange? {
+        let (sample, start): (Etcd.ChangeRecord, Int64) = (
+            latest.changes[0], latest.revisions.lowerBound
+        )
+        var log: ChangeLog = ChangeLog(client, ranges: [.key([UInt8](sample.kv.key))])
+        let origin: ManualChange? = try await ManualChange.latest(in: &log) {
+            $0.kv.modRevision < start && sample.reverts($0)
+        }
+        guard let origin, try await UndoMarker(for: origin.note, client).isSet() else { return nil }
+        log = ChangeLog(client, ranges: ranges)
+        let whole: ManualChange? = try await ManualChange.latest(in: &log) {
+            $0.kv.modRevision < start && $0.note.hasSameSource(as: origin.note)
+        }
+        return whole.flatMap { latest.reverts($0) ? $0 : nil }
+    }
+}
