@@ -267,11 +267,11 @@ launch() {
         make_certificate "$n"
         mapfile -t security < <(tls_flags "$n")
     fi
-    # Each member's web UI may read the others' status.
+    # Each member's web UI may read the others' status. The second variable selects doctor's advice.
     local origins
     origins=$(endpoints)
     MARTLET_CORS=${MARTLET_CORS-${ETCD_CORS-$origins,${origins//127.0.0.1/localhost}}} \
-        spawn "$n" "$(bin)/kvserver" --name "n$n" --data-dir "$dir/n$n" \
+        STARTED_BY_CLUSTER_SH=1 spawn "$n" "$(bin)/kvserver" --name "n$n" --data-dir "$dir/n$n" \
         --listen-client-urls "$(client_url "$n")" --advertise-client-urls "$(client_url "$n")" \
         --listen-peer-urls "$(peer_url "$n")" --initial-advertise-peer-urls "$(peer_url "$n")" \
         --initial-cluster "$(initial_cluster)" --initial-cluster-state $state \

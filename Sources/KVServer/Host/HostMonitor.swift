@@ -88,6 +88,7 @@ final class HostMonitor: @unchecked Sendable {
         report.openFileLimit = UInt64(openFiles.limit)
         report.clientFileLimit = UInt64(openFiles.clientCeiling)
         report.dataDirectory = directory
+        report.supervisor = MemberSupervisor.current
         report.isDataDirectoryMissing = isDirectoryMissing
         report.memoryLimitBytes = MemoryLimit.current.bytes
         if let sample, sample.time + Self.maxSampleAge >= .now() {

@@ -27,6 +27,7 @@ final class Node: @unchecked Sendable {
     private let fenceReceiver: FenceReceiver
     private var fenceSender: FenceSender?
     private var duplicateBootstrapDetector: DuplicateBootstrapDetector?
+    private var certificateCheck: PeerCertificateCheck = PeerCertificateCheck()
     private var isStopping = false
 
     /// How long a stopping member waits for its last audit lines to be written.
@@ -100,6 +101,11 @@ final class Node: @unchecked Sendable {
             details.isBehind = self.replica.lagReason != nil
             details.addPlacement(self.replica, peers)
             details.unfencedMembers = fenceSender?.unconfirmed ?? []
+            let members: [ClusterMember] = self.replica.status.members
+            guard members.count > 1 else { return }
+            details.peerCertificateProblem = certificateCheck.problem(
+                listening: security.members?.material, dialing: security.dialer.material,
+                urls: members.first { $0.id == identity.memberID }?.peerURLs ?? [])
         }
         let replica = replica
         peers.deliver = { event in replica.submit(event) }

@@ -165,6 +165,12 @@ enum Server {
             try RestoreYield.setFilesAside(restore, in: configuration.dataDirectory, logger: logger)
             return (nil, restore)
         }
+        if let known {
+            let conflict: StartupError? = try reading(configuration) { () throws(LogError) in
+                try configuration.loneRestoreConflict(known, on: &disk)
+            }
+            if let conflict { throw conflict }
+        }
         var assignment: ClusterJoin.Assignment?
         if known == nil {
             var notice = WaitingNotice(probes: probes, logger: logger)

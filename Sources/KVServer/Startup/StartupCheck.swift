@@ -19,6 +19,8 @@ struct StartupCheck {
     private(set) var problems: [String] = []
     /// Whether a process holds the data directory, and therefore the ports.
     private var isRunning: Bool = false
+    /// The peer URLs and the number of members in the data directory, if it could be read.
+    private var membership: (ownURLs: [String], count: Int)?
 
     init(_ settings: RawSettings) throws(StartupError) {
         configuration = try ServerConfiguration(settings)
@@ -35,10 +37,11 @@ struct StartupCheck {
                 "metrics", configuration.listenMonitoring.map(\.description).joined(separator: ", ")
             )
         }
-        describeSecurity()
+        let peerTLS: (listening: TLSMaterial?, dialing: TLSMaterial?) = describeSecurity()
         describeHistory()
         describeMemory()
         inspectDirectory(content)
+        checkPeerCertificates(peerTLS.listening, peerTLS.dialing, content)
         lookUpNames(isFirstStart: content != .member)
         checkListenAddresses()
         if content != .member { checkPeerURLs() }
@@ -89,26 +92,47 @@ struct StartupCheck {
         }
     }
 
-    private mutating func describeSecurity() {
-        let tls = configuration.tls
-        let sides = [("clients", tls.clients, true), ("members", tls.members, true)]
-        for (others, options, isServer) in sides + [("members", tls.dialing, false)] {
-            guard let options else { continue }
-            do throws(TLSFileError) {
-                let material = try TLSSource(options, isServer: isServer).current
-                guard isServer, let certificate = material.certificate else { continue }
-                let names = certificate.names.isEmpty ? "no host" : certificate.names.text
-                add(
-                    "TLS",
-                    "\(others) are shown \(certificate.title) for \(names), valid until "
-                        + CalendarTime(seconds: certificate.notAfter).text)
-                if let rejection = material.ownCertificateProblem {
-                    problems.append("\(rejection)")
-                }
-            } catch {
-                problems.append("\(error)")
-            }
+    /// Returns the material for peer connections.
+    private mutating func describeSecurity() -> (listening: TLSMaterial?, dialing: TLSMaterial?) {
+        let tls: TLSSettings = configuration.tls
+        _ = load(tls.clients, shownTo: "clients")
+        return (load(tls.members, shownTo: "members"), load(tls.dialing, shownTo: nil))
+    }
+
+    /// - Parameter others: Who connects to this listener; nil for outbound connections.
+    private mutating func load(_ options: TLSOptions?, shownTo others: String?) -> TLSMaterial? {
+        guard let options else { return nil }
+        do throws(TLSFileError) {
+            let material: TLSMaterial = try TLSSource(options, isServer: others != nil).current
+            guard let others, let certificate = material.certificate else { return material }
+            let names: String = certificate.names.isEmpty ? "no host" : certificate.names.text
+            add(
+                "TLS",
+                "\(others) are shown \(certificate.title) for \(names), valid until "
+                    + CalendarTime(seconds: certificate.notAfter).text)
+            guard let rejection = material.ownCertificateProblem else { return material }
+            problems.append("\(rejection)")
+        } catch {
+            problems.append("\(error)")
         }
+        return nil
+    }
+
+    private mutating func checkPeerCertificates(
+        _ listening: TLSMaterial?, _ dialing: TLSMaterial?, _ content: DirectoryContent
+    ) {
+        let initial: [(name: String, urls: [String])] = configuration.initialCluster
+        // The settings of a member that has data may be out of date.
+        let known: (ownURLs: [String], count: Int)? =
+            content == .member
+            ? membership
+            : (initial.first { $0.name == configuration.name }?.urls ?? [], initial.count)
+        var check: PeerCertificateCheck = PeerCertificateCheck()
+        guard
+            let problem = check.problem(
+                listening: listening, dialing: dialing, urls: known?.ownURLs ?? [])
+        else { return }
+        if known?.count == 1 { add("note", problem) } else { problems.append(problem) }
     }
 
     private mutating func describeHistory() {
@@ -238,6 +262,9 @@ struct StartupCheck {
                     + "\(String(identity.clusterID, radix: 16)), \(recovered.entryCount) entries in its "
                     + "log\(freeSpace)")
             checkReplay(of: recovered, in: path)
+            if let error = try configuration.loneRestoreConflict(identity, on: &disk) {
+                problems.append("\(error)")
+            }
         } catch {
             add("data", "\(path)\(freeSpace)")
             problems.append("\(StartupError(error, in: path))")
@@ -256,6 +283,7 @@ struct StartupCheck {
         let memberID: UInt64 = recovered.identity.memberID
         // A member that has not received its first snapshot has no state to check.
         guard let members = try? recovered.wholeState().members else { return }
+        membership = (members.first { $0.id == memberID }?.peerURLs ?? [], members.count)
         do { try configuration.checkName(against: members, of: memberID) } catch {
             problems.append("\(error)")
         }

@@ -100,18 +100,22 @@ extension SnapshotCommand {
                     restore: record)
             }
             progress.show("writing \(path)")
-            try NewDirectory.create(path, members.identity, content.state, record, fencing: fencing)
+            // An unset variable makes the list empty.
+            let isListOmitted: Bool = SettingText.list(initialCluster ?? "").isEmpty
+            try NewDirectory.create(
+                path, members.identity, content.state, record, fencing: fencing,
+                lone: isListOmitted ? LoneRestore(members.identity) : nil)
             progress.finish()
             let report = RestoreReport(
                 source: source, directory: path, members: members, oldRevision: content.revision,
                 state: content.state, fencing: fencing)
             Output.write(globals.printer.restored(report))
             let sourceSize: Int = content.cluster?.members.count ?? 0
-            if initialCluster == nil, waitForMajority || sourceSize > 1 {
+            if isListOmitted, waitForMajority || sourceSize > 1 {
                 Output.note(
                     """
                     kvctl: warning: without --initial-cluster, this is a cluster of one member, which \
-                    serves alone whatever its settings say. To restore several members, delete \
+                    will not start if its settings name others. To restore several members, delete \
                     \(path.shellQuoted) and list them all in --initial-cluster.
                     """)
             }
