@@ -188,8 +188,8 @@ let package = Package(
                 "Crypto", "DataDirectory", "DurableLog", "EtcdBackup", "EtcdMessages", "EtcdWire",
                 "FileAccess", "HTTP1Client", "IPAddresses", "JSONCoding", "KVClient", "KVCore",
                 "KVDiscovery", "KVRollouts",
-                "LineDiff", "NIOCore", "NIOPosix", "Release", "Replica", "Settings",
-                "SocketTransport", "TextDecoding", "Validation",
+                "LineDiff", "NIOCore", "NIOPosix", "Release", "Replica", "SecureTransport",
+                "Settings", "SocketTransport", "TextDecoding", "Validation",
             ]),
 
         library("Sources/Agent/GoTemplate", ["TextDecoding"]),

@@ -25,6 +25,7 @@ struct DiagnosisTests {
         (status.dbSize, status.dbSizeInUse, status.dbSizeQuota) = (1_000, 1_000, 10_000)
         var answer = MemberResponse(status: status, report: status.report)
         answer.report.version = "0.2.0"
+        answer.report.supervisor = .systemd
         answer.report.historyBytes = 100
         answer.report.leaseBytes = 64
         (answer.report.memoryLimitBytes, answer.report.memoryBudgetBytes) = (1 << 30, 1 << 28)
@@ -179,6 +180,17 @@ struct DiagnosisTests {
         #expect(wrong(cluster).isEmpty)
     }
 
+    @Test("only the package's members get advice for systemd", arguments: faults)
+    func otherSupervisors(_ fault: Fault) {
+        for supervisor: MemberSupervisor? in [.clusterScript, .container, .kubernetes, nil] {
+            var cluster = Self.healthy
+            for index in 0...2 { cluster.members[index].response?.report.supervisor = supervisor }
+            fault.make(&cluster.members[1])
+            let commands = wrong(cluster).flatMap(\.remedies).map(\.command).joined()
+            #expect(!commands.isEmpty && !commands.contains(#/systemctl|journalctl|sudoedit|apt /#))
+        }
+    }
+
     @Test("a lost quorum, a missing leader and an unreachable cluster fail the quorum check")
     func quorum() {
         var cluster = Self.healthy
@@ -197,7 +209,7 @@ struct DiagnosisTests {
 
         cluster = ClusterState()
         cluster.strayEndpoints = [ClosedPort(url: "http://10.0.0.9:2379", cause: "refused")]
-        #expect(wrong(cluster)[0].remedies == [Remedy(Diagnosis.startCommand, on: "10.0.0.9")])
+        #expect(wrong(cluster)[0].remedies == [Remedy("# start kvserver", on: "10.0.0.9")])
     }
 
     @Test("a partitioned member does not count toward fault tolerance")

@@ -73,7 +73,7 @@ extension MemberCommand {
             }
             guard found.count == 1, let member = found.first else { return nil }
             guard isNamed else { return member }
-            let isCatchingUp = await status(of: member)?.status.isLearner == true
+            let isCatchingUp = await status(of: member)?.isLearner == true
             return isCatchingUp && !member.isLearner ? member : nil
         }
 
@@ -143,26 +143,58 @@ extension MemberCommand {
 
         /// Rejects a member that still responds. It is not lost, so the name is probably a mistake.
         private func expectGone(_ old: Etcd.Member) async throws {
-            guard let endpoint = await status(of: old)?.endpoint else { return }
-            throw CommandFailure(
-                """
-                \(name) is still running at \(endpoint). Nothing was changed; to replace it anyway, \
-                stop it first
-                """)
+            for endpoint in old.clientUrls.compactMap({ try? Endpoint($0) }) {
+                do throws(KVClientError) {
+                    guard try await status(at: endpoint).header.memberID == old.id else { continue }
+                } catch {
+                    guard try await isSignOfLife(error, at: endpoint) else { continue }
+                    throw CommandFailure(
+                        """
+                        \(name) is still running at \(endpoint), although it refuses this client \
+                        (\(error.cause)). Nothing was changed; see kvctl doctor, or stop it first. If \
+                        another program has that address, run kvctl member remove \
+                        \(String(old.id, radix: 16)), and then kvctl member add
+                        """)
+                }
+                throw CommandFailure(
+                    """
+                    \(name) is still running at \(endpoint). Nothing was changed; to replace it anyway, \
+                    stop it first
+                    """)
+            }
         }
 
-        /// The member's own status; nil if it does not respond.
-        private func status(
-            of member: Etcd.Member
-        ) async -> (endpoint: Endpoint, status: Etcd.StatusResponse)? {
+        private func isSignOfLife(_ error: KVClientError, at endpoint: Endpoint) async throws
+            -> Bool
+        {
+            if case .refused = error.kind { return true }
+            let probe: PortProbe = PortProbe(
+                endpoint, tls: try globals.connection.tls(),
+                limit: globals.connection.dialTimeout.duration)
+            return switch await probe.run() {
+            // A member that has lost its directory stays in its startup until it is replaced.
+            case .noConnection, .silent, .starting: false
+            case .closesAtOnce, .rejects, .responds: true
+            }
+        }
+
+        /// The member's own status; nil if it does not give it.
+        private func status(of member: Etcd.Member) async -> Etcd.StatusResponse? {
             for endpoint in member.clientUrls.compactMap({ try? Endpoint($0) }) {
-                guard
-                    let status = try? await globals.makeClient(endpoints: [endpoint]).status(at: 0),
-                    status.header.memberID == member.id
-                else { continue }
-                return (endpoint, status)
+                if let status = try? await status(at: endpoint), status.header.memberID == member.id
+                {
+                    return status
+                }
             }
             return nil
+        }
+
+        /// A member that is behind refuses logins, so the client also gets the other endpoints.
+        private func status(at endpoint: Endpoint) async throws(KVClientError)
+            -> Etcd.StatusResponse
+        {
+            let others: [Endpoint] = try globals.connection.endpointList()
+            return try await globals.makeClient(endpoints: [endpoint] + others).status(at: 0)
         }
     }
 }

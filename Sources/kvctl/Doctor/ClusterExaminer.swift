@@ -11,7 +11,7 @@ import Settings
 struct ClusterExaminer: Sendable {
     /// Caps the dial and request timeouts, because unresponsive members are expected here.
     private static let longestWait = Duration.seconds(2)
-    private static let probeWait = TimeAmount.seconds(1)
+    private static let probeWait: Duration = .seconds(1)
     /// The number of clock readings per member. The one with the lowest latency is used.
     private static let clockReadings = 3
 
@@ -90,21 +90,20 @@ struct ClusterExaminer: Sendable {
     > {
         let client = client(endpoint, loginAt: others)
         let result: Result<EndpointReport, ClosedPort>
-        let started = ContinuousClock.now
         do throws(KVClientError) {
             result = .success(try await query(client))
         } catch {
             result =
                 error.isMemberBehind && others.isEmpty
                 ? await query(endpoint, loginAt: endpoints)
-                : .failure(await explain(error, at: endpoint, after: .now - started))
+                : .failure(await explain(error, at: endpoint))
         }
         await client.shutdown()
         return result
     }
 
     /// Determines whether a process is running at an endpoint that failed.
-    private func explain(_ error: KVClientError, at endpoint: Endpoint, after took: Duration) async
+    private func explain(_ error: KVClientError, at endpoint: Endpoint) async
         -> ClosedPort
     {
         func port(_ obstacle: ClosedPort.Obstacle, _ cause: String = error.cause) -> ClosedPort {
@@ -112,23 +111,17 @@ struct ClusterExaminer: Sendable {
         }
         if Self.isLoginFailure(error) { return port(.login) }
         // Of the requests that can end a query, only the login needs a current member.
-        if user != nil, error.isMemberBehind || error.description.contains("needs a leader") {
-            return port(.login, "a login needs a member that is current and has a leader")
-        }
-        // A plaintext server can treat a TLS ClientHello as an incomplete request and wait
-        // silently.
-        let isSecure: Bool = endpoint.isSecure ?? (tls != KVClientTLS())
-        let hasTimedOut: Bool = took >= min(dialTimeout, callTimeout) * 0.9
-        let mayBeHandshake: Bool = error.kind == .unreachable && (isSecure || !hasTimedOut)
-        // A busy member can take longer than the timeout to verify a password.
-        let mayBeLogin: Bool = error.kind == .timedOut && user != nil
-        guard mayBeHandshake || mayBeLogin else { return port(.silence) }
-        let outcome = await ReadinessProbe.run(endpoint, limit: Self.probeWait, on: eventLoops)
-        return switch outcome {
-        case .noConnection: port(.noConnection)
-        case .silent: port(.silence)
-        case .open: port(mayBeLogin ? .login : .handshake)
-        case .starting(let reason): port(.starting, reason)
+        if error.isMemberBehind { return port(.quorum, "it is behind its cluster") }
+        let probe: PortProbe = PortProbe(endpoint, tls: tls, limit: Self.probeWait)
+        switch await probe.run() {
+        case .noConnection: return port(.noConnection)
+        case .silent: return port(.silence)
+        case .closesAtOnce: return port(.connectionLimit, "closed before anything was sent")
+        case .rejects: return port(.handshake)
+        case .starting(let reason): return port(.starting, reason)
+        case .responds:
+            guard error.kind != .unreachable else { return port(.handshake) }
+            return await probe.lacksLeader() ? port(.quorum, "it has no leader") : port(.delay)
         }
     }
 

@@ -32,9 +32,15 @@ struct ClosedPort: Equatable, Error {
         case noConnection
         /// The connection or the request timed out.
         case silence
+        /// The port closes connections before it reads from them.
+        case connectionLimit
         /// The port is open, but TLS or HTTP/2 fails.
         case handshake
         case starting
+        /// The health endpoints respond, but the login or the request does not finish.
+        case delay
+        /// The member cannot check a password, because it has no leader or is behind.
+        case quorum
         case login
         case otherMember
     }

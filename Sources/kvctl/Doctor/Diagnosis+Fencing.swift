@@ -33,7 +33,7 @@ extension Diagnosis {
             return Finding(
                 check: .fencing, verdict: .wrong, member: member.name,
                 text: "is superseded by \(cause), but is not fenced; writes to it are stranded",
-                remedies: [Self.retirement(on: member.host)] + doctor)
+                remedies: [Self.retirement(control(member))] + doctor)
         }
     }
 
@@ -88,12 +88,15 @@ extension Diagnosis {
 
     private static func stop(_ loser: ObservedCluster, if condition: String) -> [Remedy] {
         loser.machines.map { host, names in
-            Remedy(
-                disableCommand, on: host,
+            MemberControl(
+                host: host, name: names.count == 1 ? names[0] : nil,
+                report: commonReport(of: loser.responders.map(\.response))
+            ).remedy(
+                .retire,
                 if: """
                     \(condition); clients lose every write that only \(name(loser)) has acknowledged. \
                     This stops \(names.joined(separator: ", ")); to rejoin, move the data directory away \
-                    and enable the service with initial-cluster-state: existing
+                    and start it with initial-cluster-state: existing
                     """)
         }
     }
@@ -130,18 +133,17 @@ extension Diagnosis {
                 \(old.reason)
                 """,
             remedies: [
-                Self.retirement(on: (try? ServerAddress(old.peerURL))?.host),
+                Self.retirement(MemberControl(host: (try? ServerAddress(old.peerURL))?.host)),
                 Remedy(
-                    "sudo rm \(plan) && \(Self.restartCommand)", on: sender.host,
+                    "sudo rm \(plan)", on: sender.host,
                     if: "if all unconfirmed members are permanently gone"),
+                control(sender).remedy(.restart, if: "after removing that file"),
             ])
     }
 
-    private static let disableCommand: String = "sudo systemctl disable --now martlet"
-
-    private static func retirement(on host: String?) -> Remedy {
-        Remedy(
-            disableCommand, on: host,
+    private static func retirement(_ control: MemberControl) -> Remedy {
+        control.remedy(
+            .retire,
             if: """
                 to replace the source with the restored cluster; clients lose the writes that the \
                 source acknowledged after the restored state

@@ -66,7 +66,7 @@ extension Diagnosis {
             finding.text = "CORRUPT: its data has diverged from the other members"
             if let member {
                 finding.remedies = [
-                    Remedy("sudo systemctl stop martlet", on: member.host),
+                    control(member).remedy(.stop),
                     Remedy(
                         "kvctl member replace \(member.name.shellQuoted)", if: "after stopping it"),
                 ]
@@ -217,8 +217,8 @@ extension Diagnosis {
                     but the quota is \(Printer.size(quota))
                     """,
                 remedies: [
-                    Remedy(
-                        "sudoedit /etc/martlet/martlet.yaml", on: member.host,
+                    control(member).remedy(
+                        .editSettings,
                         if: "\(change) and restart, or raise the limit")
                 ])
         }
@@ -259,17 +259,11 @@ extension Diagnosis {
             guard let open = report.openFiles, let most = report.clientFileLimit,
                 let limit = report.openFileLimit, open * 100 >= most * Self.fileWarningPercent
             else { return nil }
-            let settings = "/etc/systemd/system/martlet.service.d"
             return Finding(
                 check: .files, verdict: .wrong, member: member.name,
                 text: "has \(open) open files, and rejects new clients at \(most)",
                 remedies: [
-                    Remedy(
-                        """
-                        sudo sh -c 'mkdir -p \(settings) && \
-                        printf "[Service]\\nLimitNOFILE=\(limit * 4)\\n" >\(settings)/files.conf && \
-                        systemctl daemon-reload && systemctl restart martlet'
-                        """, on: member.host)
+                    control(member).remedy(.raiseFileLimit(limit * 4))
                 ])
         }
         return summary(

@@ -9,7 +9,7 @@ extension Diagnosis {
         var remedies: [Remedy] = []
         for port in ports {
             let host: String? = (try? ServerAddress(port.url))?.host
-            for remedy in Self.remedies(for: port.obstacle, on: host)
+            for remedy in Self.remedies(for: port.obstacle, MemberControl(host: host))
             where !remedies.contains(remedy) {
                 remedies.append(remedy)
             }
@@ -34,18 +34,20 @@ extension Diagnosis {
         // A frozen or waiting process still has its peer port open.
         let isRunning: Bool = member.closedPeerURLs.isEmpty
         if member.member.clientUrls.isEmpty, isRunning {
-            return Self.remedies(for: .starting, on: member.host)
+            return Self.remedies(for: .starting, control(member))
         }
         let isLikeSilence: Bool = obstacle <= .silence
         return Self.remedies(
-            for: isLikeSilence ? (isRunning ? .silence : .noConnection) : obstacle, on: member.host)
+            for: isLikeSilence ? (isRunning ? .silence : .noConnection) : obstacle, control(member))
     }
 
-    private static func remedies(for obstacle: ClosedPort.Obstacle, on host: String?) -> [Remedy] {
+    private static func remedies(for obstacle: ClosedPort.Obstacle, _ control: MemberControl)
+        -> [Remedy]
+    {
         switch obstacle {
-        case .noConnection: [Remedy(startCommand, on: host)]
-        case .silence: [Remedy(restartCommand, on: host)]
-        case .otherMember: [Remedy(logCommand, on: host, if: "shows which member runs there")]
+        case .noConnection: [control.remedy(.start)]
+        case .silence: [control.remedy(.restart)]
+        case .otherMember: [control.remedy(.showLog, if: "shows which member runs there")]
         case .handshake:
             [
                 Remedy(
@@ -53,9 +55,22 @@ extension Diagnosis {
                     if:
                         "if it uses TLS; its endpoint needs https:// with TLS and http:// without"
                 ),
-                Remedy(logCommand, on: host, if: "shows what it rejects or waits for"),
+                control.remedy(.showLog, if: "shows what it rejects or waits for"),
             ]
-        case .starting: [Remedy(logCommand, on: host, if: "shows what it waits for")]
+        case .starting: [control.remedy(.showLog, if: "shows what it waits for")]
+        case .connectionLimit:
+            [
+                control.remedy(
+                    .showLog, if: "if it is rejecting client connections, raise its open file limit"
+                )
+            ]
+        case .delay:
+            [Remedy("kvctl doctor --watch", if: "if it is only busy"), control.remedy(.showLog)]
+        case .quorum:
+            [
+                control.remedy(
+                    .showLog, if: "shows which members it cannot reach; a majority must run")
+            ]
         case .login: [Remedy("kvctl doctor --user root", if: "or another user, with its password")]
         }
     }
@@ -67,6 +82,10 @@ extension Diagnosis {
         case .otherMember: "is not the member that responds at its address"
         case .handshake: "runs, but the TLS or gRPC handshake fails"
         case .starting: "runs, but is still starting or waiting to bootstrap"
+        case .connectionLimit:
+            "closes new connections: it is at its connection limit, or a proxy cannot reach it"
+        case .delay: "runs, but does not complete the request"
+        case .quorum: "runs, but is not part of a quorum"
         case .login: "runs, but the login is missing or fails"
         }
     }
@@ -99,8 +118,9 @@ extension Diagnosis {
             finding.text =
                 Self.runningState(member.closedClientURLs).map { "\($0) (\(causes))" }
                 ?? "does not respond (\(causes))\(hint)"
-            // Only a majority can replace a member.
-            if isServing, member.closedClientURLs.allSatisfy({ $0.obstacle != .login }) {
+            // Only a majority can replace a member, and only one that gives no sign of life.
+            let lost: [ClosedPort.Obstacle] = [.noConnection, .silence, .starting, .otherMember]
+            if isServing, member.closedClientURLs.allSatisfy({ lost.contains($0.obstacle) }) {
                 finding.remedies.append(
                     Remedy(
                         "kvctl member replace \(member.name.shellQuoted)",
@@ -130,7 +150,7 @@ extension Diagnosis {
                 text: """
                     responds, but cannot reach the quorum (\(failure)); check the network, \
                     firewall and peer certificates between \(urls) and the other members
-                    """, remedies: [Remedy(Self.logCommand, on: member.host)])
+                    """, remedies: [control(member).remedy(.showLog)])
         }
         guard response.status.isLearner, !member.member.isLearner else { return nil }
         return Finding(

@@ -24,8 +24,8 @@ extension Diagnosis {
                         members run \(newest)\(clusterVersionSuffix)
                         """,
                     remedies: [
-                        Remedy(
-                            "sudo apt install ./\(package)", on: member.host,
+                        control(member).remedy(
+                            .upgrade(package: package),
                             if: upgradeCondition)
                     ])
             }

@@ -75,9 +75,8 @@ extension Diagnosis {
                     """,
                 remedies: [
                     Remedy("kvctl move-leader \(String(best.voter.member.id, radix: 16))"),
-                    Remedy(
-                        "sudoedit /etc/martlet/martlet.yaml && \(Self.restartCommand)",
-                        on: leader.host, if: "to prevent it, set a lower leader-priority there"),
+                    control(leader).remedy(
+                        .editSettings, if: "to prevent it, set a lower leader-priority there"),
                 ])
         ]
     }

@@ -83,7 +83,7 @@ struct Diagnosis {
                 each other, or an election is in progress
                 """,
             remedies: [Remedy("kvctl doctor --watch", if: "if the outage has just started")]
-                + present.map { Remedy(Self.logCommand, on: $0.host) })
+                + present.map { control($0).remedy(.showLog) })
     }
 
     /// Whether any member serves linearizable reads.
@@ -109,10 +109,8 @@ struct Diagnosis {
                             \(port.cause)
                             """,
                         remedies: [
-                            Remedy(
-                                """
-                                sudoedit /etc/martlet/martlet.yaml && \(Self.restartCommand)
-                                """, on: member.host,
+                            control(member).remedy(
+                                .editSettings,
                                 if: "set advertise-client-urls to an address that clients can reach"
                             )
                         ]))
@@ -140,8 +138,8 @@ struct Diagnosis {
                 Remedy(
                     "kvctl member update \(id) --peer-urls=http://HOST:PORT",
                     if: "if it listens at another address"),
-                Remedy(
-                    "sudoedit /etc/martlet/martlet.yaml && \(Self.restartCommand)", on: member.host,
+                control(member).remedy(
+                    .editSettings,
                     if: "if listen-peer-urls is wrong"),
             ])
     }
@@ -166,7 +164,7 @@ struct Diagnosis {
                 check: .progress, verdict: .wrong, member: member.name, text: behind,
                 remedies: [
                     Remedy("kvctl doctor --watch", if: "if it has just started and is catching up"),
-                    Remedy(Self.restartCommand, on: member.host, if: "if it does not catch up"),
+                    control(member).remedy(.restart, if: "if it does not catch up"),
                 ])
         }
         // An older member, or one without a leader, gives no verdict. Its failed read is reported.
@@ -175,11 +173,7 @@ struct Diagnosis {
         return summary(.progress, wrong, silent: silent, "all responding members are up to date")
     }
 
-    // MARK: - Shared commands and findings
-
-    static let startCommand = "sudo systemctl start martlet"
-    static let logCommand = "sudo journalctl -u martlet -n 50"
-    static let restartCommand = "sudo systemctl restart martlet"
+    // MARK: - Shared findings
 
     func ok(_ check: Finding.Check, _ text: String) -> Finding {
         Finding(check: check, verdict: .ok, text: text)

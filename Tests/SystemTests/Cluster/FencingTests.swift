@@ -111,7 +111,7 @@ struct FencingTests {
         let both = try run(
             ProcessCluster.program("kvctl").path, ["doctor", "--endpoints", cluster.endpoints])
         #expect(both.output.contains("with 2 of 3 voters; cluster"), "\(both.output)")
-        let stops = both.output.split(separator: "\n").filter { $0.contains("systemctl disable") }
+        let stops = both.output.split(separator: "\n").filter { $0.contains("# stop kvserver") }
         #expect(
             stops.count == 2 && stops.allSatisfy { $0.contains("clients lose") }, "\(both.output)")
     }

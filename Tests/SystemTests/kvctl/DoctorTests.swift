@@ -76,7 +76,7 @@ struct DoctorTests {
 
         cluster.kill9(2)
         let down = try await fault("members", of: cluster)
-        #expect(down.contains("n2: does not respond") && down.contains("systemctl start martlet"))
+        #expect(down.contains("n2: does not respond") && down.contains("# start kvserver"))
         try await expectWell(cluster) { try cluster.start(2) }
 
         let frozen = try cluster.processIdentifier(1)
@@ -146,7 +146,7 @@ struct DoctorTests {
             launcher: ["/bin/sh", "-c", "ulimit -n 200; exec \"$0\" \"$@\""])
         var idle: [RawClient] = []
         for _ in 0..<115 { idle.append(try await .connect(port: cluster.clientPorts[0])) }
-        #expect(try await fault("files", of: cluster).contains("LimitNOFILE=800"))
+        #expect(try await fault("files", of: cluster).contains("open file limit of 800"))
         try await expectWell(cluster) { for client in idle { await client.connection.close() } }
     }
 

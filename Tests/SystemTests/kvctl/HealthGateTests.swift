@@ -42,7 +42,7 @@ struct HealthGateTests {
         _ result: (output: String, errors: String, code: Int32), _ text: String
     ) {
         #expect(result.code == 1 && result.output.contains(text), "\(result)")
-        #expect(!result.output.contains("start martlet"), "\(result)")
+        #expect(!result.output.contains("start kvserver"), "\(result)")
     }
 
     @Test("doctor reports a missing or wrong login", .needs(.etcdctl))

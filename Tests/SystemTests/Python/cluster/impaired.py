@@ -149,11 +149,12 @@ def hung_disk_with_login(cluster):
     assert '"version"' in (output := kvctl([sick, leader], "endpoint", "status", "-w", "json")), output
     assert "no connection available" not in output, output
     assert "stalled" in (output := kvctl([leader], "doctor")) and "does not respond" not in output, output
+    assert "is still running" in (output := kvctl([leader], "member", "replace", sick)), output
     cluster.processes[other].kill()
     assert "only 1 can store writes" in (output := kvctl([leader], "doctor")), output
     cluster.processes[leader].kill()
     assert wait_for(lambda: "behind" not in cluster.get(sick, "/readyz/linearizable_read"))
-    assert "runs, but the login" in (output := kvctl([sick], "doctor")), output
+    assert "is not part of a quorum" in (output := kvctl([sick], "doctor")), output
 
 
 def repeated_renewals(cluster):
