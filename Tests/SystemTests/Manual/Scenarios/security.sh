@@ -33,6 +33,21 @@ start_members() {
     healthy
 }
 
+# The later steps log in as root and alice.
+lose_root_password() {
+    "$PROGRAMS/kvctl" --user root:secret user passwd root <<<forgotten
+    example rescue-certificate
+    stop n1
+    { sed -e /^listen-client/d -e '/^client-transport/,+4d' n1.yaml && block rescue.yaml; } >rescue.yaml
+    start n1 kvserver --config-file rescue.yaml
+    healthy --endpoints https://127.0.0.1:2379 --cacert /run/rescue/cert --cert /run/rescue/cert --key /run/rescue/key
+    example rescue-password
+    stop n1
+    start n1 kvserver --config-file n1.yaml
+    rm -r /run/rescue
+    healthy
+}
+
 scenario() {
     # The migration: certificates with http:// URLs, then https:// only.
     export MARTLET_ENDPOINTS=http://10.0.0.1:2379,http://10.0.0.2:2379,http://10.0.0.3:2379
@@ -56,6 +71,8 @@ scenario() {
     fails kvctl get /app/greeting
     example certificate-user
     has_value /app/greeting hello
+
+    lose_root_password
 
     unset MARTLET_CACERT MARTLET_CERT MARTLET_KEY
     block default.conf >.config/martlet/default.conf
