@@ -1,0 +1,244 @@
+"""Kills each kvctl command that changes something after each of its requests, and runs it again.
+
+The second run must reach the intended state, or name a command that leads there. Commands that run until they are
+stopped (`run`, `lock`, `watch`) hold only leased keys, and have their own tests.
+"""
+
+import contextlib
+import dataclasses
+import itertools
+import json
+import os
+import re
+import select
+import socket
+import subprocess
+import sys
+from pathlib import Path
+
+from harness import HANG_SECONDS
+from harness.gateway import Gateway, encoded, span
+from harness.http2 import HEADERS
+from harness.martlet import KVCTL_TIMEOUTS, Martlet
+from harness.ports import HOST, free_ports
+from harness.processes import wait_for
+
+END_STREAM = 1
+# Each is too large for one transaction.
+OLD, NEW = {f"k{n}": "old" for n in range(66)}, {f"k{n}": "new" for n in range(5, 71)}
+
+
+@dataclasses.dataclass
+class Row:
+    """In the commands, {p} is a new prefix that has the keys OLD at {revision}, and {id} the newest pending change."""
+
+    command: str
+    # The keys under the prefix, or a function of the prefix.
+    intended: object
+    setup: tuple = ()
+    # A pattern for the advice of the second run, which the test follows.
+    advice: str = ""
+    # Output after which the command counts as finished.
+    result: str = ""
+    cleanup: tuple = ()
+
+
+def kvctl(line, check=True):
+    return martlet.kvctl(*line.split(), check=check)
+
+
+def run_until(count, line, result):
+    """Kills kvctl when the member has answered `count` requests, and withholds that answer.
+
+    Returns whether that happened before the command had finished.
+    """
+    with contextlib.ExitStack() as stack:
+        listener, output = stack.enter_context(socket.create_server((HOST, relay_port))), Path("kvctl.log")
+        child = stack.enter_context(subprocess.Popen(
+            [martlet.programs / "kvctl", f"--endpoints={HOST}:{relay_port}", *KVCTL_TIMEOUTS, *line.split()],
+            stdout=stack.enter_context(output.open("w")), stderr=subprocess.STDOUT))
+        stack.callback(child.kill)
+        stack.callback(os.close, ended := os.pidfd_open(child.pid))
+        partners, unparsed = {}, {}
+        while not (result and result in output.read_text()):
+            link = select.select([ended, listener, *partners], [], [], HANG_SECONDS)[0][0]
+            if link == ended:
+                assert child.wait() == 0, line
+                break
+            if link is listener:
+                client = stack.enter_context(listener.accept()[0])
+                server = stack.enter_context(socket.create_connection((HOST, martlet.members["store"].port)))
+                for side in client, server:
+                    side.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                partners[client], partners[server], unparsed[server] = server, client, b""
+                continue
+            data = b""
+            with contextlib.suppress(ConnectionError):
+                data = link.recv(1 << 16)
+                if link in unparsed:
+                    answers, unparsed[link] = count_answers(unparsed[link] + data)
+                    if (count := count - answers) <= 0:
+                        return True
+                partners[link].sendall(data)
+            if not data:
+                del partners[partners.pop(link)]
+        return False
+
+
+def count_answers(data):
+    """Returns the number of gRPC trailers, and the incomplete frame at the end."""
+    count = 0
+    while len(data) >= (size := 9 + int.from_bytes(data[:3])):
+        count += data[3] == HEADERS and data[4] & END_STREAM
+        data = data[size:]
+    return count, data
+
+
+def pending():
+    return [f"{int(will['lease']):x}" for will in store.call("memory/wills").get("pending", [])]
+
+
+def follow(pattern, output):
+    advice = re.findall(f"kvctl ({pattern})", output) if pattern else []
+    for line in dict.fromkeys(advice):
+        kvctl(line)
+    return advice
+
+
+def log_position():
+    """None while authentication is enabled."""
+    response = store.api.call("POST", "/v3/maintenance/status", {})
+    return response.json["raftIndex"] if response.status == 200 else None
+
+
+def check(row):
+    count = 0
+    while True:
+        prefix = f"p{next(numbers)}/"
+        words = {"p": prefix, "name": prefix[:-1], "revision": store.write(prefix, OLD)}
+        for line in row.setup:
+            kvctl(line.format(**words))
+        line = row.command.format(**words, id=pending()[0] if "{id}" in row.command else "")
+        # While a run has written nothing, the next interrupted one serves as its second run.
+        start = log_position()
+        while was_interrupted := run_until(count := count + 1, line, row.result):
+            if start is None or log_position() != start:
+                break
+        if was_interrupted:
+            again = kvctl(line, check=False)
+            if follow(row.advice, again.stderr) and again.returncode:
+                again = kvctl(line)
+                follow(row.advice, again.stderr)
+        else:
+            follow(row.advice, again := Path("kvctl.log").read_text())
+        is_intended = row.intended(prefix) if callable(row.intended) else store.read(prefix) == row.intended
+        assert is_intended, (line, count, again)
+        for other in row.cleanup:
+            kvctl(other.format(**words))
+        assert not pending() and not store.read("martlet/rollouts/"), (line, count, again)
+        if not was_interrupted:
+            assert count > 1, f"{line} was never interrupted"
+            return
+
+
+def targets(share, count):
+    def holds(prefix):
+        staged = [value for value in store.read("martlet/rollouts/").values() if value == "new"]
+        is_published = kvctl(f"rollout widen {prefix}{'k1' * (count == 1)} --to {share}", check=False).returncode == 0
+        return is_published and len(staged) == count
+    return holds
+
+
+def prints(line, text):
+    return lambda prefix: text in kvctl(line.format(p=prefix, name=prefix[:-1])).stdout
+
+
+DELETE, IMPORT = "del --prefix {p}", "import new --prefix {p} --prune"
+START, ABORT = "rollout start {p} --from new --to 10%", "rollout abort {p}"
+LATER, CONFIRM = " --confirm-within 1h", "confirm [0-9a-f]{8,}"
+ROOT = " --user root:secret"
+TABLE = {
+    "history": [
+        Row("undo {p}", OLD, [DELETE], result="reverted revision"),
+        Row("undo {p} -m mistake", OLD, [IMPORT], result="reverted revision"),
+        Row("undo", OLD, ["put {p}k1 new"], result="reverted revision"),
+        Row("undo {p}", {}, [DELETE, "undo {p}"], result="reverted revision"),
+        Row("rollback {p} --to {revision}", OLD, [IMPORT]),
+        Row("put {p}k1 --from-rev {revision}", OLD, ["del {p}k1"]),
+        Row("history purge {p}k1", lambda p: encoded("secret") not in str(store.call("memory/history", **span(p))),
+            ["put {p}k1 secret", "del {p}k1"]),
+        Row("history keep {p}", lambda p: store.read(f"martlet/history/{p}")),
+    ],
+    "confirmations": [
+        Row("undo {p}" + LATER, OLD, [DELETE], CONFIRM, result="unless you run"),
+        Row("rollback {p} --to {revision}" + LATER, OLD, [DELETE], CONFIRM),
+        Row(IMPORT + LATER, NEW, advice=CONFIRM),
+        Row(DELETE + LATER, {}, advice=CONFIRM),
+        Row("put {p}k1 new" + LATER, OLD | {"k1": "new"}, advice=CONFIRM),
+        Row("confirm {id}", {}, [DELETE + LATER]),
+        Row("confirm {id} --revert", OLD, [DELETE + LATER]),
+    ],
+    "changes": [
+        Row(IMPORT, NEW),
+        Row(DELETE, {}),
+        Row("edit {p}k1", OLD | {"k1": "new"}),
+        Row("rules set {p} yaml", lambda p: store.read(f"martlet/rules/{p}")),
+        Row(START, targets("10%", len(NEW)), advice=r"rollout abort p\S+", cleanup=[ABORT]),
+        Row("rollout start {p}k1 new --to 10%", targets("10%", 1), advice=r"rollout abort p\S+",
+            cleanup=[ABORT + "k1"]),
+        Row("rollout widen {p} --to 50%", prints("rollout list", "50%"), [START], cleanup=[ABORT]),
+        Row("rollout promote {p}", OLD | NEW, [START]),
+        Row(ABORT, OLD, [START]),
+        Row("service drain {name} one --force", prints("service show {name}", "one")),
+    ],
+    "cluster": [
+        Row("export {p} {name}", lambda p: {file.name: file.read_text() for file in Path(p).iterdir()} == OLD),
+        Row("snapshot save {name}.snap", prints("snapshot status {name}.snap", "")),
+        Row("auth enable" + ROOT, prints("auth status" + ROOT, "true"), ["user add root:secret"],
+            cleanup=["auth disable" + ROOT, "user delete root", "role delete root"]),
+        Row("auth disable" + ROOT, prints("auth status", "false"), ["user add root:secret", "auth enable"],
+            cleanup=["user delete root"]),
+    ],
+}
+
+
+def check_replacement():
+    """This command ends only when the new member has started, so it has no row."""
+    def others():
+        return [member for member in json.loads(kvctl("member list -w json").stdout)["members"]
+                if member.get("name") != "store"]
+
+    client, peer = (f"http://{HOST}:{port}" for port in free_ports(2))
+    kvctl(f"member add lost --learner --peer-urls {peer}")
+    line, waiting = f"member replace lost --learner --peer-urls {peer}", "waiting for lost"
+    for count in itertools.count(1):
+        martlet.start("lost", [
+            martlet.programs / "kvserver", "--name=lost", f"--data-dir=lost{count}", "--listen-client-urls", client,
+            "--listen-peer-urls", peer, "--initial-cluster-state=existing",
+            f"--initial-cluster=store={martlet.members['store'].peer_url},lost={peer}"])
+        assert wait_for(lambda: others()[0].get("name"))
+        martlet.kill("lost")
+        [old] = others()
+        if was_interrupted := run_until(count, line, waiting):
+            run_until(sys.maxsize, line, waiting)
+        [new] = others()
+        assert new["ID"] != old["ID"] and new["isLearner"], (count, old, new)
+        if not was_interrupted:
+            return
+
+
+group, programs = sys.argv[1:]
+numbers, [relay_port] = itertools.count(), free_ports(1)
+# Without a terminal, no command asks.
+os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
+os.environ["VISUAL"] = "sed -i s/old/new/"
+with Martlet(programs) as martlet:
+    martlet.start_store("--max-txn-ops=65")
+    store = Gateway(martlet.members["store"])
+    Path("new").mkdir()
+    for name, value in NEW.items():
+        Path("new", name).write_text(value)
+    for row in TABLE[group]:
+        check(row)
+    if group == "cluster":
+        check_replacement()

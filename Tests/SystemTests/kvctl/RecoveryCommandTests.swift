@@ -1,0 +1,25 @@
+import ProcessSupport
+import Testing
+
+@Suite("Recovery commands", .needs(.python3))
+struct RecoveryCommandTests {
+    @Test(
+        "a command that is interrupted after any request can be run again",
+        arguments: ["history", "confirmations", "changes", "cluster"])
+    func interrupted(group: String) throws {
+        try PythonScript.check("recovery/interrupted.py", [group, PythonScript.programs])
+    }
+
+    @Test(
+        "a command says what it cannot do or know",
+        arguments: ["truncated_record", "other_clients", "omitted_member_list", "refusing_member"])
+    func mistakes(scenario: String) throws {
+        try PythonScript.check("recovery/mistakes.py", [scenario, PythonScript.programs])
+    }
+
+    @Test("doctor and kvserver check verify a certificate as the peers will", .needs(.openssl))
+    func renewedCertificate() throws {
+        try PythonScript.check(
+            "recovery/mistakes.py", ["renewed_certificate", PythonScript.programs])
+    }
+}
