@@ -189,7 +189,8 @@ let package = Package(
                 "Crypto", "DataDirectory", "DurableLog", "EtcdBackup", "EtcdMessages", "EtcdWire",
                 "FileAccess", "HTTP1Client", "IPAddresses", "JSONCoding", "KVClient", "KVCore",
                 "KVDiscovery", "KVRollouts",
-                "LineDiff", "NIOCore", "NIOPosix", "Release", "Replica", "ServiceProcess",
+                "LineDiff", "NIOCore", "NIOPosix", "Release", "Replica", "SecureTransport",
+                "ServiceProcess",
                 "Settings", "SocketTransport", "TextDecoding", "Validation",
             ]),
 
