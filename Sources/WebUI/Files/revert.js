@@ -53,6 +53,19 @@ async function wholeRevision(revision, keysOnly, limit, signal) {
 
 const isRevertible = ({ key }) => !keyText(key).startsWith('martlet/rollouts/');
 
+/**
+ * @param {Uint8Array} prefix
+ * @param {number} revision The first one to revert.
+ * @param {AbortSignal | null} signal
+ */
+const prefixScope = (prefix, revision, signal) => ({
+  label: `All keys under ${keyText(prefix)}, including later changes`,
+  plan: async () => {
+    const { unknown, ...plan } = await wayBack(prefix, revision - 1, signal);
+    return { ...plan, unknown: unknown.length };
+  },
+});
+
 /** `{label, plan}`, narrowest first. The whole store is never offered. */
 async function scopesOf(change, signal) {
   const { key, revision } = change;
@@ -69,10 +82,7 @@ async function scopesOf(change, signal) {
   const prefix = parentOf(key);
   const span = prefixSpan(prefix);
   if (classify(key).kind === 'key' && prefix.length > 0 && mayRead(span) && mayWrite(span)) {
-    scopes.push({ label: `All keys under ${keyText(prefix)}, including later changes`, plan: async () => {
-      const { unknown, ...plan } = await wayBack(prefix, revision - 1, signal);
-      return { ...plan, unknown: unknown.length };
-    } });
+    scopes.push(prefixScope(prefix, revision, signal));
   }
   return scopes;
 }
@@ -90,9 +100,22 @@ function planView({ steps, unknown, leased, overwritten, isCompacted, truncated 
 }
 
 /** Asks, and reverts. Returns the number of keys written. */
-export async function confirmAndRevert(change, signal) {
-  const scopes = await scopesOf(change, signal);
-  const reason = el('input', { id: 'reason', autocomplete: 'off', placeholder: `revert revision ${change.revision}` });
+export const confirmAndRevert = async (change, signal) => confirmScope(await scopesOf(change, signal), change.revision);
+
+/**
+ * The same for all changes of a prefix after a revision.
+ * @param {Uint8Array} prefix
+ * @param {number} revision
+ */
+export const confirmAndRollBack = (prefix, revision) => confirmScope([prefixScope(prefix, revision + 1, null)], revision + 1);
+
+/**
+ * @param {{label: string, plan: Function}[]} scopes
+ * @param {number} revision
+ * @returns {Promise<number>}
+ */
+async function confirmScope(scopes, revision) {
+  const reason = el('input', { id: 'reason', autocomplete: 'off', placeholder: `revert revision ${revision}` });
   const preview = el('div', { 'aria-live': 'polite' });
   let chosen = null;
   let steps = [];
@@ -117,7 +140,7 @@ export async function confirmAndRevert(change, signal) {
 
   const choices = el('fieldset', {}, el('legend', {}, 'Scope'), scopes.map((scope, index) => el('label', {},
     el('input', { type: 'radio', name: 'scope', checked: index === 0, change: () => choose(scope) }), scope.label)));
-  const answer = ask(`Revert to before revision ${change.revision}?`,
+  const answer = ask(`Revert to before revision ${revision}?`,
     el('div', {}, choices, preview, el('label', { for: 'reason' }, 'Reason'), reason), 'Revert');
   choose(scopes[0]);
   if (!await answer) return 0;
