@@ -53,10 +53,11 @@ struct PortProbe: Sendable {
         }
     }
 
-    /// Whether the member says that it has no leader.
-    func lacksLeader() async -> Bool {
-        let body: String? = try? await get("/health?exclude=NOSPACE", material)
-        return body?.contains("RAFT NO LEADER") == true
+    /// Why the member says that it cannot take part in a quorum, if it does.
+    func quorumFailure() async -> String? {
+        guard let body = try? await get("/health?exclude=NOSPACE", material) else { return nil }
+        if body.contains("DISK STALLED") { return "its disk has stalled" }
+        return body.contains("RAFT NO LEADER") ? "it has no leader" : nil
     }
 
     private func get(_ path: String, _ material: TLSMaterial?) async throws -> String {

@@ -121,7 +121,7 @@ struct ClusterExaminer: Sendable {
         case .starting(let reason): return port(.starting, reason)
         case .responds:
             guard error.kind != .unreachable else { return port(.handshake) }
-            return await probe.lacksLeader() ? port(.quorum, "it has no leader") : port(.delay)
+            return await probe.quorumFailure().map { port(.quorum, $0) } ?? port(.delay)
         }
     }
 
