@@ -720,8 +720,18 @@ def pages_through_100_000_changes(page: browser.Page) -> None:
 def knows_a_truncated_change(page: browser.Page) -> None:
     """After `finds_its_way_among_100_000_keys`, which writes them."""
     put("/many/last", "1")
-    deletion = call("kv/deleterange", {"key": b64("/many/"), "range_end": b64("/many0")}, reason="too many")
-    call("kv/compaction", {"revision": deletion["header"]["revision"]})
+
+    def despite_timeouts(method: str, body: dict, reason: str | None = None) -> dict | None:
+        """On a slow machine, the deletion outlasts the server's request timeout."""
+        try:
+            return call(method, body, reason)
+        except urllib.error.HTTPError as error:
+            assert error.code == 503, error
+            return None
+
+    everything = {"key": b64("/many/"), "range_end": b64("/many0")}
+    page.until("the keys are deleted", lambda: despite_timeouts("kv/deleterange", everything, "too many"))
+    call("kv/compaction", {"revision": put("/after", "1")["header"]["revision"]})
     page.open("#/changes?in=/many/")
     page.shows(".change-log", "too many")
     page.click("Details")

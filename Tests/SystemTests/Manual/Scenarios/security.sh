@@ -38,8 +38,8 @@ lose_root_password() {
     "$PROGRAMS/kvctl" --user root:secret user passwd root <<<forgotten
     example rescue-certificate
     stop n1
-    { sed -e /^listen-client/d -e '/^client-transport/,+4d' n1.yaml && block rescue.yaml; } >rescue.yaml
-    start n1 kvserver --config-file rescue.yaml
+    { sed -e /^listen-client/d -e '/^client-transport/,+4d' n1.yaml && block rescue.yaml; } >edited.yaml
+    start n1 kvserver --config-file edited.yaml
     healthy --endpoints https://127.0.0.1:2379 --cacert /run/rescue/cert --cert /run/rescue/cert --key /run/rescue/key
     example rescue-password
     stop n1

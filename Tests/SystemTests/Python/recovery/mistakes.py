@@ -45,7 +45,8 @@ def truncated_record(programs):
         for prefix in "/all/", "/half/", "/none/":
             store.write(prefix, values)
         before = store.write("/cache/", dict.fromkeys(map(str, range(99_994)), "v"), at_once=10_000)
-        martlet.kvctl("del", "--prefix", "/")
+        # On a slow machine, the deletion outlasts the server's request timeout.
+        assert wait_for(lambda: martlet.kvctl("del", "--prefix", "/", check=False).returncode == 0)
         martlet.kvctl("snapshot", "save", "backup")
         assert store.call("memory/changes", limit=1)["truncated_revisions"] == [str(int(before) + 1)]
         for prefix in "/half/", "/none/":
