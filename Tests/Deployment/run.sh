@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests the Debian packages, the SBOM, the image, compose.yaml and the Kubernetes manifests, and runs
-# fresh-machine.sh. Needs root.
+# fresh-machine.sh and guest/run.sh. Needs root.
 #   Tests/Deployment/run.sh [DIRECTORY]
 # DIRECTORY has the output of Scripts/package.sh; without it, the packages are built first.
 set -euo pipefail
@@ -35,4 +35,5 @@ isolated --net python3 Tests/Deployment/compose.py "$work/image" || status=1
 for variant in base tls; do
     isolated --net python3 Tests/Deployment/kubernetes.py "$work/image" "$variant" || status=1
 done
+Tests/Deployment/guest/run.sh "$packages" || status=1
 exit "$status"

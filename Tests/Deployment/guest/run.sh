@@ -1,0 +1,83 @@
+#!/usr/bin/env bash
+# Tests the package on real platforms, each in a new copy of an emulated guest. Needs root.
+#   Tests/Deployment/guest/run.sh PACKAGES [systemd|upgrade|power]...
+# PACKAGES has the output of Scripts/package.sh.
+# MARTLET_TEST_GUEST keeps the disks and logs (default: .build-guest). Its path must be short, without commas.
+# MARTLET_TEST_RELEASED names a directory with the programs of 0.5.0; otherwise they are built.
+set -euo pipefail
+usage() { sed -n '2,/^set/s/^# //p' "$0" >&2; exit 64; }
+compgen -G "${1-}/martlet_*.deb" >/dev/null || usage
+packages=$(realpath "$1")
+shift
+(($#)) || set -- systemd upgrade power
+for part; do [[ $part =~ ^(systemd|upgrade|power)$ ]] || usage; done
+[ "$(id -u)" = 0 ] || { echo "run.sh: making the guest needs root; use sudo" >&2; exit 2; }
+here=$(realpath "$(dirname "${BASH_SOURCE[0]}")")
+work=$(realpath -m "${MARTLET_TEST_GUEST:-$here/../../../.build-guest}")
+released=${MARTLET_TEST_RELEASED:+$(realpath "$MARTLET_TEST_RELEASED")}
+cd "$here/../../.."
+Scripts/install-packages.sh mmdebstrap=mmdebstrap mkfs.ext4=e2fsprogs qemu-system-x86_64=qemu-system-x86 nbdkit=nbdkit
+
+guest() { "$here/machine.sh" "$work/$part" "$@"; }
+
+# Runs functions of SCRIPT.sh in the guest.
+steps() {
+    local script=$1 step start
+    for step in "${@:2}"; do
+        start=$SECONDS
+        guest run <<<"bash /share/source/Tests/Deployment/guest/$script.sh $step >>/share/log 2>&1" ||
+            { tail -n 60 "$share/log"; echo "$part: $step failed; see $share/log"; return 1; }
+        echo "$part: $step passed in $((SECONDS - start)) s"
+    done
+}
+
+test_systemd() {
+    steps systemd install_package bootstrap backups agent hot_reload notifications real_haproxy watch_restart
+    guest stop
+    guest boot
+    steps systemd late_dhcp other_directory journal removal
+}
+
+test_upgrade() {
+    [ -e "$work/released/runtime.tar" ] || "$here/released-package.sh" "$work/released" "$released"
+    cp -r "$work/released" "$share"
+    steps systemd upgrade
+}
+
+test_power() {
+    steps power prepare
+    for _ in 1 2; do
+        steps power write
+        guest cut
+        guest boot
+        steps power nothing_is_lost
+    done
+    steps power drop_flushes write
+    guest cut
+    guest boot
+    steps power writes_are_lost
+}
+
+mkdir -p "$work"
+exec 9>"$work/lock"
+flock --nonblock 9 || { echo "run.sh: another run uses $work" >&2; exit 2; }
+if ! cmp -s "$here/machine.sh" "$work/machine/made-by"; then
+    echo "making the guest"
+    rm -rf --one-file-system "$work/machine"
+    "$here/machine.sh" "$work/machine" make
+    cp "$here/machine.sh" "$work/machine/made-by"
+fi
+
+trap 'guest cut' EXIT
+for part; do
+    share=$work/$part/share
+    rm -rf "${work:?}/$part"
+    cp -r --sparse=always "$work/machine" "$work/$part"
+    install -D -m 644 -t "$share/source/.build-release" "$packages"/martlet_*.deb
+    cp -r --parents .dockerignore Dockerfile compose.yaml Packaging docs/guides Tests/Deployment/guest "$share/source"
+    guest boot
+    "test_$part"
+    guest cut
+    rm "$work/$part"/*.img
+done
+echo "guest: $* passed"
