@@ -80,7 +80,6 @@ class Image:
         self.root = Path(directory, "root").resolve()
         config = json.loads(Path(directory, "config.json").read_text())["OCIv1"]["config"]
         self.user: str = config["User"]
-        self.command: list[str] = config["Cmd"]
         self.environment: dict[str, str] = dict(pair.split("=", 1) for pair in config["Env"])
 
     def required_memory(self, variables: dict[str, str]) -> int:

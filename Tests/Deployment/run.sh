@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests the Debian packages, the SBOM, the image, compose.yaml and the Kubernetes manifests, and runs
+# Tests the Debian packages, the SBOM and the Kubernetes manifests, and runs
 # fresh-machine.sh and guest/run.sh. Needs root.
 #   Tests/Deployment/run.sh [DIRECTORY]
 # DIRECTORY has the output of Scripts/package.sh; without it, the packages are built first.
@@ -10,11 +10,11 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 [ "$(id -u)" = 0 ] || { echo "run.sh: creating namespaces needs root; use sudo" >&2; exit 2; }
 
 Scripts/install-packages.sh buildah=buildah bwrap=bubblewrap mmdebstrap=mmdebstrap
-Scripts/test-tools.sh install ip openssl packaging python3 kubernetes kubectl compose cyclonedx
+Scripts/test-tools.sh install ip openssl packaging python3 kubernetes kubectl cyclonedx
 (($#)) || Scripts/package.sh
 compgen -G "$packages/martlet_*.deb" >/dev/null ||
     { echo "run.sh: $packages has no martlet_*.deb; run Scripts/package.sh" >&2; exit 2; }
-for tool in kubernetes kubectl compose; do PATH=$PATH:$PWD/.build/test-$tool/bin; done
+for tool in kubernetes kubectl; do PATH=$PATH:$PWD/.build/test-$tool/bin; done
 export PYTHONPATH=$PWD/Tests/SystemTests/Python PYTHONDONTWRITEBYTECODE=1
 
 work=$(mktemp -d)
@@ -31,7 +31,6 @@ status=0
 Tests/Deployment/fresh-machine.sh || status=1
 .build/test-cyclonedx-venv/bin/python Tests/Deployment/sbom.py "$packages" || status=1
 isolated python3 Tests/Deployment/bare_debian.py "$work/debian" "$packages" || status=1
-isolated --net python3 Tests/Deployment/compose.py "$work/image" || status=1
 for variant in base tls; do
     isolated --net python3 Tests/Deployment/kubernetes.py "$work/image" "$variant" || status=1
 done

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests the package on real platforms, each in a new copy of an emulated guest. Needs root.
-#   Tests/Deployment/guest/run.sh PACKAGES [systemd|upgrade|power]...
+#   Tests/Deployment/guest/run.sh PACKAGES [systemd|upgrade|power|docker]...
 # PACKAGES has the output of Scripts/package.sh.
 # MARTLET_TEST_GUEST keeps the disks and logs (default: .build-guest). Its path must be short, without commas.
 # MARTLET_TEST_RELEASED names a directory with the programs of 0.5.0; otherwise they are built.
@@ -9,8 +9,8 @@ usage() { sed -n '2,/^set/s/^# //p' "$0" >&2; exit 64; }
 compgen -G "${1-}/martlet_*.deb" >/dev/null || usage
 packages=$(realpath "$1")
 shift
-(($#)) || set -- systemd upgrade power
-for part; do [[ $part =~ ^(systemd|upgrade|power)$ ]] || usage; done
+(($#)) || set -- systemd upgrade power docker
+for part; do [[ $part =~ ^(systemd|upgrade|power|docker)$ ]] || usage; done
 [ "$(id -u)" = 0 ] || { echo "run.sh: making the guest needs root; use sudo" >&2; exit 2; }
 here=$(realpath "$(dirname "${BASH_SOURCE[0]}")")
 work=$(realpath -m "${MARTLET_TEST_GUEST:-$here/../../../.build-guest}")
@@ -56,6 +56,25 @@ test_power() {
     guest cut
     guest boot
     steps power writes_are_lost
+}
+
+# The guest reaches no registry or mirror, so the base image is made here, with the package's dependencies.
+build_image() {
+    if [ ! -e "$work/debian.tar" ]; then
+        # shellcheck disable=SC2016  # apt and the hook expand these.
+        unshare --mount mmdebstrap --quiet --variant=apt --include=ca-certificates,adduser,libjemalloc2,libyaml-0-2 \
+            --aptopt="$work/machine/apt.conf" --customize-hook='cd "$1" && rm -r usr/share/doc/* usr/share/locale/* &&
+                : >etc/apt/sources.list && : >etc/apt/apt.conf.d/99mmdebstrap' bookworm "$work/partial.tar" \
+            "$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)" </dev/null
+        mv "$work/partial.tar" "$work/debian.tar"
+    fi
+    cp "$work/debian.tar" "$share"
+    steps docker image
+}
+
+test_docker() {
+    build_image
+    steps docker single_member first_process compose
 }
 
 mkdir -p "$work"
