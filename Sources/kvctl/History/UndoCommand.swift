@@ -39,6 +39,8 @@ struct UndoCommand: AsyncParsableCommand {
 
     private var subtree: Subtree { Subtree(text: prefix) }
 
+    private var directory: [UInt8] { DirectoryPrefix(prefix.rawBytes).bytes }
+
     func run() async throws {
         let client: KVClient = try globals.makeClient()
         let unrecorded: UnrecordedChanges = UnrecordedChanges(subtree: subtree, client: client)
@@ -63,7 +65,16 @@ struct UndoCommand: AsyncParsableCommand {
         let writer: ChangeWriter =
             difference.items.isEmpty ? ChangeWriter(author) : try await ChangeWriter(author, change)
         let marker: UndoMarker = UndoMarker(for: target.note, client)
-        if try await !marker.set() {
+        let prefixMarker: UndoMarker = UndoMarker(prefix: directory, client)
+        let isPart: Bool =
+            try await marker.isSet() ? UndoMarker.isSet(above: directory, client) : false
+        func clearMarkers() async {
+            await prefixMarker.clear()
+            if !isPart { await marker.clear() }
+        }
+        if try await marker.set() {
+            _ = try await prefixMarker.set()
+        } else {
             Output.note(
                 "kvctl: warning: the server grants no lease, so this undo cannot be resumed. If it is "
                     + "interrupted, run \(unrecorded.rollbackCommand) \(target.revisions.lowerBound - 1)"
@@ -74,7 +85,7 @@ struct UndoCommand: AsyncParsableCommand {
             revision = try await plan.execute(writer, globals)
         } catch {
             let isUnknown: Bool = (error as? CommandFailure)?.status == ExitStatus.outcomeUnknown
-            if !isResumed, !isUnknown, plan.writtenCount == 0 { await marker.clear() }
+            if !isResumed, !isUnknown, plan.writtenCount == 0 { await clearMarkers() }
             throw error
         }
         Output.write(
@@ -88,7 +99,7 @@ struct UndoCommand: AsyncParsableCommand {
                 ]))
         writer.printConfirmationHint(globals)
         await UnconfirmedChanges.warn(in: subtree.ranges, except: writer.lease, globals, client)
-        await marker.clear()
+        await clearMarkers()
     }
 
     /// Finds and announces the change to revert.
@@ -121,6 +132,20 @@ struct UndoCommand: AsyncParsableCommand {
                 "the change history has no manual change"
                     + (prefix.isEmpty ? "" : " of \(prefix.shellQuoted)")
                     + " that you may read; \(unrecorded.otherClientsHint)")
+        }
+        let marker: UndoMarker = UndoMarker(prefix: directory, client)
+        if try await marker.isSet(),
+            let marked = try await UndoMarker.markedChange(in: subtree.ranges, client),
+            marked.revisions != latest.revisions
+        {
+            throw CommandFailure(
+                lines: [
+                    "the undo of \(marked.name) was interrupted, and \(latest.name) has followed; nothing was changed",
+                    "To revert all of them: \(unrecorded.rollbackCommand) \(marked.revisions.lowerBound - 1)",
+                    "Then, or to abandon that undo: "
+                        + globals.connection.suggestion(
+                            "kvctl lease revoke \(LeaseText.hex(marker.lease))"),
+                ], status: ExitStatus.failure)
         }
         Output.note(
             "kvctl: the latest manual change is \(latest.name), \(printer.note(latest.note))")

@@ -7,19 +7,29 @@ import KVClient
 ///
 /// A second undo reverts a finished one, but completes an interrupted one. The history cannot tell
 /// them apart, because the interruption may come after the last write. The marker is a lease
-/// without keys, which needs no permission for a reserved key and creates no revision.
+/// without keys, which needs no permission for a reserved key and creates no revision. One marks
+/// the change, and one the command's prefix, in case other changes come before the second run.
 struct UndoMarker {
     /// The default retention of the change history.
     private static let ttlSeconds: Int64 = 90 * 86_400
 
     private let client: KVClient
-    private let lease: Int64
+    let lease: Int64
 
     /// - Parameter note: that of any batch of the change that is reverted.
     init(for note: Etcd.ChangeNote, _ client: KVClient) {
-        let source: String = ["undo", note.user, note.address, note.reason].joined(separator: "\n")
+        self.init(
+            Array(["undo", note.user, note.address, note.reason].joined(separator: "\n").utf8),
+            client)
+    }
+
+    init(prefix: some Sequence<UInt8>, _ client: KVClient) {
+        self.init(Array("undo under\n".utf8) + prefix, client)
+    }
+
+    private init(_ name: [UInt8], _ client: KVClient) {
         self.client = client
-        lease = SHA256.hash(data: Array(source.utf8)).prefix(7).reduce(Int64(1)) {
+        lease = SHA256.hash(data: name).prefix(7).reduce(Int64(1)) {
             $0 << 8 | Int64($1)
         }
     }
@@ -40,8 +50,32 @@ struct UndoMarker {
     /// If this fails, the next undo finds nothing left to do, and tries again.
     func clear() async { _ = try? await client.leaseRevoke(lease) }
 
-    private func isSet() async throws(KVClientError) -> Bool {
+    func isSet() async throws(KVClientError) -> Bool {
         try await client.leaseTimeToLive(lease).ttl >= 0
+    }
+
+    /// Whether the undo of a wider prefix is unfinished.
+    static func isSet(above prefix: [UInt8], _ client: KVClient) async throws(KVClientError) -> Bool
+    {
+        for end in prefix.indices where end == 0 || prefix[end - 1] == KeyPathMapping.slash {
+            if try await UndoMarker(prefix: prefix[..<end], client).isSet() { return true }
+        }
+        return false
+    }
+
+    /// The latest change whose undo is unfinished. This may read the whole history of the ranges.
+    static func markedChange(in ranges: [KeyRange], _ client: KVClient) async throws(KVClientError)
+        -> ManualChange?
+    {
+        var log: ChangeLog = ChangeLog(client, ranges: ranges)
+        var asked: Set<Int64> = []
+        while let note = try await log.nextRevision()?.first?.note {
+            let marker: UndoMarker = UndoMarker(for: note, client)
+            guard asked.insert(marker.lease).inserted, try await marker.isSet() else { continue }
+            log = ChangeLog(client, ranges: ranges)
+            return try await ManualChange.latest(in: &log) { $0.note.hasSameSource(as: note) }
+        }
+        return nil
     }
 
     /// The change that `latest` was reverting, if `latest` is an interrupted undo.

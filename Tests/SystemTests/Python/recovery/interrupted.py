@@ -227,6 +227,21 @@ def check_replacement():
             return
 
 
+def check_commands_between():
+    """Other commands come between an interrupted undo and its second run."""
+    for between in "undo {}k9", "put {}other 1":
+        prefix = f"p{next(numbers)}/"
+        store.write(prefix, OLD)
+        kvctl(f"del --prefix {prefix}")
+        next(n for n in itertools.count(1) if run_until(n, f"undo {prefix}", "") and store.read(prefix))
+        assert "k9" not in store.read(prefix)
+        kvctl(between.format(prefix))
+        again = kvctl(f"undo {prefix}", check=False)
+        assert again.returncode == between.startswith("put"), again
+        follow(r"rollback \S+ --to \d+|lease revoke \w+", again.stderr)
+        assert store.read(prefix) == OLD, again
+
+
 group, programs = sys.argv[1:]
 numbers, [relay_port] = itertools.count(), free_ports(1)
 # Without a terminal, no command asks.
@@ -240,5 +255,7 @@ with Martlet(programs) as martlet:
         Path("new", name).write_text(value)
     for row in TABLE[group]:
         check(row)
+    if group == "history":
+        check_commands_between()
     if group == "cluster":
         check_replacement()
