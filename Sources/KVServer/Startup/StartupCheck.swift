@@ -122,9 +122,10 @@ struct StartupCheck {
         _ listening: TLSMaterial?, _ dialing: TLSMaterial?, _ content: DirectoryContent
     ) {
         let initial: [(name: String, urls: [String])] = configuration.initialCluster
-        // The settings of a member that has data may be out of date.
+        // The settings of a member that has data may be out of date, but a running one's are
+        // all that can be read.
         let known: (ownURLs: [String], count: Int)? =
-            content == .member
+            membership != nil || content == .member && initial.count == 1
             ? membership
             : (initial.first { $0.name == configuration.name }?.urls ?? [], initial.count)
         var check: PeerCertificateCheck = PeerCertificateCheck()
