@@ -7,11 +7,12 @@ import Testing
 @Suite("Rolling changes in a fleet that does not stand still") struct FleetChurnTests {
     private static let prefixes = [FleetStore.shared] + FleetStore.regions
 
+    private static let policy = ProgramPolicy(
+        name: "shop", minimumUptime: .seconds(5), checksReadiness: true, registers: true,
+        drain: .seconds(2), readyTimeout: .seconds(40))
+
     private func fleet(_ seed: UInt64, size: Int = 5) throws -> FleetModel {
-        let policy = ProgramPolicy(
-            name: "shop", minimumUptime: .seconds(5), checksReadiness: true, registers: true,
-            drain: .seconds(2), readyTimeout: .seconds(40))
-        let model = FleetModel(seed: seed, limit: 1 + Int(seed % 3), policy: policy)
+        let model = FleetModel(seed: seed, limit: 1 + Int(seed % 3), policy: Self.policy)
         model.restartsInstances = true
         model.livenessLimit = seed % 2 == 0 ? 6_000 : nil
         for number in 0..<size { model.addInstance(region: number % 2) }
@@ -127,6 +128,19 @@ import Testing
         #expect(model.outcome() == .failed, "\(model.trace)")
         model.run(milliseconds: 60_000)
         #expect(model.starts(with: .hangs) == 2 && model.living.allSatisfy { $0.isServing })
+    }
+
+    @Test(
+        "a change within the first minimum uptime spares a new instance",
+        arguments: FleetModel.seeds)
+    func earlyChange(seed: UInt64) {
+        let model = FleetModel(seed: seed, limit: 1, policy: Self.policy)
+        model.addInstance()
+        model.run(milliseconds: 2_000)
+        model.change(to: .crashes)
+        #expect(model.outcome() == .failed)
+        model.addInstance()
+        #expect(model.starts(with: .crashes) == 1)
     }
 
     @Test("a new instance goes after those that were waiting", arguments: FleetModel.seeds)

@@ -78,7 +78,7 @@ export function applicationView(application, page, act) {
     cause && [
       el('p', { class: 'failure' }, `The change was stopped by ${cause.instance ?? cause.name}: ${cause.reason}`),
       el('div', { class: 'tools' },
-        changed.map(({ prefix, revision }) => [
+        changed.filter(({ prefix }) => cause.prefixes?.includes?.(toBase64(prefix)) ?? true).map(({ prefix, revision }) => [
           el('a', { href: page.address('changes', { in: prefix }) }, `Changes of ${keyText(prefix)} after revision ${revision}`),
           mayRead(prefixSpan(prefix)) && mayWrite(prefixSpan(prefix)) && button('Undo …',
             () => act(async () => await confirmAndRollBack(prefix, revision) > 0 && 'The change is undone.'),

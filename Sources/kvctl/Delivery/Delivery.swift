@@ -1,4 +1,5 @@
 import ClientCommand
+import FileAccess
 import Settings
 
 /// Turns values into the files, the directory and the environment that a program reads.
@@ -85,6 +86,16 @@ struct Delivery {
     /// Replaces the files of `--env` and `--json`.
     mutating func writeFiles(_ content: Content) throws(CommandFailure) {
         for index in files.indices { try files[index].write(content.files[index]) }
+    }
+
+    /// The content on the disk, with `other` for what is not there.
+    func existing(or other: Content) -> Content {
+        var content: Content = other
+        content.directory = directory?.existingFiles ?? other.directory
+        content.files = zip(files, other.files).map {
+            (try? FileIO.read(FileDestination.regularFile($0.path))) ?? $1
+        }
+        return content
     }
 
     /// Stages the directory, or else the first file.

@@ -130,6 +130,13 @@ struct SyncedDirectory {
         return Delivery.StagedCopy(path: root.describe(name)) { root.removeTree(name) }
     }
 
+    /// What this or an earlier run has published.
+    var existingFiles: Files? {
+        OpenDirectory(FileTree.join(path.rawBytes, Self.currentLink)).map { version in
+            version.files.reduce(into: [:]) { $0[$1] = try? FileIO.read(version.describe($1)) }
+        }
+    }
+
     /// Whether this or an earlier run has published any file.
     var hasFiles: Bool {
         OpenDirectory(FileTree.join(path.rawBytes, Self.currentLink))?.names.isEmpty == false

@@ -43,7 +43,9 @@ extension Application {
 
         /// Opens the prefixes of a change that this instance takes part in, and advances those
         /// whose readers are all up to date.
-        mutating func updateProvenVersion(changed: [Prefix]) {
+        ///
+        /// - Parameter good: the revision of its values before the change, for a prefix without a record.
+        mutating func updateProvenVersion(changed: [Prefix], good: Int64) {
             let all: [Instance] = basis.statuses(except: id) + [status]
             for prefix in status.prefixes ?? [] where proven.count < Self.maxChanges {
                 let stored: Proven? = basis.proven[prefix]?.record
@@ -52,6 +54,10 @@ extension Application {
                 let isSuspect: Bool =
                     status.reason != nil && basis.failure?.prefixes?.contains(prefix) != false
                 if status.isInChange, changed.contains(prefix) {
+                    record = basis.startingPoint(of: prefix) ?? stored
+                    if record == nil, 0 < good, good <= basis.revision {
+                        record = Proven(revision: good)
+                    }
                     record?.isOpen = true
                 } else if status.state == .ready, !isSuspect,
                     !readers.contains(where: \.isInChange),

@@ -79,7 +79,9 @@ struct Application: Sendable {
     /// The proven version that a new instance starts with; nil for the newest values.
     func startingPoint(of prefix: Prefix) -> Proven? {
         // Instances of 0.5.0 record only their failures.
-        if proven.isEmpty, let failure, obstacle != nil {
+        if let failure, failure.prefixes == nil,
+            failure.goodRevision >= proven[prefix]?.record.revision ?? 0, obstacle != nil
+        {
             return Proven(revision: failure.goodRevision, isOpen: true)
         }
         // A running reader may not have heard of a change yet. Without one, none can be open.

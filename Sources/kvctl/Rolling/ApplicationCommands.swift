@@ -27,7 +27,7 @@ extension ApplicationKeys {
             )
         case .aborted:
             throw CommandFailure(
-                "an unconfirmed change was reverted during the wait, or the store was restored; "
+                "an unconfirmed change was reverted, or the store was restored; "
                     + "see kvctl history, and write the values again")
         case .timedOut:
             let rest: String =
@@ -51,12 +51,15 @@ extension ApplicationKeys {
     private func wait(_ state: inout Application, _ waiting: WaitOptions, _ client: KVClient)
         async throws -> RolloutOutcome
     {
+        let previous: Int64 = state.probe
         var written: Int64 = 0
         return try await waiting.poll {
             if written == 0 { written = try await client.put(probe, []).header.revision }
             state = try await read(client)
             var outcome: RolloutOutcome? = state.outcome(ofProbe: written)
-            if outcome == .applied, try await hasRevert(of: state, since: written, client) {
+            if outcome == .applied,
+                try await hasRevert(of: state, since: previous, probe: written, client)
+            {
                 outcome = .aborted
             }
             let count: Int = state.statuses.count { $0.state == .ready && $0.probe >= written }
@@ -66,22 +69,35 @@ extension ApplicationKeys {
         }
     }
 
-    /// Whether the cluster has reverted an unconfirmed change that the caller may read.
-    private func hasRevert(of state: Application, since revision: Int64, _ client: KVClient)
+    /// Whether the cluster has reverted an unconfirmed change that the caller may read: during this
+    /// wait, or as the last write since the previous one.
+    private func hasRevert(
+        of state: Application, since previous: Int64, probe: Int64, _ client: KVClient
+    )
         async throws(KVClientError) -> Bool
     {
-        let prefixes: Set<Application.Prefix> = Set(state.statuses.flatMap { $0.prefixes ?? [] })
-        var log: ChangeLog = ChangeLog(client, ranges: [.prefix([UInt8]())])
+        let ranges: [KeyRange] = Set(state.statuses.flatMap { $0.prefixes ?? [] }).map {
+            .prefix([UInt8]($0))
+        }
         do throws(KVClientError) {
-            while let changes = try await log.nextRevision(), changes[0].kv.modRevision > revision {
-                // This text is part of the replicated state, and never changes.
-                guard changes[0].note.reason.hasPrefix("taken back") else { continue }
-                if changes.contains(where: { change in
-                    prefixes.contains { change.kv.key.starts(with: $0) }
-                }) {
-                    return true
+            var reverted: Int64 = 0
+            for range in ranges {
+                var log: ChangeLog = ChangeLog(client, ranges: [range])
+                while let change = try await log.nextRevision()?.first {
+                    // This text is part of the replicated state, and never changes.
+                    if change.note.reason.hasPrefix("taken back") {
+                        reverted = max(reverted, change.kv.modRevision)
+                    }
+                    if change.kv.modRevision < probe { break }
                 }
             }
+            guard reverted > previous else { return false }
+            for range in ranges where reverted < probe {
+                var later: Etcd.RangeRequest = .keys(range)
+                (later.minModRevision, later.keysOnly, later.limit) = (reverted + 1, true, 1)
+                if (try? await client.range(later))?.kvs.isEmpty == false { return false }
+            }
+            return true
         } catch {
             guard [.refused(.unimplemented), .refused(.permissionDenied)].contains(error.kind)
             else { throw error }

@@ -41,7 +41,9 @@ struct RollingChange {
     func explained(_ client: KVClient, _ globals: GlobalOptions) async -> RollingChange {
         var result: RollingChange = self
         for prefix in prefixes where state.obstacle != nil {
-            guard let revision = state.proven[prefix]?.record.revision else { continue }
+            guard let revision = state.startingPoint(of: prefix)?.revision, revision > 0,
+                state.failure?.prefixes?.contains(prefix) != false
+            else { continue }
             let cause: FailedChange = await FailedChange(prefix, since: revision, client, globals)
             if !cause.isEmpty { result.causes.append(cause) }
         }

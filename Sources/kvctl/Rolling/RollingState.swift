@@ -188,7 +188,7 @@ struct RollingState<Values: ProgramValues> {
         let target: Version = program.target.version
         var write: Application.Write = Application.Write(
             of: id, status, on: application, isClaim: isClaim)
-        write.updateProvenVersion(changed: changed)
+        write.updateProvenVersion(changed: changed, good: program.good.revision)
         if let unreported, unreported.revision > application.failure?.revision ?? 0 {
             write.failure = unreported
         } else if status.state == .waiting,

@@ -11,11 +11,19 @@ extension ConfigurationSource {
         _ newest: ConfigurationState, at records: (Application.Prefix) -> Application.Proven?
     ) async -> ConfigurationState? {
         var state: ConfigurationState = newest
+        var mayLackDeletions: Bool = false
         for (index, present) in newest.prefixes.enumerated() {
             guard let record = records(Data(present.prefix)) else { continue }
             let range: KeyRange = .prefix(present.prefix)
-            guard record.revision > 0, var pairs = try? await stablePairs(range, record) else {
-                return nil
+            guard record.revision > 0 else { return nil }
+            var pairs: [Etcd.KeyValue]
+            do throws(KVClientError) {
+                pairs = try await stablePairs(range, at: record.revision)
+            } catch {
+                guard error.cause == EtcdError.compacted.message,
+                    let rebuilt = try? await rebuild(range, record)
+                else { return nil }
+                (pairs, mayLackDeletions) = (rebuilt, mayLackDeletions || record.isOpen)
             }
             // The staged values of that time may belong to a rollout that was aborted since.
             if !record.isOpen, let subscriber = subscriptions.first?.identity {
@@ -29,22 +37,24 @@ extension ConfigurationSource {
             state.revision = min(state.revision, record.revision)
             state.modified = min(state.revision, pairs.map(\.modRevision).max() ?? 0)
         }
-        return state
+        // An application's deletion leaves no trace after a compaction.
+        return mayLackDeletions && state.prefixes == newest.prefixes ? nil : state
     }
 
-    private func stablePairs(_ range: KeyRange, _ record: Application.Proven)
-        async throws(KVClientError) -> [Etcd.KeyValue]?
+    private func stablePairs(_ range: KeyRange, at revision: Int64) async throws(KVClientError)
+        -> [Etcd.KeyValue]
     {
         var request: Etcd.RangeRequest = .keys(range)
-        request.revision = record.revision
-        do throws(KVClientError) {
-            return try await client.range(request).kvs
-        } catch {
-            guard error.cause == EtcdError.compacted.message else { throw error }
-        }
+        request.revision = revision
+        return try await client.range(request).kvs
+    }
+
+    private func rebuild(_ range: KeyRange, _ record: Application.Proven)
+        async throws(KVClientError) -> [Etcd.KeyValue]?
+    {
         // A routine compaction usually precedes the change, and so has kept these values.
-        request.revision = try await client.history(of: .key(range.start)).compactedRevision
-        let oldest: [Etcd.KeyValue] = try await client.range(request).kvs
+        let compacted: Int64 = try await client.history(of: .key(range.start)).compactedRevision
+        let oldest: [Etcd.KeyValue] = try await stablePairs(range, at: compacted)
         if !record.isOpen, oldest.allSatisfy({ $0.modRevision <= record.revision }) {
             return oldest
         }

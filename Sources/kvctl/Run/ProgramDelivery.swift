@@ -21,8 +21,8 @@ struct ProgramDelivery {
 
     private let options: RunCommand
     private var delivery: Delivery
-    /// What the program has got last.
-    private var published: Values?
+    /// What the program has got last, or what an earlier run has left.
+    private var published: Delivery.Content?
 
     init(_ options: RunCommand) {
         self.options = options
@@ -69,7 +69,8 @@ struct ProgramDelivery {
             command.replace(Self.stagedPlaceholder, with: (base + copy.path).shellQuoted)
             staged = copy
         } else {
-            try write(values)
+            if published == nil { published = delivery.existing(or: values.content) }
+            try write(values.content)
         }
         let check: ShellCheck = ShellCheck(
             flag: "--check", command: "exec >&2; " + command, timeout: Self.checkTimeout)
@@ -81,8 +82,8 @@ struct ProgramDelivery {
     /// Writes the files. After a failure, they have their previous content.
     mutating func publish(_ values: Values) throws(CommandFailure) {
         do throws(CommandFailure) {
-            try write(values)
-            published = values
+            try write(values.content)
+            published = values.content
         } catch {
             restore()
             throw error
@@ -99,8 +100,8 @@ struct ProgramDelivery {
         }
     }
 
-    private mutating func write(_ values: Values) throws(CommandFailure) {
-        try delivery.writeDirectory(values.content)
-        try delivery.writeFiles(values.content)
+    private mutating func write(_ content: Delivery.Content) throws(CommandFailure) {
+        try delivery.writeDirectory(content)
+        try delivery.writeFiles(content)
     }
 }

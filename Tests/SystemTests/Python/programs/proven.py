@@ -65,6 +65,12 @@ def revision(martlet: Martlet) -> int:
     return json.loads(martlet.kvctl("put", "other", "1", "-w", "json").stdout)["header"]["revision"]
 
 
+def as_application(martlet: Martlet, method: str, **fields: str) -> None:
+    body = json.dumps({name: base64.b64encode(text.encode()).decode() for name, text in fields.items()})
+    address = martlet.endpoint.removeprefix("http://")
+    urllib.request.urlopen(f"http://{address}/v3/kv/{method}", body.encode(), HANG_SECONDS).close()
+
+
 def sources(martlet: Martlet) -> None:
     def compact() -> None:
         martlet.kvctl("compaction", str(revision(martlet)))
@@ -94,9 +100,7 @@ def sources(martlet: Martlet) -> None:
     # An application's write is not in the change history.
     compact()
     Path("old.refuses").write_text("2")
-    body = {"key": base64.b64encode(b"app/v").decode(), "value": base64.b64encode(b"2").decode()}
-    address = martlet.endpoint.removeprefix("http://")
-    urllib.request.urlopen(f"http://{address}/v3/kv/put", json.dumps(body).encode(), HANG_SECONDS).close()
+    as_application(martlet, "put", key="app/v", value="2")
     stopped(martlet)
     newcomer("1")
     Path("new.refuses").write_text("1")
@@ -106,6 +110,15 @@ def sources(martlet: Martlet) -> None:
     compact()
     assert "no longer has the proven values" in newcomer("2")
     newcomer("1", "--cache=cache")
+
+    martlet.kvctl("put", "app/w", "kept")
+    martlet.kvctl("put", "app/v", "3")
+    settle(martlet)
+    Path("old.refuses").write_text("")
+    as_application(martlet, "deleterange", key="app/v")
+    stopped(martlet)
+    compact()
+    newcomer("3kept", "--cache=cache")
 
 
 def supervisors(martlet: Martlet) -> None:
@@ -136,6 +149,19 @@ def supervisors(martlet: Martlet) -> None:
     assert wait_for(lambda: "up to date" in martlet.log("wait"))
     martlet.kvctl("lease", "revoke", change["confirmation_id"])
     assert martlet.processes["wait"].wait(HANG_SECONDS) == 1 and "reverted" in martlet.log("wait")
+    change = json.loads(martlet.kvctl("put", "app/a.yml", "v: 3", "--confirm-within=1h", "-w", "json").stdout)
+    martlet.kvctl("lease", "revoke", change["confirmation_id"])
+    stopped(martlet)
+    settle(martlet)
+
+    # Instances of 0.5.0 finish one change and stop another, and leave the proven version behind.
+    stop(martlet, "web")
+    martlet.kvctl("put", "app/a.yml", "v: 4")
+    failure = {"instance": "old", "reason": "crash", "goodRevision": revision(martlet)}
+    martlet.kvctl("put", "app/a.yml", "v: crash")
+    martlet.kvctl("put", "martlet/apps/shop/failure", json.dumps({**failure, "revision": revision(martlet)}))
+    start(martlet, "web", "4", "--expand")
+    assert f"--to {failure['goodRevision']}" in stopped(martlet)
 
 
 def canaries(martlet: Martlet) -> None:
@@ -187,6 +213,9 @@ def checks(martlet: Martlet) -> None:
         settle(martlet)
         expect(martlet, "web", "1 2")
         stop(martlet, "web")
+        martlet.kvctl("put", "app/v", "bad")
+        assert martlet.kvctl("run", "app/", flag, "--check", command, "--", "true", check=False).returncode == 1
+        assert "2" in Path(file).read_text()
     assert not list(Path().glob(".martlet-*"))
     result = martlet.kvctl("run", "app/", "--check", "echo why; false", "--", "echo", "started", check=False)
     assert result.returncode == 1 and not result.stdout and "why" in result.stderr, result
