@@ -5,12 +5,15 @@ import KVClient
 struct LeaseTable: Sendable {
     private static let concurrentRequests: Int = 128
     private static let maxKeys: Int = 3
+    /// Each row costs a request.
+    private static let maxRows: Int = 5_000
 
     let client: KVClient
     let printer: Printer
 
     /// By ID, without the leases that end meanwhile.
-    func text(of ids: [Int64]) async throws -> [UInt8] {
+    func text(of all: [Int64]) async throws -> [UInt8] {
+        let ids: [Int64] = Array(all.sorted().prefix(Self.maxRows))
         let rows: [[String]] = try await withThrowingTaskGroup(of: [[String]].self) { group in
             for first in 0..<min(ids.count, Self.concurrentRequests) {
                 group.addTask {
@@ -25,7 +28,9 @@ struct LeaseTable: Sendable {
         }
         var table: Table = Table(["ID", "GRANTED", "REMAINING", "KEYS"])
         for row in rows.sorted(by: { $0[0] < $1[0] }) { table.add(row) }
-        return Array(table.text.utf8)
+        let rest: String =
+            "and \(all.count - ids.count) more; see kvctl lease list, and kvctl lease timetolive ID --keys\n"
+        return Array((table.text + (all.count > ids.count ? rest : "")).utf8)
     }
 
     private func row(_ id: Int64) async throws(KVClientError) -> [String]? {
