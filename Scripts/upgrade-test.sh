@@ -131,6 +131,7 @@ verify() {
     done | sort -u | wc -l)
     echo "$1: $count writes acknowledged, $lost lost;" \
         "$(wc -l <"$folder/cluster/refused") lines of errors; $states state(s) on 3 members"
+    sort "$folder/cluster/refused" | uniq -c
     [ "$lost" = 0 ] && [ "$states" = 1 ]
 }
 

@@ -154,9 +154,8 @@ def renewed_certificate(programs):
             for name in "n2", "n3":
                 renew(name, certificate)
             assert "WRONG    tls       n2" in diagnosis(martlet, text)
-            assert (result := startup_check(martlet, "n3")).returncode and text in result.stdout, result
-        renew("n2", faults["lacks clientAuth"])
-        assert startup_check(martlet, "n2").returncode
+            for name in "n2", "n3":
+                assert (result := startup_check(martlet, name)).returncode and text in result.stdout, result
         for name in "n2", "n3":
             renew(name, good)
             assert startup_check(martlet, name).returncode == 0
