@@ -109,6 +109,7 @@ def sources(martlet: Martlet) -> None:
     martlet.kvctl("history", "purge", "app/v")
     compact()
     assert "no longer has the proven values" in newcomer("2")
+    assert wait_for(Path("cache").exists)
     newcomer("1", "--cache=cache")
 
     martlet.kvctl("put", "app/w", "kept")
@@ -118,6 +119,7 @@ def sources(martlet: Martlet) -> None:
     as_application(martlet, "deleterange", key="app/v")
     stopped(martlet)
     compact()
+    assert wait_for(lambda: "kept" in Path("cache").read_text())
     newcomer("3kept", "--cache=cache")
 
 
