@@ -133,24 +133,42 @@ struct UndoCommand: AsyncParsableCommand {
                     + (prefix.isEmpty ? "" : " of \(prefix.shellQuoted)")
                     + " that you may read; \(unrecorded.otherClientsHint)")
         }
-        let marker: UndoMarker = UndoMarker(prefix: directory, client)
-        if try await marker.isSet(),
-            let marked = try await UndoMarker.markedChange(in: subtree.ranges, client),
-            marked.revisions != latest.revisions
-        {
-            throw CommandFailure(
-                lines: [
-                    "the undo of \(marked.name) was interrupted, and \(latest.name) has followed; nothing was changed",
-                    "To revert all of them: \(unrecorded.rollbackCommand) \(marked.revisions.lowerBound - 1)",
-                    "Then, or to abandon that undo: "
-                        + globals.connection.suggestion(
-                            "kvctl lease revoke \(LeaseText.hex(marker.lease))"),
-                ], status: ExitStatus.failure)
-        }
+        try await refuseIfInterrupted(before: latest, unrecorded, client)
         Output.note(
             "kvctl: the latest manual change is \(latest.name), \(printer.note(latest.note))")
         await unrecorded.noteLater(than: latest)
         return (latest, false)
+    }
+
+    /// After an interrupted undo and another change, the user may mean either.
+    private func refuseIfInterrupted(
+        before latest: ManualChange, _ unrecorded: UnrecordedChanges, _ client: KVClient
+    ) async throws {
+        guard let marked = try await UndoMarker.markedChange(in: subtree.ranges, client),
+            marked.revisions != latest.revisions
+        else { return }
+        var left: Int = 0
+        let rewritten: Set<Data> = Set(latest.changes.map(\.kv.key))
+        let candidates: [Etcd.ChangeRecord] = marked.revertible.filter {
+            !rewritten.contains($0.kv.key)
+        }
+        for batch in Batches.of(candidates, byteCount: \.kv.value.count) {
+            let found: [Data: Etcd.KeyValue] = try await client.pairs(of: batch.map(\.kv.key))
+            let items: [StateDifference.Item] = batch.compactMap {
+                try? reversal(of: $0, now: found[$0.kv.key])
+            }
+            left += StateDifference(items: items, unknown: []).withoutLeased.items.count
+        }
+        let marker: UndoMarker = UndoMarker(for: marked.note, client)
+        guard left > 0 else { return }
+        throw CommandFailure(
+            lines: [
+                "an interrupted undo of \(marked.name) (\(printer.note(marked.note))) has \(Words.count(left, "key")) left, and other changes have followed; nothing was changed",
+                "To finish it and lose all later changes, preview with --dry-run and run: \(unrecorded.rollbackCommand) \(marked.revisions.lowerBound - 1)",
+                "To abandon it: "
+                    + globals.connection.suggestion(
+                        "kvctl lease revoke \(LeaseText.hex(marker.lease))"),
+            ], status: ExitStatus.failure)
     }
 
     /// From the current values to those that the change replaced.

@@ -8,10 +8,13 @@ import KVClient
 /// A second undo reverts a finished one, but completes an interrupted one. The history cannot tell
 /// them apart, because the interruption may come after the last write. The marker is a lease
 /// without keys, which needs no permission for a reserved key and creates no revision. One marks
-/// the change, and one the command's prefix, in case other changes come before the second run.
+/// the change, and one the command's prefix, so that undoing a part does not end the whole.
 struct UndoMarker {
     /// The default retention of the change history.
     private static let ttlSeconds: Int64 = 90 * 86_400
+    /// How far back an undo looks for an unfinished one.
+    private static let maxCommands: Int = 20
+    private static let maxRevisions: Int = 2_000
 
     private let client: KVClient
     let lease: Int64
@@ -63,13 +66,16 @@ struct UndoMarker {
         return false
     }
 
-    /// The latest change whose undo is unfinished. This may read the whole history of the ranges.
+    /// The latest of the recent changes whose undo has not reported its result.
     static func markedChange(in ranges: [KeyRange], _ client: KVClient) async throws(KVClientError)
         -> ManualChange?
     {
         var log: ChangeLog = ChangeLog(client, ranges: ranges)
         var asked: Set<Int64> = []
-        while let note = try await log.nextRevision()?.first?.note {
+        for _ in 0..<maxRevisions {
+            guard asked.count < maxCommands, let note = try await log.nextRevision()?.first?.note
+            else { break }
+            if note.automatic { continue }
             let marker: UndoMarker = UndoMarker(for: note, client)
             guard asked.insert(marker.lease).inserted, try await marker.isSet() else { continue }
             log = ChangeLog(client, ranges: ranges)

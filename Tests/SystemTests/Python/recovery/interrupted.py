@@ -236,10 +236,14 @@ def check_commands_between():
         next(n for n in itertools.count(1) if run_until(n, f"undo {prefix}", "") and store.read(prefix))
         assert "k9" not in store.read(prefix)
         kvctl(between.format(prefix))
+        assert kvctl("undo --dry-run", check=False).returncode == between.startswith("put")
         again = kvctl(f"undo {prefix}", check=False)
         assert again.returncode == between.startswith("put"), again
-        follow(r"rollback \S+ --to \d+|lease revoke \w+", again.stderr)
+        follow(r"rollback \S+ --to \d+", again.stderr)
         assert store.read(prefix) == OLD, again
+        kvctl(f"put {prefix}k1 later")
+        kvctl(f"undo {prefix}")
+        assert store.read(prefix) == OLD
 
 
 group, programs = sys.argv[1:]
