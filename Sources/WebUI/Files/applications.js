@@ -1,13 +1,15 @@
 // The rolling changes of `kvctl run --app`. kvctl's Application.swift defines their keys.
 
-import { concat, keyText, prefixRange, toBase64, utf8 } from './bytes.js';
+import { concat, fromBase64, keyText, prefixRange, toBase64, utf8 } from './bytes.js';
 import { button, el } from './dom.js';
 import { call } from './gateway.js';
-import { mayRead, mayWrite } from './permissions.js';
+import { mayRead, mayWrite, readPermitted } from './permissions.js';
 import { appsPrefix } from './reserved.js';
 import { confirmAndRollBack } from './revert.js';
-import { readBelow, readRecord } from './rollouts.js';
+import { readRecord } from './rollouts.js';
 import { prefixSpan } from './spans.js';
+
+const keysRead = 10000;
 
 /**
  * @typedef {object} Application
@@ -25,7 +27,8 @@ import { prefixSpan } from './spans.js';
  */
 export async function readApplications(signal) {
   const applications = new Map();
-  for (const { key, value } of (await readBelow(appsPrefix, signal)).found) {
+  const { kvs } = await readPermitted(prefixSpan(appsPrefix), { limit: keysRead }, signal);
+  for (const [key, value] of kvs.map((kv) => [fromBase64(kv.key), fromBase64(kv.value)])) {
     const [name, kind] = keyText(key.subarray(appsPrefix.length)).split('/');
     const root = key.subarray(0, key.indexOf(0x2f, appsPrefix.length) + 1);
     if (!applications.has(name)) applications.set(name, { name, root, instances: [], changed: [] });
@@ -79,7 +82,7 @@ export function applicationView(application, page, act) {
       el('p', { class: 'failure' }, `The change was stopped by ${cause.instance ?? cause.name}: ${cause.reason}`),
       el('div', { class: 'tools' },
         changed.filter(({ prefix }) => cause.prefixes?.includes?.(toBase64(prefix)) ?? true).map(({ prefix, revision }) => [
-          el('a', { href: page.address('changes', { in: prefix }) }, `Changes of ${keyText(prefix)} after revision ${revision}`),
+          el('a', { href: page.address('changes', { in: prefix }) }, `Recorded changes of ${keyText(prefix)}, good until revision ${revision}`),
           mayRead(prefixSpan(prefix)) && mayWrite(prefixSpan(prefix)) && button('Undo …',
             () => act(async () => await confirmAndRollBack(prefix, revision) > 0 && 'The change is undone.'),
             { 'aria-label': `Undo the change of ${keyText(prefix)}` }),

@@ -9,7 +9,7 @@ const maxLines = 3;
 /** Characters before a match. */
 const leadCharacters = 20;
 const secretWords = 'passw(or)?d|passphrase|secret|token|credential|(api|access|private)key|[_.-]key(?![a-z])|' +
-  '(?<![a-z])(pass|pwd)(?![a-z])';
+  '(?<![a-z])(pass|pwd|dsn)(?![a-z])';
 const secretName = new RegExp(secretWords, 'i');
 /** A setting with such a name, a URL with a password, or a PEM key. */
 const secretContent = new RegExp(`(${secretWords})[\\w"' ]{0,40}[:=]|://[^\\s/:@]*:[^\\s/@]+@|PRIVATE KEY-`, 'i');
@@ -22,7 +22,7 @@ const secretContent = new RegExp(`(${secretWords})[\\w"' ]{0,40}[:=]|://[^\\s/:@
  * @returns {unknown} Children for `show`.
  */
 export function masked(name, text, content) {
-  if (!secretName.test(name) && !secretContent.test(text)) return content;
+  if (!secretName.test(name.replace(/([a-z])([A-Z])/g, '$1_$2')) && !secretContent.test(text)) return content;
   const mask = button('••••••', (event) => {
     // It may be within a link.
     event.preventDefault();

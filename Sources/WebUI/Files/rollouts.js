@@ -26,7 +26,7 @@ export function readRecord(bytes) {
 }
 
 /** Keys that begin so, and when they were read. Not everybody who looks at changes may see these. */
-export async function readBelow(prefix, signal) {
+async function readBelow(prefix, signal) {
   if (!mayRead(prefixSpan(prefix))) return { found: [] };
   try {
     return await pairs(prefix, 0, signal);

@@ -14,6 +14,7 @@ from page_harness import b64, call, default_headers, get, put, run, writes
 GRANTS = {
     "root": [],
     "bob": [("READWRITE", "/")],
+    "dave": [("READWRITE", "/cart/"), ("READWRITE", "martlet/apps/cart/")],
     # Reads everything, and writes one prefix.
     "carol": [("READ", "/"), ("READ", "martlet/"), ("READWRITE", "/limited/own/")],
 }
@@ -464,10 +465,10 @@ def repairs_a_stopped_rolling_change(page: Page) -> None:
     call("kv/deleterange", {"key": b64("martlet/apps/"), "range_end": b64("martlet/apps0")})
     put("martlet/apps/cart/proven//cart/", json.dumps({"revision": revision, "isOpen": True}))
     put("martlet/apps/cart/failure", json.dumps({"instance": "web2", "reason": "exit code 3"}))
-    open_as(page, "root", "#/keys")
+    open_as(page, "dave", "#/keys")
     page.until("a badge", lambda: page.all('nav a[title*="stopped change"]'))
     page.click("Changes", "nav")
-    page.click(f"Changes of /cart/ after revision {revision}")
+    page.click(f"Recorded changes of /cart/, good until revision {revision}")
     page.shows(".change-log", "a slip")
     page.click("Undo …", ".applications")
     page.until("the plan", lambda: page.all("dialog button.danger:enabled"))[0].click()
@@ -477,7 +478,7 @@ def repairs_a_stopped_rolling_change(page: Page) -> None:
 
 
 def masks_secrets(page: Page) -> None:
-    for key, value in {"db_password": "hunter2", "env": "API_KEY=hunter3", "zone": "plain"}.items():
+    for key, value in {"db_password": "hunter2", "env": "API_KEY=hunter3", "myPass": "hunter", "z": "plain"}.items():
         put(f"/masked/{key}", value)
     open_as(page, "root", "#/keys?in=/masked/")
     page.shows(".entries", "plain")
