@@ -102,6 +102,7 @@ provide() {
         ;;
     kubernetes) from_conda kubernetes kube-apiserver kubernetes-server=1.34 ;;
     kubectl) from_conda kubectl kubectl kubernetes-client=1.34 ;;
+    kubelet) from_conda kubelet kubelet kubernetes-node=1.34 coredns ;;
     cyclonedx) from_pypi test-cyclonedx 'cyclonedx, jsonschema' 'cyclonedx-python-lib[json-validation]' ;;
     consul) from_conda consul consul consul prometheus traefik ;;
     lockPrograms) from_conda lock-programs vault vault=2.0 opentofu=1.11 postgresql=18 ;;

@@ -1,4 +1,4 @@
-"""Installs the packages into a Debian root without Swift: put, watch, lease, backup and a crash report.
+"""Installs the packages into a Debian root without Swift: put, watch, lease and a crash report.
 
     bare_debian.py ROOT PACKAGES
 """
@@ -24,8 +24,8 @@ INSIDE = [
 AS_MARTLET = [*INSIDE, "setpriv", "--reuid=martlet", "--regid=martlet", "--clear-groups"]
 
 
-def shell(script: str, prefix: list[str] = INSIDE, **options: object) -> str:
-    return run(*prefix, "bash", "-euo", "pipefail", "-c", script, **options)
+def shell(script: str) -> str:
+    return run(*INSIDE, "bash", "-euo", "pipefail", "-c", script)
 
 
 def unit_setting(unit: str, name: str) -> str:
@@ -52,8 +52,6 @@ def use() -> None:
         assert wait_for(lambda: "PUT\n/app/leased\nvalue\nDELETE\n/app/leased" in Path("watch.log").read_text())
     assert shell("kvctl get --prefix /app/").split() == ["/app/greeting", "hello"]
     assert "kvagent version" in shell("kvagent --version")
-    backup = ". /etc/default/martlet-backup; " + unit_setting("martlet-backup.service", "ExecStart")
-    assert "saved at /var/backups/martlet/martlet-" in shell(backup, AS_MARTLET)
 
 
 def resolve(report: str) -> None:
@@ -81,6 +79,6 @@ with scratch_directory():
         server.send_signal(signal.SIGSEGV)
         assert wait_for(lambda: "Backtrace took" in Path("kvserver.log").read_text())
     resolve(Path("kvserver.log").read_text())
-    assert "the data stays in /var/backups/martlet" in shell("apt-get purge -y martlet")
-    assert list(root.glob("var/backups/martlet/*.snap")) and not (root / "usr/bin/kvserver").exists()
-print(f"bare Debian: {installed_bytes / 1e6:.0f} MB installed; put, watch, lease, backup and crash report passed")
+    assert "the data stays in /var/lib/martlet" in shell("apt-get purge -y martlet")
+    assert list(root.glob("var/lib/martlet/*")) and not (root / "usr/bin/kvserver").exists()
+print(f"bare Debian: {installed_bytes / 1e6:.0f} MB installed; put, watch, lease and crash report passed")

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests the package on real platforms, each in a new copy of an emulated guest. Needs root.
-#   Tests/Deployment/guest/run.sh PACKAGES [systemd|upgrade|power|docker]...
+#   Tests/Deployment/guest/run.sh PACKAGES [systemd|upgrade|power|docker|kubernetes]...
 # PACKAGES has the output of Scripts/package.sh.
 # MARTLET_TEST_GUEST keeps the disks and logs (default: .build-guest). Its path must be short, without commas.
 # MARTLET_TEST_RELEASED names a directory with the programs of 0.5.0; otherwise they are built.
@@ -9,8 +9,8 @@ usage() { sed -n '2,/^set/s/^# //p' "$0" >&2; exit 64; }
 compgen -G "${1-}/martlet_*.deb" >/dev/null || usage
 packages=$(realpath "$1")
 shift
-(($#)) || set -- systemd upgrade power docker
-for part; do [[ $part =~ ^(systemd|upgrade|power|docker)$ ]] || usage; done
+(($#)) || set -- systemd upgrade power docker kubernetes
+for part; do [[ $part =~ ^(systemd|upgrade|power|docker|kubernetes)$ ]] || usage; done
 [ "$(id -u)" = 0 ] || { echo "run.sh: making the guest needs root; use sudo" >&2; exit 2; }
 here=$(realpath "$(dirname "${BASH_SOURCE[0]}")")
 work=$(realpath -m "${MARTLET_TEST_GUEST:-$here/../../../.build-guest}")
@@ -75,6 +75,16 @@ build_image() {
 test_docker() {
     build_image
     steps docker single_member first_process compose
+}
+
+test_kubernetes() {
+    Scripts/test-tools.sh install kubernetes kubectl kubelet
+    install -D -t "$share/bin" .build/test-kubernetes/bin/kube-{apiserver,controller-manager,scheduler} \
+        .build/test-kubectl/bin/kubectl .build/test-kubelet/bin/{kubelet,kube-proxy,coredns}
+    dpkg-deb --fsys-tarfile "$packages"/martlet_*.deb | tar -xC "$share" --strip-components=2 ./usr/bin/kv{server,ctl}
+    build_image
+    steps cluster images control_plane start_nodes
+    steps kubernetes install_base deleted_pod rolling_update backup restore lost_volume eviction scaling
 }
 
 mkdir -p "$work"
