@@ -82,14 +82,6 @@ class Image:
         self.user: str = config["User"]
         self.environment: dict[str, str] = dict(pair.split("=", 1) for pair in config["Env"])
 
-    def required_memory(self, variables: dict[str, str]) -> int:
-        """What `kvserver check` asks for with these variables' quota and client memory budget."""
-        sizes = [f"{name}={value}" for name, value in variables.items() if name.endswith("_BYTES")]
-        report = run("bwrap", "--ro-bind", self.root, "/", "--proc", "/proc", "--dev", "/dev", "--unshare-net",
-                     "--tmpfs", "/tmp", "env", *sizes, "kvserver", "check", "--data-dir", "/tmp/data",
-                     "--listen-client-urls", "http://127.0.0.1:2379", "--listen-peer-urls", "http://127.0.0.1:2380")
-        return int(re.findall(r"needs (\d+) MiB at", report)[0]) << 20
-
 
 class Container:
     """PID 1 of its own namespace, on a read-only root, without capabilities."""

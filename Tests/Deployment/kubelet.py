@@ -42,8 +42,6 @@ class Cluster:
         self.records: dict[str, list[str]] = {}
         # Exits that nobody asked for, failed liveness probes and errors of the stand-in itself.
         self.incidents: list[str] = []
-        # Pods that may exit with 0 by themselves, as a removed member does.
-        self.removed: set[str] = set()
         self.stopping = threading.Event()
         self.threads: list[threading.Thread] = []
         network.resolve = lambda name: self.records.get(name, [])
@@ -223,7 +221,7 @@ class Cluster:
             report("Failed" if code else "Succeeded", False)
         else:
             report("Running", False)
-            if code or not (deleted.is_set() or name in self.removed):
+            if code or not deleted.is_set():
                 self.incidents.append(f"{name} exited with {code}")
         deleted.wait()
         run("ip", "netns", "delete", address)

@@ -1,6 +1,6 @@
-"""Runs the manifests and the procedures of docs/guides/kubernetes.md on a real control plane.
+"""Runs the TLS overlay on a real control plane. guest/kubernetes.sh runs the base manifests on real kubelets.
 
-    kubernetes.py IMAGE base|tls
+    kubernetes.py IMAGE
 """
 
 import contextlib
@@ -17,7 +17,7 @@ from pathlib import Path
 
 from containers import REPOSITORY, Container, Image, Network, example, run
 from harness.processes import scratch_directory
-from kubelet import CORE, SEARCH, ZONES, Cluster, Object, Probes
+from kubelet import SEARCH, ZONES, Cluster, Object
 
 MANIFESTS = Path("Packaging/kubernetes")
 # `kubectl exec` needs a real kubelet.
@@ -31,12 +31,12 @@ PREAMBLE = """kubectl() {
 """
 
 
-def script(name: str, variant: str) -> str:
-    return PREAMBLE + example("kubernetes.md", name).replace(f"-k {MANIFESTS}/base", f"-k {MANIFESTS}/{variant}")
+def script(name: str) -> str:
+    return PREAMBLE + example("kubernetes.md", name).replace(f"-k {MANIFESTS}/base", f"-k {MANIFESTS}/tls")
 
 
-def guide(name: str, variant: str = "base") -> str:
-    return run("bash", "-euo", "pipefail", "-c", script(name, variant))
+def guide(name: str) -> str:
+    return run("bash", "-euo", "pipefail", "-c", script(name))
 
 
 def edit(file: str, old: str, new: str) -> None:
@@ -77,8 +77,8 @@ def expect_voters(count: int) -> None:
     until(lambda: ready() == list(members()) == names and voters() == names, f"{count} members are ready and vote")
 
 
-def check_validation(variant: str) -> None:
-    rendered = run("kubectl", "kustomize", MANIFESTS / variant)
+def check_validation() -> None:
+    rendered = run("kubectl", "kustomize", MANIFESTS / "tls")
     apply = ["kubectl", "apply", "--dry-run=server", "--validate=strict", "--warnings-as-errors", "-f", "-"]
     run(*apply, input=rendered)
     for old, new, complaint in [
@@ -94,21 +94,16 @@ def check_placement() -> None:
     zones = kvctl("member", "list", "--zones")
     for name, pod in members().items():
         assert re.search(rf"{name}\b.*\b{ZONES[pod['spec']['nodeName']]}\b", zones), zones
-    pod = members()["martlet-0"]
-    spec = pod["spec"]["containers"][0]
-    limit = int(spec["resources"]["limits"]["memory"].removesuffix("Gi")) << 30
-    assert limit >= image.required_memory(cluster.environment(pod))
-    assert spec["securityContext"]["readOnlyRootFilesystem"]
 
 
 @contextlib.contextmanager
-def writes(variant: str) -> Iterator[None]:
+def writes() -> Iterator[None]:
     """Writes through the client Service. Every acknowledged write must then be on every member."""
     pod = members()["martlet-0"]
     mounts = {"/etc/martlet/client": (Path(f"secrets/{pod['metadata']['uid']}/client-tls").resolve(), True)}
     variables = cluster.environment(pod)
     variables["MARTLET_ENDPOINTS"] = f"{variables['SCHEME']}://martlet.martlet.svc:2379"
-    client = Container(image, "client", network.add_host(), variables, mounts if variant == "tls" else {}, None, SEARCH)
+    client = Container(image, "client", network.add_host(), variables, mounts, None, SEARCH)
     acknowledged: dict[str, float] = {}
     failed: list[str] = []
     done = threading.Event()
@@ -137,11 +132,11 @@ def writes(variant: str) -> Iterator[None]:
     print(f"  {len(times)} writes acknowledged, {len(failed)} failed, none lost; longest pause {pause:.1f} s")
 
 
-def rolling_restart(variant: str) -> None:
+def rolling_restart() -> None:
     before = members()
-    with writes(variant):
+    with writes():
         edit("base/kustomization.yaml", "newTag: 0.6.0", "newTag: next")
-        with subprocess.Popen(["bash", "-ec", script("upgrade", variant)], stdout=subprocess.DEVNULL) as rollout:
+        with subprocess.Popen(["bash", "-ec", script("upgrade")], stdout=subprocess.DEVNULL) as rollout:
             fewest = 3
             while rollout.poll() is None:
                 fewest = min(fewest, len(ready()))
@@ -161,7 +156,7 @@ def backup() -> None:
     assert summary["totalKey"] >= len(kvctl("get", "--prefix", "/load/", "--keys-only").split()) > 0
 
 
-def restore(variant: str) -> None:
+def restore() -> None:
     """Restores the backup job's file after two volumes are lost."""
     expected = kvctl("get", "--prefix", "/load/")
     kvctl("put", "/load/after-the-backup", "value")
@@ -170,67 +165,19 @@ def restore(variant: str) -> None:
     guide("idle")
     until(lambda: len(ready()) == 3, "the idle pods run")
     for lost in "martlet-0", "martlet-1":
-        run("bash", "-ec", script("discard", variant).replace("martlet-1", lost))
+        run("bash", "-ec", script("discard").replace("martlet-1", lost))
     whole = Path("backup.snap").read_bytes()
     Path("backup.snap").write_bytes(whole[:-100])
-    assert subprocess.run(["bash", "-c", script("restore", variant)], capture_output=True, check=False).returncode == 1
+    assert subprocess.run(["bash", "-c", script("restore")], capture_output=True, check=False).returncode == 1
     assert "data" in run(*cluster.containers["martlet-2"].sandbox, "ls", "/var/lib/martlet").split()
     Path("backup.snap").write_bytes(whole)
     guide("restore")
     edit("base/kustomization.yaml", "STATE=new", "STATE=existing")
-    guide("resume", variant)
+    guide("resume")
     expect_voters(3)
     check_placement()
     for name in members():
         assert kvctl("get", "--prefix", "/load/", "--consistency=s", pod=name) == expected
-
-
-def eviction() -> None:
-    def evict(name: str) -> int:
-        body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
-        return cluster.request("POST", f"{CORE}/pods/{name}/eviction", body)[0]
-
-    old = members()["martlet-2"]["metadata"]["uid"]
-    # With no node to go to, the evicted member stays away.
-    run("kubectl", "cordon", *ZONES)
-    until(lambda: evict("martlet-2") == 201, "the budget allows one eviction")
-    assert evict("martlet-1") == 429
-    until(lambda: members().get("martlet-2", {}).get("metadata", {}).get("uid", old) != old, "the pod is gone")
-    run("kubectl", "uncordon", *ZONES)
-    expect_voters(3)
-
-
-def lost_volume() -> None:
-    def member_id() -> str:
-        return re.search(r"(\w+), started, martlet-1,", kvctl("member", "list"))[1]
-
-    old, old_pod = member_id(), cluster.containers["martlet-1"]
-    Path("martlet-1.log").write_text("")
-    with writes("base"):
-        guide("discard")
-        until(lambda: cluster.containers["martlet-1"] is not old_pod, "the pod is created again")
-        until(lambda: "member replace" in Path("martlet-1.log").read_text(), "the member names the remedy")
-        pod = members()["martlet-1"]
-        spec = pod["spec"]["containers"][0]
-        probes = Probes(spec, pod["status"]["podIP"])
-        assert probes.passes(spec["livenessProbe"]) and not probes.passes(spec["readinessProbe"])
-        guide("replace")
-        expect_voters(3)
-    assert member_id() != old
-
-
-def scaling() -> None:
-    with writes("base"):
-        edit("base/statefulset.yaml", "replicas: 3", "replicas: 4")
-        entry = ":2380,\\\n                " + example("kubernetes.md", "entry").strip()
-        edit("base/statefulset.yaml", ':2380"', entry)
-        guide("grow")
-        expect_voters(4)
-        edit("base/statefulset.yaml", "replicas: 4", "replicas: 3")
-        edit("base/statefulset.yaml", entry, ':2380"')
-        cluster.removed.add("martlet-3")
-        guide("shrink")
-        expect_voters(3)
 
 
 def check_tls() -> None:
@@ -247,23 +194,15 @@ def check_tls() -> None:
     until(lambda: "martlet-client" in Path("martlet-1.log").read_text(), "the peer port logs the rejected name")
 
 
-def exercise(variant: str) -> None:
+def exercise() -> None:
     shutil.copytree(REPOSITORY / MANIFESTS, MANIFESTS)
-    if variant == "tls":
-        guide("certificates")
-    guide("install" if variant == "base" else "install-tls")
-    check_validation(variant)
+    guide("certificates")
+    guide("install-tls")
+    check_validation()
     expect_voters(3)
     check_placement()
-    steps: list[tuple[str, Callable[[], None]]] = [("rolling upgrade", lambda: rolling_restart(variant))]
-    recovery = [("backup job", backup), ("restore", lambda: restore(variant))]
-    if variant == "tls":
-        steps += [("mTLS", check_tls), *recovery]
-    else:
-        steps += [("eviction", eviction), ("lost volume", lost_volume), *recovery]
-        steps += [("lost volume after the restore", lost_volume), ("scaling", scaling)]
-    for name, step in steps:
-        print(f"kubernetes {variant}: {name}", flush=True)
+    for step in rolling_restart, check_tls, backup, restore:
+        print(f"kubernetes tls: {step.__name__}", flush=True)
         step()
     assert not cluster.incidents, "\n".join(cluster.incidents)
 
@@ -273,8 +212,8 @@ with scratch_directory() as directory, contextlib.ExitStack() as stack:
     os.environ["KUBECACHEDIR"] = directory
     cluster = Cluster(stack, image, network)
     try:
-        exercise(sys.argv[2])
+        exercise()
     except Exception:
         print(*cluster.incidents, sep="\n")
         raise
-print(f"kubernetes {sys.argv[2]}: passed")
+print("kubernetes tls: passed")

@@ -31,8 +31,6 @@ status=0
 Tests/Deployment/fresh-machine.sh || status=1
 .build/test-cyclonedx-venv/bin/python Tests/Deployment/sbom.py "$packages" || status=1
 isolated python3 Tests/Deployment/bare_debian.py "$work/debian" "$packages" || status=1
-for variant in base tls; do
-    isolated --net python3 Tests/Deployment/kubernetes.py "$work/image" "$variant" || status=1
-done
+isolated --net python3 Tests/Deployment/kubernetes.py "$work/image" || status=1
 Tests/Deployment/guest/run.sh "$packages" || status=1
 exit "$status"
