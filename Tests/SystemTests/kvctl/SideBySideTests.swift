@@ -67,7 +67,7 @@ struct SideBySideTests {
     @Test("-w fields prints the same output")
     func fields() throws {
         try call(.kvctl, ["put", "a", "\"é\\\t\u{1}\u{a0}\u{200b}😀", "--ttl", "1h"])
-        for line in ["get a z", "get a --count-only", "del none", "lease list", "member list"] {
+        for line in ["get a z", "get a --keys-only", "del none", "lease list", "member list"] {
             let arguments = line.components(separatedBy: " ") + ["-w", "fields"]
             #expect(try call(.kvctl, arguments) == call(.etcdctl, arguments))
         }
