@@ -1,6 +1,7 @@
 import DataDirectory
 import DurableLog
 import Glibc
+import ServiceProcess
 import Synchronization
 
 /// Defers SIGINT, SIGTERM and SIGHUP while the program has work to finish or clean up.
@@ -35,6 +36,7 @@ enum DeferredSignal {
                 signal(number, SIG_IGN)
             }
         }
+        FirstProcess.exitOnSignals()
         if let number { kill(getpid(), number) }
     }
 }
