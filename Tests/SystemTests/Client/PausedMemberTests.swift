@@ -12,7 +12,7 @@ struct PausedMemberTests {
         let watch: Watch = client.watch(WatchOptions(.prefix("k")))
         _ = try await watch.next()
         let member: Int32 = try cluster.processIdentifier(0)
-        kill(member, SIGSTOP)
+        try await freeze(member)
         let put = Task { try await client.put("other", "v").header.revision }
         let silence: WatchUpdate = try await watch.next()
         kill(member, SIGCONT)

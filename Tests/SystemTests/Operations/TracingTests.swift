@@ -159,7 +159,7 @@ import Testing
         // The kernel accepts connections for a stopped process.
         let collector = try await ProcessCluster.started(size: 1)
         let process = try collector.processIdentifier(0)
-        kill(process, SIGSTOP)
+        try await freeze(process)
         defer { withExtendedLifetime(collector) { _ = kill(process, SIGCONT) } }
         let cluster = try ProcessCluster(size: 1)
         cluster.environment = [
@@ -180,7 +180,7 @@ import Testing
         let client = try await cluster.connect()
         _ = try await client.put("quick", "v")
         let others = try [1, 2].map { try cluster.processIdentifier($0) }
-        for other in others { kill(other, SIGSTOP) }
+        for other in others { try await freeze(other) }
         let put = client.connection.openStream(GRPCRequest(path: RPCMethod.put.path))
         var request = Etcdserverpb_PutRequest()
         (request.key, request.value) = (Data("slow".utf8), Data("secret".utf8))

@@ -80,7 +80,7 @@ struct DoctorTests {
         try await expectWell(cluster) { try cluster.start(2) }
 
         let frozen = try cluster.processIdentifier(1)
-        kill(frozen, SIGSTOP)
+        try await freeze(frozen)
         #expect(try await fault("members", of: cluster).contains("it is frozen"))
         try await expectWell(cluster) { kill(frozen, SIGCONT) }
 
