@@ -6,7 +6,6 @@ enum LockQueue {
     typealias Entry = (pair: Etcd.KeyValue, isHolder: Bool)
 
     private static let pageKeys: Int64 = 10_000
-    private static let keysPerRequest: Int = 128
 
     /// Of this lock and of those under its name, each in order.
     static func read(_ name: [UInt8], _ client: KVClient) async throws(KVClientError)
@@ -39,10 +38,9 @@ enum LockQueue {
                 ($0, $0.createRevision == oldest[lock])
             }
         }
-        for start in stride(from: 0, to: entries.count, by: keysPerRequest) {
-            let part: Range<Int> = start..<min(start + keysPerRequest, entries.count)
+        for part in Batches.of(Array(entries.indices), byteCount: { entries[$0].pair.key.count }) {
             let found: [Data: Etcd.KeyValue] = try await client.pairs(
-                of: entries[part].map(\.pair.key))
+                of: part.map { entries[$0].pair.key })
             for index in part {
                 entries[index].pair.value = found[entries[index].pair.key]?.value ?? Data()
             }
