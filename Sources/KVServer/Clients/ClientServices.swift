@@ -1,4 +1,5 @@
 import EtcdWire
+import HTTP2
 import Logging
 import NIOCore
 import Replica
@@ -108,6 +109,7 @@ final class ClientServices {
 
     func close() {
         for session in sessions.all {
+            (session.connection as? GRPCServerConnection)?.refuseNewStreams()
             session.connection.flush()
             session.connection.close()
         }

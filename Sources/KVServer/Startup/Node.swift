@@ -110,7 +110,7 @@ final class Node: @unchecked Sendable {
         let replica = replica
         peers.deliver = { event in replica.submit(event) }
         peers.directoryRecord = { member in replica.directoryRecord(of: member) }
-        peers.wasRemoved = { [logger, loop] in
+        peers.wasRemoved = { [unowned self] in
             // Exit successfully, because a restart would change nothing. The delay lets peers learn
             // of the removal.
             logger.notice(
@@ -118,7 +118,7 @@ final class Node: @unchecked Sendable {
                 this member was removed from the cluster and is stopping; its data directory is \
                 obsolete. To run a member here again, remove the directory and add a new member
                 """, metadata: ["directory": "\(directory)"])
-            loop.scheduleTask(in: .seconds(1)) { exit.set(0) }
+            loop.scheduleTask(in: .seconds(1)) { self.shutDown(limit: .zero) }
         }
         peers.onRecord = { member in
             (replica.directoryID(of: member), replica.status.leader != nil)

@@ -215,6 +215,13 @@ package struct Engine<Parsed>: ~Copyable {
         outbound.writePingFrame(Self.shutdownPing, acknowledge: false)
     }
 
+    /// Takes the second step of a graceful shutdown, which tells the peer what it may retry.
+    mutating func refuseNewStreams() {
+        guard shutdown != .final, failure == nil else { return }
+        shutdown = .final
+        outbound.writeGoAwayFrame(lastStreamID: lastPeerStreamID, .noError, reason: "")
+    }
+
     /// Whether a graceful shutdown is complete, so that the connection can be closed.
     var isShutDown: Bool {
         if case .final = shutdown { streams.count == 0 } else { false }

@@ -440,8 +440,7 @@ extension Engine {
             return nil
         }
         if case .announced = shutdown, data == Self.shutdownPing {
-            shutdown = .final
-            outbound.writeGoAwayFrame(lastStreamID: lastPeerStreamID, .noError, reason: "")
+            refuseNewStreams()
             return nil
         }
         return .pingAcknowledged(data)

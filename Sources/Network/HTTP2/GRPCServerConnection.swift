@@ -265,6 +265,9 @@ public final class GRPCServerConnection {
         flush()
     }
 
+    /// Tells the client, with the next flush, that it may retry the requests that have not arrived.
+    package func refuseNewStreams() { core.engine.refuseNewStreams() }
+
     /// Closes the connection immediately.
     public func close() {
         context?.close(promise: nil)

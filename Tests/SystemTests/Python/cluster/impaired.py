@@ -5,10 +5,12 @@ import contextlib
 import http.client
 import json
 import os
+import select
 import shutil
 import signal
 import socket
 import subprocess
+import threading
 import time
 from pathlib import Path
 
@@ -264,7 +266,37 @@ def accents(cluster):
         assert all(("combining marks" in response) == (pairs > 50) for response in responses), responses
 
 
+def stopping(cluster):
+    """A put is on the wire when its member stops, behind one address."""
+    leader, stopped, _ = cluster.started()
+    listener = cluster.enter_context(socket.create_server((HOST, 0)))
+    server = cluster.processes[stopped]
+
+    def relay(client, member):
+        with client, socket.create_connection((HOST, cluster.members[member].port)) as link:
+            others = {client: link, link: client}
+            while data := (source := select.select(others, [], [])[0][0]).recv(1 << 16):
+                if member == stopped and b"on the wire" in data:
+                    del others[client]
+                    server.terminate()
+                    server.wait(HANG_SECONDS)
+                else:
+                    others[source].sendall(data)
+
+    def accept():
+        while True:
+            client, _ = listener.accept()
+            member = stopped if server.returncode is None else leader
+            threading.Thread(target=relay, args=(client, member), daemon=True).start()
+
+    threading.Thread(target=accept, daemon=True).start()
+    cluster.endpoint = f"{HOST}:{listener.getsockname()[1]}"
+    cluster.kvctl("put", "key", "on the wire")
+    assert server.returncode == 0
+    assert cluster.call(leader, "kv/range", key=KEY)["kvs"][0]["version"] == "2"
+
+
 if __name__ == "__main__":
     run_scenario(
         hung_disk, hung_disk_with_login, repeated_renewals, abandoned, moved, deleted_directory, full_stderr,
-        accents, kind=Cluster, starts_store=False)
+        accents, stopping, kind=Cluster, starts_store=False)
