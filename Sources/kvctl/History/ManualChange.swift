@@ -112,9 +112,13 @@ extension Etcd.ChangeNote {
 }
 
 extension Etcd.ChangeRecord {
+    /// Nil for a deletion.
+    var newValue: Data? { kv.version > 0 ? kv.value : nil }
+    var oldValue: Data? { hasPrevKv ? prevKv.value : nil }
+
     /// Whether it restores the value that an earlier change of its key replaced.
     func reverts(_ earlier: Etcd.ChangeRecord) -> Bool {
-        (kv.version > 0 ? kv.value : nil) == (earlier.hasPrevKv ? earlier.prevKv.value : nil)
+        newValue == earlier.oldValue
     }
 
     /// Whether it wrote the value that the key already had.

@@ -29,6 +29,9 @@ struct UndoCommand: AsyncParsableCommand {
     @Flag(name: .shortAndLong, help: "Skip the confirmation prompt.")
     var yes = false
 
+    @Flag(help: "Finish an interrupted undo that other changes have followed, and keep those.")
+    var resume: Bool = false
+
     @OptionGroup var atomicity: AtomicOption
 
     @OptionGroup var change: ChangeOptions
@@ -44,8 +47,12 @@ struct UndoCommand: AsyncParsableCommand {
     func run() async throws {
         let client: KVClient = try globals.makeClient()
         let unrecorded: UnrecordedChanges = UnrecordedChanges(subtree: subtree, client: client)
-        let (target, isResumed): (ManualChange, Bool) = try await target(unrecorded, client)
-        let difference: StateDifference = try await reversal(of: target, client)
+        let (target, interrupted): (ManualChange, InterruptedUndo?) = try await target(
+            unrecorded, client)
+        let isResumed: Bool = interrupted != nil
+        let (difference, skipped): (StateDifference, [String]) = try await reversal(
+            of: target, resuming: interrupted, client)
+        for keys in skipped { Output.note("kvctl: skipped \(keys)") }
         guard !difference.items.isEmpty || isResumed else {
             throw CommandFailure("nothing of that change is left to revert")
         }
@@ -105,7 +112,7 @@ struct UndoCommand: AsyncParsableCommand {
     /// Finds and announces the change to revert.
     private func target(
         _ unrecorded: UnrecordedChanges, _ client: KVClient
-    ) async throws -> (change: ManualChange, isResumed: Bool) {
+    ) async throws -> (change: ManualChange, resumed: InterruptedUndo?) {
         var log: ChangeLog = ChangeLog(client, ranges: subtree.ranges)
         let latest: ManualChange?
         do throws(KVClientError) {
@@ -114,18 +121,21 @@ struct UndoCommand: AsyncParsableCommand {
             guard error.kind == .refused(.unimplemented) else { throw error }
             throw CommandFailure("this server does not support undo; upgrade it, or use rollback")
         }
-        var unfinished: ManualChange?
-        if let latest {
-            unfinished = try await UndoMarker.unfinishedChange(
-                before: latest, in: subtree.ranges, client)
-        }
-        try await unrecorded.check(truncated: log.truncatedRevisions, unfinished ?? latest)
-        if let unfinished {
+        let interrupted: InterruptedUndo? = try await InterruptedUndo.latest(
+            in: subtree.ranges,
+            isExpected: try await UndoMarker(prefix: directory, client).isSet() || resume, client)
+        if let interrupted, resume || latest?.reverts(interrupted.change) == true {
+            let change: ManualChange = interrupted.change
+            try await unrecorded.check(truncated: log.truncatedRevisions, change)
             Output.note(
-                "kvctl: resuming the interrupted undo of \(unfinished.name), "
-                    + printer.note(unfinished.note))
-            return (unfinished, true)
+                "kvctl: resuming the interrupted undo of \(change.name), \(printer.note(change.note))"
+            )
+            return (change, interrupted)
         }
+        guard !resume else {
+            throw CommandFailure("there is no interrupted undo; nothing was changed")
+        }
+        try await unrecorded.check(truncated: log.truncatedRevisions, latest)
         guard let latest else {
             await SlashHint.note(forHistoryOf: subtree, client)
             throw CommandFailure(
@@ -133,38 +143,29 @@ struct UndoCommand: AsyncParsableCommand {
                     + (prefix.isEmpty ? "" : " of \(prefix.shellQuoted)")
                     + " that you may read; \(unrecorded.otherClientsHint)")
         }
-        try await refuseIfInterrupted(before: latest, unrecorded, client)
+        if let interrupted, interrupted.change.revisions != latest.revisions {
+            try await refuse(ifUnfinished: interrupted, client)
+        }
         Output.note(
             "kvctl: the latest manual change is \(latest.name), \(printer.note(latest.note))")
         await unrecorded.noteLater(than: latest)
-        return (latest, false)
+        return (latest, nil)
     }
 
     /// After an interrupted undo and another change, the user may mean either.
-    private func refuseIfInterrupted(
-        before latest: ManualChange, _ unrecorded: UnrecordedChanges, _ client: KVClient
-    ) async throws {
-        guard let marked = try await UndoMarker.markedChange(in: subtree.ranges, client),
-            marked.revisions != latest.revisions
-        else { return }
-        var left: Int = 0
-        let rewritten: Set<Data> = Set(latest.changes.map(\.kv.key))
-        let candidates: [Etcd.ChangeRecord] = marked.revertible.filter {
-            !rewritten.contains($0.kv.key)
-        }
-        for batch in Batches.of(candidates, byteCount: \.kv.value.count) {
-            let found: [Data: Etcd.KeyValue] = try await client.pairs(of: batch.map(\.kv.key))
-            let items: [StateDifference.Item] = batch.compactMap {
-                try? reversal(of: $0, now: found[$0.kv.key])
-            }
-            left += StateDifference(items: items, unknown: []).withoutLeased.items.count
-        }
+    private func refuse(ifUnfinished interrupted: InterruptedUndo, _ client: KVClient) async throws
+    {
+        let marked: ManualChange = interrupted.change
+        let left: Int = try await reversal(of: marked, resuming: interrupted, client).difference
+            .items.count
         let marker: UndoMarker = UndoMarker(for: marked.note, client)
         guard left > 0 else { return }
         throw CommandFailure(
             lines: [
                 "an interrupted undo of \(marked.name) (\(printer.note(marked.note))) has \(Words.count(left, "key")) left, and other changes have followed; nothing was changed",
-                "To finish it and lose all later changes, preview with --dry-run and run: \(unrecorded.rollbackCommand) \(marked.revisions.lowerBound - 1)",
+                "To finish it and keep the later changes: "
+                    + globals.connection.suggestion(
+                        "kvctl undo \(prefix.isEmpty ? "" : prefix.shellQuoted + " ")--resume"),
                 "To abandon it: "
                     + globals.connection.suggestion(
                         "kvctl lease revoke \(LeaseText.hex(marker.lease))"),
@@ -172,30 +173,36 @@ struct UndoCommand: AsyncParsableCommand {
     }
 
     /// From the current values to those that the change replaced.
-    private func reversal(of latest: ManualChange, _ client: KVClient) async throws
-        -> StateDifference
-    {
+    private func reversal(
+        of latest: ManualChange, resuming interrupted: InterruptedUndo?, _ client: KVClient
+    ) async throws -> (difference: StateDifference, skipped: [String]) {
         guard !latest.revertible.isEmpty else {
             throw CommandFailure(
                 "that change is a step of a rollout; end a rollout with kvctl rollout abort, or name "
                     + "the keys to revert: kvctl undo PREFIX")
         }
-        var items: [StateDifference.Item] = []
+        var (items, changedCount): ([StateDifference.Item], Int) = ([], 0)
         for batch in Batches.of(latest.revertible, byteCount: \.kv.value.count) {
             let found: [Data: Etcd.KeyValue] = try await client.pairs(of: batch.map(\.kv.key))
             for change in batch {
-                if let item = try reversal(of: change, now: found[change.kv.key]) {
+                let now: Etcd.KeyValue? = found[change.kv.key]
+                if interrupted?.mayRevert(change, now: now) == false {
+                    if now?.value != change.oldValue { changedCount += 1 }
+                } else if let item = try reversal(of: change, now: now) {
                     items.append(item)
                 }
             }
         }
         items.sort { $0.key.lexicographicallyPrecedes($1.key) }
         let difference = StateDifference(items: items, unknown: []).withoutLeased
-        if difference.items.count < items.count {
-            let count = Words.count(items.count - difference.items.count, "key")
-            Output.note("kvctl: skipped \(count) attached to a lease")
-        }
-        return difference
+        let skipped: [(count: Int, cause: String)] = [
+            (items.count - difference.items.count, "attached to a lease"),
+            (changedCount, "with a later change"),
+        ]
+        return (
+            difference,
+            skipped.filter { $0.count > 0 }.map { "\(Words.count($0.count, "key")) \($0.cause)" }
+        )
     }
 
     /// Nil if the key already has its old value.
@@ -210,7 +217,7 @@ struct UndoCommand: AsyncParsableCommand {
         }
         let old = change.hasPrevKv ? change.prevKv : nil
         guard now?.value != old?.value else { return nil }
-        guard now?.value == (change.kv.version > 0 ? change.kv.value : nil) else {
+        guard now?.value == change.newValue else {
             throw CommandFailure(
                 "\(key) has changed since, so nothing was reverted; see kvctl history \(key), and "
                     + "use kvctl rollback to overwrite it")

@@ -12,9 +12,6 @@ import KVClient
 struct UndoMarker {
     /// The default retention of the change history.
     private static let ttlSeconds: Int64 = 90 * 86_400
-    /// How far back an undo looks for an unfinished one.
-    private static let maxCommands: Int = 20
-    private static let maxRevisions: Int = 2_000
 
     private let client: KVClient
     let lease: Int64
@@ -64,42 +61,5 @@ struct UndoMarker {
             if try await UndoMarker(prefix: prefix[..<end], client).isSet() { return true }
         }
         return false
-    }
-
-    /// The latest of the recent changes whose undo has not reported its result.
-    static func markedChange(in ranges: [KeyRange], _ client: KVClient) async throws(KVClientError)
-        -> ManualChange?
-    {
-        var log: ChangeLog = ChangeLog(client, ranges: ranges)
-        var asked: Set<Int64> = []
-        for _ in 0..<maxRevisions {
-            guard asked.count < maxCommands, let note = try await log.nextRevision()?.first?.note
-            else { break }
-            if note.automatic { continue }
-            let marker: UndoMarker = UndoMarker(for: note, client)
-            guard asked.insert(marker.lease).inserted, try await marker.isSet() else { continue }
-            log = ChangeLog(client, ranges: ranges)
-            return try await ManualChange.latest(in: &log) { $0.note.hasSameSource(as: note) }
-        }
-        return nil
-    }
-
-    /// The change that `latest` was reverting, if `latest` is an interrupted undo.
-    static func unfinishedChange(
-        before latest: ManualChange, in ranges: [KeyRange], _ client: KVClient
-    ) async throws(KVClientError) -> ManualChange? {
-        let (sample, start): (Etcd.ChangeRecord, Int64) = (
-            latest.changes[0], latest.revisions.lowerBound
-        )
-        var log: ChangeLog = ChangeLog(client, ranges: [.key([UInt8](sample.kv.key))])
-        let origin: ManualChange? = try await ManualChange.latest(in: &log) {
-            $0.kv.modRevision < start && sample.reverts($0)
-        }
-        guard let origin, try await UndoMarker(for: origin.note, client).isSet() else { return nil }
-        log = ChangeLog(client, ranges: ranges)
-        let whole: ManualChange? = try await ManualChange.latest(in: &log) {
-            $0.kv.modRevision < start && $0.note.hasSameSource(as: origin.note)
-        }
-        return whole.flatMap { latest.reverts($0) ? $0 : nil }
     }
 }

@@ -229,21 +229,35 @@ def check_replacement():
 
 def check_commands_between():
     """Other commands come between an interrupted undo and its second run."""
-    for between in "undo {}k9", "put {}other 1":
+    def interrupted(*lines):
         prefix = f"p{next(numbers)}/"
-        store.write(prefix, OLD)
+        revision = store.write(prefix, OLD)
         kvctl(f"del --prefix {prefix}")
         next(n for n in itertools.count(1) if run_until(n, f"undo {prefix}", "") and store.read(prefix))
-        assert "k9" not in store.read(prefix)
-        kvctl(between.format(prefix))
-        assert kvctl("undo --dry-run", check=False).returncode == between.startswith("put")
+        assert "k9" not in store.read(prefix) and "k0" in store.read(prefix)
+        for line in lines:
+            kvctl(line.format(p=prefix, revision=revision))
+        return prefix
+
+    without_k0 = {name: value for name, value in OLD.items() if name != "k0"}
+    many = {f"other{n}": "1" for n in range(21)}
+    for lines, is_refused, intended in [
+        (["undo {p}k9"], False, OLD),
+        (["put {p}other 1"], True, OLD | {"other": "1"}),
+        (["del {p}k0", "put {p}k1 new"], True, without_k0 | {"k1": "new"}),
+        ([f"put {{p}}{name} 1" for name in many], True, OLD | many),
+        (["rollback {p} --to {revision}", "del {p}k0", "put {p}typo 1"], False, without_k0),
+    ]:
+        prefix = interrupted(*lines)
+        assert len(lines) == len(many) or kvctl("undo --dry-run", check=False).returncode == is_refused
         again = kvctl(f"undo {prefix}", check=False)
-        assert again.returncode == between.startswith("put"), again
-        follow(r"rollback \S+ --to \d+", again.stderr)
-        assert store.read(prefix) == OLD, again
+        assert again.returncode == is_refused, again
+        follow(r"undo \S+ --resume", again.stderr)
+        assert store.read(prefix) == intended, again
+        assert not is_refused or "no interrupted undo" in kvctl(f"undo {prefix} --resume", check=False).stderr
         kvctl(f"put {prefix}k1 later")
         kvctl(f"undo {prefix}")
-        assert store.read(prefix) == OLD
+        assert store.read(prefix) == intended
 
 
 group, programs = sys.argv[1:]
@@ -257,9 +271,10 @@ with Martlet(programs) as martlet:
     Path("new").mkdir()
     for name, value in NEW.items():
         Path("new", name).write_text(value)
+    if group == "history":
+        # First, because the rows kill an undo of all keys before it has removed its marker.
+        check_commands_between()
     for row in TABLE[group]:
         check(row)
-    if group == "history":
-        check_commands_between()
     if group == "cluster":
         check_replacement()
