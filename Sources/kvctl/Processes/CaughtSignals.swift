@@ -5,8 +5,8 @@ import Glibc
 
 /// Catches the signals that users, terminals and supervisors send, and reaps child processes.
 final class CaughtSignals: Sendable {
-    /// The caught signals. SIGHUP stays ignored under `nohup`.
-    static let numbers = [SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2]
+    /// The caught signals. SIGHUP stays ignored under `nohup`. systemd's watchdog sends SIGABRT.
+    static let numbers = [SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGABRT, SIGUSR1, SIGUSR2]
 
     /// A received signal.
     struct Arrival: Sendable {

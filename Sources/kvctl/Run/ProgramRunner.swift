@@ -1,6 +1,7 @@
 import ClientCommand
 import Glibc
 import KVClient
+import ServiceProcess
 import Settings
 
 /// Executes the effects of `ProgramState`, and turns their results into its events.
@@ -242,7 +243,8 @@ struct ProgramRunner {
         case .cache(let values):
             let started: Values? = process?.values == values ? nil : process?.values
             recorder.record(.cache(values.state, started: started?.state))
-        case .note(let text): Output.printError(text)
+        case .note(let text, let isRoutine):
+            Output.printError(lines: [text], as: isRoutine ? .notice : .warning)
         case .exit(let result):
             guard result.text.isEmpty else { throw result }
             return result.status

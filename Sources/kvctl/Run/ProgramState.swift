@@ -36,7 +36,7 @@ struct ProgramState<Values: ProgramValues> {
         case applied(revision: Int64)
         case failed(String, revision: Int64)
         case cache(Values)
-        case note(String)
+        case note(String, isRoutine: Bool = false)
         case exit(CommandFailure)
     }
 
@@ -112,7 +112,9 @@ struct ProgramState<Values: ProgramValues> {
         effects.append(effect)
     }
 
-    private mutating func note(_ text: String) { effects.append(.note(text)) }
+    private mutating func note(_ text: String, isRoutine: Bool = false) {
+        effects.append(.note(text, isRoutine: isRoutine))
+    }
 
     private var isBehind: Bool { current.values != target.values }
     private var isChange: Bool { standing == .change || standing == .spreading }
@@ -311,7 +313,8 @@ struct ProgramState<Values: ProgramValues> {
         let isAlone: Bool = rolling?.others.isEmpty == true
         note(
             "restarting \(policy.name) for revision \(target.version.changedAt)"
-                + (isAlone ? "; it is the only instance, so the application has downtime" : ""))
+                + (isAlone ? "; it is the only instance, so the application has downtime" : ""),
+            isRoutine: true)
         stop()
         // If the change is withdrawn meanwhile, the program must not return to unproven values.
         if standing == .change { fallBack() }

@@ -106,6 +106,7 @@ notifications() {
     install /dev/stdin /usr/local/bin/drains <<'END'
 #!/bin/sh
 trap 'systemd-notify STOPPING=1; sleep 6; echo "drained $V"; exit' TERM
+trap 'echo aborted by the watchdog; exit 1' ABRT
 sleep 6
 systemd-notify --ready --pid=parent --status="runs $V"
 while sleep 1; do [ "$V" = hung ] || systemd-notify WATCHDOG=1; done
@@ -124,6 +125,7 @@ END
     systemctl start drains
     kvctl put /drains/v hung
     eventually logged drains 'Watchdog timeout \(limit 5s'
+    eventually logged drains 'aborted by the watchdog'
     systemctl stop drains
 }
 

@@ -81,6 +81,12 @@ def notifications(martlet: Martlet) -> None:
     martlet.stop("unit")
 
     manager = Manager(martlet)
+    aborts = "signal.pthread_sigmask(signal.SIG_BLOCK, [6]); send('READY=1'); signal.sigwait([6]); os._exit(7)"
+    manager.start("run app/", aborts)
+    manager.expect("READY=1")
+    manager.main.send_signal(signal.SIGABRT)
+    assert manager.main.wait(HANG_SECONDS) == 7
+
     manager.start("run app/ --once", "p = os.spawnlp(os.P_NOWAIT, 'sleep', 'sleep', '200'); send(f'MAINPID={p}')")
     os.kill(int(manager.receive().removeprefix("MAINPID=")), signal.SIGKILL)
 
@@ -135,6 +141,12 @@ def journal(martlet: Martlet) -> None:
             assert {line.startswith("<3>") for line in martlet.log("failure").splitlines()} == {is_journal}, program
     martlet.start_agent("agent", "--log-format=json", launcher=launcher("/dev/stderr"))
     assert any(line.startswith("<5>{") and "agent started" in line for line in martlet.log("agent").splitlines())
+    martlet.kvctl("put", "app/v", "first")
+    martlet.start("app", [*launcher("/dev/stderr"), *kvctl(martlet, "run app/ -- sh -c"), "echo $V; exec sleep 200"])
+    assert wait_for(lambda: "first" in martlet.log("app"))
+    martlet.kvctl("put", "app/v", "second")
+    assert wait_for(lambda: "<5>kvctl: restarting" in martlet.log("app"))
+    martlet.kill("app")
     martlet.kill("store")
     martlet.start("run", [*launcher("/dev/stderr"), *kvctl(martlet, "run app/ --command-timeout=100ms -- true")])
     assert wait_for(lambda: "<4>kvctl: " in martlet.log("run"))
