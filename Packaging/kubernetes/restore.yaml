@@ -7,6 +7,7 @@ spec:
         - name: kvserver
           command: [sh, -c, "trap 'exit 0' TERM; sleep infinity & wait"]
           args: null
+          lifecycle: null
           startupProbe: null
           livenessProbe: null
           readinessProbe: null

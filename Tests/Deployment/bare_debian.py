@@ -9,11 +9,11 @@ import subprocess
 import sys
 from pathlib import Path
 
-from containers import example, run
 from harness import HANG_SECONDS
 from harness.ports import free_ports
 from harness.processes import running, scratch_directory, wait_for
 
+GUIDES = Path(__file__).resolve().parents[2] / "docs/guides"
 MAX_INSTALLED_BYTES = 150_000_000
 root, packages = (Path(argument).resolve() for argument in sys.argv[1:3])
 client, peer = free_ports(2)
@@ -22,6 +22,18 @@ INSIDE = [
     f"MARTLET_ENDPOINTS=127.0.0.1:{client}",
 ]
 AS_MARTLET = [*INSIDE, "setpriv", "--reuid=martlet", "--regid=martlet", "--clear-groups"]
+
+
+def run(*command: object) -> str:
+    result = subprocess.run(list(map(str, command)), capture_output=True, text=True, timeout=10 * HANG_SECONDS)
+    assert result.returncode == 0, f"{command} exited with {result.returncode}:\n{result.stdout}{result.stderr}"
+    return result.stdout
+
+
+def example(page: str, name: str) -> str:
+    """The code block of a guide that is marked as run here."""
+    text = (GUIDES / page).read_text()
+    return re.search(rf"Tests/Deployment runs it as {name} -->\n *```\w+\n(.*?)```", text, re.DOTALL)[1]
 
 
 def shell(script: str) -> str:

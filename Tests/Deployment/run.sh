@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests the Debian packages, the SBOM and the Kubernetes manifests, and runs
+# Tests the Debian packages on a system without Swift, validates the SBOM, and runs
 # fresh-machine.sh and guest/run.sh. Needs root.
 #   Tests/Deployment/run.sh [DIRECTORY]
 # DIRECTORY has the output of Scripts/package.sh; without it, the packages are built first.
@@ -9,12 +9,11 @@ packages=$(realpath "${1:-$(dirname "${BASH_SOURCE[0]}")/../../.build-release}")
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 [ "$(id -u)" = 0 ] || { echo "run.sh: creating namespaces needs root; use sudo" >&2; exit 2; }
 
-Scripts/install-packages.sh buildah=buildah bwrap=bubblewrap mmdebstrap=mmdebstrap
-Scripts/test-tools.sh install ip openssl packaging python3 kubernetes kubectl cyclonedx
+Scripts/install-packages.sh mmdebstrap=mmdebstrap
+Scripts/test-tools.sh install packaging python3 cyclonedx
 (($#)) || Scripts/package.sh
 compgen -G "$packages/martlet_*.deb" >/dev/null ||
     { echo "run.sh: $packages has no martlet_*.deb; run Scripts/package.sh" >&2; exit 2; }
-for tool in kubernetes kubectl; do PATH=$PATH:$PWD/.build/test-$tool/bin; done
 export PYTHONPATH=$PWD/Tests/SystemTests/Python PYTHONDONTWRITEBYTECODE=1
 
 work=$(mktemp -d)
@@ -23,14 +22,12 @@ trap 'rm -rf --one-file-system "$work"' EXIT
 isolated() { unshare --mount-proc --pid --kill-child "$@"; }
 quietly() { "$@" >"$work/log" 2>&1 || { tail -n 30 "$work/log"; return 1; }; }
 
-echo "bootstrapping Debian 12, and building the image"
+echo "bootstrapping Debian 12"
 quietly unshare --mount mmdebstrap --variant=minbase bookworm "$work/debian" http://deb.debian.org/debian
-quietly unshare --mount Tests/Deployment/build-image.sh "$work/debian" "$packages" "$work/image"
 
 status=0
 Tests/Deployment/fresh-machine.sh || status=1
 .build/test-cyclonedx-venv/bin/python Tests/Deployment/sbom.py "$packages" || status=1
 isolated python3 Tests/Deployment/bare_debian.py "$work/debian" "$packages" || status=1
-isolated --net python3 Tests/Deployment/kubernetes.py "$work/image" || status=1
 Tests/Deployment/guest/run.sh "$packages" || status=1
 exit "$status"

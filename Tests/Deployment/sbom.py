@@ -8,11 +8,11 @@ import re
 import sys
 from pathlib import Path
 
-from containers import REPOSITORY
 from cyclonedx.schema import SchemaVersion
 from cyclonedx.validation.json import JsonStrictValidator
 from packageurl import PackageURL
 
+REPOSITORY = Path(__file__).resolve().parents[2]
 [path] = Path(sys.argv[1]).glob("martlet_*.cdx.json")
 text, validator = path.read_text(), JsonStrictValidator(SchemaVersion.V1_6)
 assert (error := validator.validate_str(text)) is None, error

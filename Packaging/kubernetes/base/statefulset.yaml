@@ -83,6 +83,11 @@ spec:
               containerPort: 2380
             - name: metrics
               containerPort: 2381
+          # The Service sends new connections to a deleted pod until kube-proxy has caught up.
+          lifecycle:
+            preStop:
+              exec:
+                command: [sleep, "5"]
           # /livez passes without a leader, because a restart would not bring one back.
           startupProbe:
             httpGet:

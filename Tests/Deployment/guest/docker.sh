@@ -52,6 +52,7 @@ first_process() {
 
 compose() {
     guide kubernetes compose
+    docker run --rm -i "$tag" kvctl snapshot status - <backup.snap
     for port in 2379 22379 32379; do eventually healthy "$port"; done
     has_enough_memory docker exec martlet-n1-1
     for name in n1 n2 n3; do

@@ -9,16 +9,21 @@ pods=/api/v1/namespaces/martlet/pods
 members="$pods?labelSelector=app.kubernetes.io/name=martlet"
 # The guest's own kvctl goes through CoreDNS, kube-proxy and the Service.
 export GOGC=off LOCALDOMAIN=cluster.local RES_OPTIONS=ndots:5
-export MARTLET_ENDPOINTS=http://martlet.martlet.svc:2379
+variant=base scheme=http
+if [ -e client.crt ]; then
+    variant=tls scheme=https
+    export MARTLET_CACERT=ca.crt MARTLET_CERT=client.crt MARTLET_KEY=client.key
+fi
+export MARTLET_ENDPOINTS=$scheme://martlet.martlet.svc:2379
 
-# Runs a block of the guide, after an optional sed SCRIPT.
+# Runs a block of the guide for the installed variant, after an optional sed SCRIPT.
 procedure() {
     local script
-    script=$(example kubernetes "$1" | sed "${2-}") &&
+    script=$(example kubernetes "$1" | sed "s,-k $base,-k ${base%/*}/$variant,; s,=http:,=$scheme:,; ${2-}") &&
         bash -euo pipefail -c "$script"
 }
 pod() { api "$pods/martlet-$1" | jq -er "$2"; }
-at() { kvctl --endpoints "http://martlet-$1.martlet-members.martlet.svc:2379" "${@:2}"; }
+at() { kvctl --endpoints "$scheme://martlet-$1.martlet-members.martlet.svc:2379" "${@:2}"; }
 logged() { prints "$2" api "$pods/martlet-$1/log"; }
 ready='(.metadata.deletionTimestamp | not) and any(.status.conditions[]?; .type == "Ready" and .status == "True")'
 has_ready() { api "$members" | jq -e ".items | length == $1 and all($ready)"; }
@@ -58,8 +63,24 @@ with_writes() {
     done
 }
 
+# Runs a command during which the Service must accept every connection.
+without_refusals() {
+    local address
+    address=$(api "${pods%/*}/services/martlet" | jq -er .spec.clusterIP)
+    python3 -uc 'import socket, sys, time
+while True:
+    with socket.socket() as probe:
+        print(probe.connect_ex((sys.argv[1], 2379)))
+    time.sleep(0.1)' "$address" >connections &
+    local prober=$!
+    "$@"
+    kill "$prober"
+    sort connections | uniq -c
+    [ "$(sort -u connections)" = 0 ]
+}
+
 validates() {
-    kubectl kustomize "$base" | sed "$1" |
+    kubectl kustomize "${base%/*}/$variant" | sed "$1" |
         kubectl apply --dry-run=server --validate=strict --warnings-as-errors -f - >verdict 2>&1
 }
 
@@ -87,7 +108,7 @@ delete_leader() {
     expect_members 3
 }
 
-deleted_pod() { with_writes delete_leader; }
+deleted_pod() { with_writes without_refusals delete_leader; }
 
 update() {
     sed -i 's/newTag: .*/newTag: next/' "$base/kustomization.yaml"
@@ -97,7 +118,7 @@ update() {
 
 rolling_update() {
     since=$(api "$members" | jq -r .metadata.resourceVersion)
-    with_writes update
+    with_writes without_refusals update
     api "$members" | jq -e 'all(.items[]; .spec.containers[0].image == "martlet:next")'
     # In every state that the pods went through, at most one was unready. All exited in order.
     api "$members&watch=1&timeoutSeconds=3&resourceVersion=$since" >events
@@ -164,7 +185,7 @@ restore() {
 grow_and_shrink() {
     edit "$base/statefulset.yaml" 'replicas: 3' 'replicas: 4'
     edit "$base/statefulset.yaml" ':2380"' $':2380,\\\n             '"$(example kubernetes entry)"
-    procedure grow
+    without_refusals procedure grow
     expect_members 4
     cp "/share/source/$base/statefulset.yaml" "$base"
     procedure shrink
@@ -173,5 +194,22 @@ grow_and_shrink() {
 }
 
 scaling() { with_writes grow_and_shrink; }
+
+uninstall() {
+    kubectl delete -k "$base"
+    rm -r Packaging
+}
+
+certificates() { procedure certificates; }
+
+install_tls() {
+    procedure install-tls
+    expect_members 3
+    validates ''
+    (unset MARTLET_CERT MARTLET_KEY && fails at 1 get key)
+    fails logged 1 martlet-client 2>/dev/null
+    fails kvctl --endpoints https://martlet-1.martlet-members.martlet.svc:2380 get key
+    eventually logged 1 martlet-client
+}
 
 "$@"

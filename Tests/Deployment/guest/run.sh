@@ -84,7 +84,8 @@ test_kubernetes() {
     dpkg-deb --fsys-tarfile "$packages"/martlet_*.deb | tar -xC "$share" --strip-components=2 ./usr/bin/kv{server,ctl}
     build_image
     steps cluster images control_plane start_nodes
-    steps kubernetes install_base deleted_pod rolling_update backup restore lost_volume eviction scaling
+    steps kubernetes install_base deleted_pod rolling_update backup uninstall
+    steps kubernetes certificates install_tls backup restore lost_volume eviction scaling
 }
 
 mkdir -p "$work"
