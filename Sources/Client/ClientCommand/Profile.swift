@@ -61,12 +61,17 @@ package struct Profile {
             profile = try Profile(
                 path: path, bytes: try FileIO.read(path), environment: environment)
         } catch {
-            throw invalidSetting(error.text, syntaxRemedy)
+            let isDenied: Bool = access(path, R_OK) != 0
+            throw invalidSetting(
+                error.text,
+                isDenied ? "make the user who runs this command its owner" : syntaxRemedy)
         }
         guard !profile.holdsPassword || status.st_mode & 0o077 == 0 else {
             throw invalidSetting(
                 "\(path) contains a password and is readable by other users",
-                "run: chmod 600 \(path.shellQuoted)")
+                (status.st_uid == geteuid()
+                    ? "" : "make the user who runs this command its owner, and ")
+                    + "run: chmod 600 \(path.shellQuoted)")
         }
         return profile
     }
