@@ -191,6 +191,16 @@ struct DiagnosisTests {
         }
     }
 
+    @Test("advice for a pod names its namespace")
+    func podNamespace() {
+        var report = Self.healthy.members[0].response?.report
+        report?.supervisor = .kubernetes
+        let commands = ["kv-1.members.prod.svc", "kv-1.members"].map {
+            MemberControl(host: $0, name: "kv-1", report: report).remedy(.restart).command
+        }
+        #expect(commands == ["kubectl -n prod delete pod kv-1", "kubectl delete pod kv-1"])
+    }
+
     @Test("a lost quorum, a missing leader and an unreachable cluster fail the quorum check")
     func quorum() {
         var cluster = Self.healthy

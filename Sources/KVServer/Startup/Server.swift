@@ -168,7 +168,7 @@ enum Server {
         }
         if let known {
             let conflict: StartupError? = try reading(configuration) { () throws(LogError) in
-                try configuration.loneRestoreConflict(known, on: &disk)
+                try configuration.restoreConflict(known, restore, on: &disk)
             }
             if let conflict { throw conflict }
         }

@@ -14,6 +14,7 @@ extension Diagnosis {
                 remedies.append(remedy)
             }
         }
+        if ports.map(\.obstacle).max() == .quorum { remedies.append(Self.restoreRemedy) }
         let state: String =
             Self.runningState(ports).map { "a member \($0)" } ?? "no endpoint responds"
         return Finding(

@@ -10,7 +10,7 @@ struct Diagnosis {
     var findings: [Finding] {
         guard !cluster.members.isEmpty else { return [noEndpointResponds] }
         guard !isSuperseded else { return superseded }
-        guard splits.isEmpty else { return restore + splits }
+        guard splits.isEmpty else { return restore + (isRestoreWaiting ? [] : splits) }
         guard fencedSources.isEmpty else { return findings(.quorum) + fencedSources + fencing }
         return Finding.Check.allCases.flatMap(findings)
     }
@@ -68,11 +68,7 @@ struct Diagnosis {
                 check: .quorum, verdict: .wrong,
                 text: "\(count), but the quorum is \(needed): writes are unavailable",
                 remedies: voters.filter { $0.response == nil }.flatMap(recoveryRemedies) + [
-                    Remedy(
-                        "kvctl snapshot restore --help",
-                        if:
-                            "if a majority of the disks is lost; writes missing from the source are lost too"
-                    )
+                    Self.restoreRemedy
                 ])
         }
         let causes = Set(present.compactMap { $0.response?.readFailure }).sorted()

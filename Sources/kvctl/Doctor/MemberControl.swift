@@ -71,11 +71,14 @@ struct MemberControl {
 
     /// Only if the member is named after its pod, whose name begins its host name.
     private func kubernetes(_ action: Action) -> String? {
-        guard let name, host?.hasPrefix(name + ".") == true else { return nil }
+        let labels: [String] = host?.split(separator: ".").map(String.init) ?? []
+        guard let name, labels.count > 1, labels[0] == name else { return nil }
+        // A pod's host name is POD.SERVICE.NAMESPACE.svc, of which the end may be omitted.
+        let kubectl: String = labels.count > 2 ? "kubectl -n \(labels[2].shellQuoted)" : "kubectl"
         return switch action {
-        case .start: "kubectl describe pod \(name.shellQuoted)"
-        case .restart: "kubectl delete pod \(name.shellQuoted)"
-        case .showLog: "kubectl logs --tail 50 \(name.shellQuoted)"
+        case .start: "\(kubectl) describe pod \(name.shellQuoted)"
+        case .restart: "\(kubectl) delete pod \(name.shellQuoted)"
+        case .showLog: "\(kubectl) logs --tail 50 \(name.shellQuoted)"
         case .stop, .retire, .editSettings, .raiseFileLimit, .upgrade: nil
         }
     }

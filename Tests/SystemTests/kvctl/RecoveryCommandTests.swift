@@ -12,7 +12,10 @@ struct RecoveryCommandTests {
 
     @Test(
         "a command says what it cannot do or know",
-        arguments: ["truncated_record", "other_clients", "omitted_member_list", "refusing_member"])
+        arguments: [
+            "truncated_record", "other_clients", "omitted_member_list", "wrong_peer_urls",
+            "refusing_member",
+        ])
     func mistakes(scenario: String) throws {
         try PythonScript.check("recovery/mistakes.py", [scenario, PythonScript.programs])
     }

@@ -17,11 +17,10 @@ package struct LoneRestore: SealedRecord {
 
     package func appendBody(to bytes: inout [UInt8]) { bytes.append(littleEndian: clusterID) }
 
-    /// Whether this directory has the mark, and its member has never started.
-    package static func awaitsFirstStart(
+    /// Whether this directory has the mark.
+    package static func marks(
         _ identity: DirectoryIdentity, on disk: inout some Disk
     ) throws(LogError) -> Bool {
-        guard try StartRecord.load(from: &disk).startIDs.isEmpty else { return false }
-        return try read(from: &disk)?.clusterID == identity.clusterID
+        try read(from: &disk)?.clusterID == identity.clusterID
     }
 }

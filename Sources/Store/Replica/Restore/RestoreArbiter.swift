@@ -163,13 +163,14 @@ package struct RestoreArbiter: Sendable {
                 record.isEstablished ? .open : .rejectsClients, conflictNotice, isConflict: true)
         }
         if record.waitsForMajority, !record.isEstablished {
-            let missing = record.members.filter { $0.presence != .joined }.map(\.name)
+            let missing = record.members.filter { $0.presence != .joined }
+                .map { "\($0.name) at \($0.urls.joined(separator: ","))" }
             return RestoreGate(
                 .rejectsClients,
                 """
-                waiting for a majority of the initial members; start \
-                \(missing.joined(separator: ", ")), or restore again without \
-                --wait-for-majority, which risks split brain if they are running
+                \(RestoreGate.waitingForMajority); start \(missing.joined(separator: ", ")). If they \
+                are running, check those URLs, the firewall and their logs. Only if they are \
+                permanently gone, restore again without --wait-for-majority
                 """)
         }
         guard isStarting(now: now) else { return RestoreGate() }

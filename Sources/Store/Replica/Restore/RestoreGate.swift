@@ -18,6 +18,8 @@ package struct RestoreGate: Equatable, Sendable {
 
     /// The prefix by which `kvctl doctor` recognizes a restore notice among a member's errors.
     package static let noticePrefix = "restore: "
+    /// The text by which it recognizes `--wait-for-majority` in such a notice.
+    package static let waitingForMajority: String = "waiting for a majority of the initial members"
 
     package init() {}
 

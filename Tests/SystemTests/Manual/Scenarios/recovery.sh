@@ -29,10 +29,14 @@ scenario() {
 
     stop n1 n2 n3
     for n in 1 2 3; do
-        example restore "s/--name n1/--name n$n/"
         mv n$n /var/lib/martlet
+        # After a failed restore, the old directory stays.
+        mkdir /var/lib/martlet.new
+        example swap || true
+        [ -e /var/lib/martlet/identity ]
+        example restore "s/--name n1/--name n$n/"
         example swap
-        rm -r /var/lib/martlet.old
+        [ ! -e /var/lib/martlet.new ]
         mv /var/lib/martlet n$n
     done
     member 1 --initial-cluster "$(three_members)"

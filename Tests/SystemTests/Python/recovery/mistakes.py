@@ -108,6 +108,32 @@ def omitted_member_list(programs):
         serves()
 
 
+def wrong_peer_urls(programs):
+    with Martlet(programs, THREE) as martlet:
+        def restore(name, url):
+            shutil.rmtree(name)
+            peers = ",".join(f"{other}={url(member)}" for other, member in martlet.members.items())
+            martlet.kvctl("snapshot", "restore", "backup", "--name", name, "--data-dir", name, "--wait-for-majority",
+                          "--initial-cluster", peers)
+
+        martlet.start_store()
+        martlet.kvctl("snapshot", "save", "backup")
+        for name in THREE:
+            martlet.stop(name)
+        for url in lambda m: m.peer_url.replace("http:", "https:"), lambda m: f"http://{HOST}:{m.port}":
+            restore("n1", url)
+            assert martlet.start_member("n1").wait(HANG_SECONDS) == 64
+            for text in martlet.log("n1"), startup_check(martlet, "n1").stdout:
+                assert f"--initial-cluster n1={martlet.members['n1'].peer_url}," in text, text
+
+        # A wrong host looks like a firewall.
+        for name in THREE:
+            restore(name, lambda member: member.peer_url.replace(HOST, "127.0.0.2"))
+            martlet.start_member(name)
+        assert wait_for(lambda: all("waiting for a majority" in martlet.log(name) for name in THREE))
+        assert "choose one" not in diagnosis(martlet, "at http://127.0.0.2:")
+
+
 def refusing_member(programs):
     with Martlet(programs, THREE) as martlet:
         os.environ["STARTED_BY_CLUSTER_SH"] = "1"
