@@ -116,9 +116,10 @@ extension Etcd.ChangeRecord {
     var newValue: Data? { kv.version > 0 ? kv.value : nil }
     var oldValue: Data? { hasPrevKv ? prevKv.value : nil }
 
-    /// Whether it restores the value that an earlier change of its key replaced.
+    /// Whether it is the opposite of an earlier change of its key, as far as values are retained.
     func reverts(_ earlier: Etcd.ChangeRecord) -> Bool {
         newValue == earlier.oldValue
+            && (oldValue == earlier.newValue || !hasPrevKv && kv.version != 1)
     }
 
     /// Whether it wrote the value that the key already had.

@@ -53,8 +53,14 @@ struct UndoCommand: AsyncParsableCommand {
         let (difference, skipped): (StateDifference, [String]) = try await reversal(
             of: target, resuming: interrupted, client)
         for keys in skipped { Output.note("kvctl: skipped \(keys)") }
-        guard !difference.items.isEmpty || isResumed else {
-            throw CommandFailure("nothing of that change is left to revert")
+        let marker: UndoMarker = UndoMarker(for: target.note, client)
+        let keysMarker: UndoMarker = UndoMarker(keysOf: target, client)
+        let ownsMarker: Bool = try await marker.isSet() ? keysMarker.isSet() : true
+        guard !difference.items.isEmpty || isResumed && ownsMarker else {
+            throw CommandFailure(
+                lines: ["nothing of that change is left to revert"]
+                    + (ownsMarker ? [] : [Self.otherCommandAdvice, abandonAdvice(marker)]),
+                status: ExitStatus.failure)
         }
         let asks: Bool =
             !yes && !dryRun && !difference.items.isEmpty && Output.isTerminal(STDIN_FILENO)
@@ -71,21 +77,16 @@ struct UndoCommand: AsyncParsableCommand {
         let author: KVClient = try globals.makeClient(reason: reason)
         let writer: ChangeWriter =
             difference.items.isEmpty ? ChangeWriter(author) : try await ChangeWriter(author, change)
-        let marker: UndoMarker = UndoMarker(for: target.note, client)
-        let prefixMarker: UndoMarker = UndoMarker(prefix: directory, client)
-        let isPart: Bool =
-            try await marker.isSet() ? UndoMarker.isSet(above: directory, client) : false
-        func clearMarkers() async {
-            await prefixMarker.clear()
-            if !isPart { await marker.clear() }
-        }
-        if try await marker.set() {
-            _ = try await prefixMarker.set()
-        } else {
+        // In this order, an interruption never leaves the change's marker without an owner.
+        let markers: [UndoMarker] =
+            [UndoMarker(prefix: directory, client)] + (ownsMarker ? [keysMarker, marker] : [])
+        func clearMarkers() async { for marker in markers.reversed() { await marker.clear() } }
+        for marker in markers where try await !marker.set() {
             Output.note(
                 "kvctl: warning: the server grants no lease, so this undo cannot be resumed. If it is "
                     + "interrupted, run \(unrecorded.rollbackCommand) \(target.revisions.lowerBound - 1)"
             )
+            break
         }
         let revision: Int64
         do {
@@ -159,17 +160,30 @@ struct UndoCommand: AsyncParsableCommand {
         let left: Int = try await reversal(of: marked, resuming: interrupted, client).difference
             .items.count
         let marker: UndoMarker = UndoMarker(for: marked.note, client)
-        guard left > 0 else { return }
+        let keysMarker: UndoMarker = UndoMarker(keysOf: marked, client)
+        let ownsMarker: Bool = try await keysMarker.isSet()
+        guard left > 0 else {
+            for marker in [marker, keysMarker] where ownsMarker && !dryRun { await marker.clear() }
+            return
+        }
+        let command: String = globals.connection.suggestion(
+            "kvctl undo \(prefix.isEmpty ? "" : prefix.shellQuoted + " ")--resume")
         throw CommandFailure(
             lines: [
-                "an interrupted undo of \(marked.name) (\(printer.note(marked.note))) has \(Words.count(left, "key")) left, and other changes have followed; nothing was changed",
-                "To finish it and keep the later changes: "
-                    + globals.connection.suggestion(
-                        "kvctl undo \(prefix.isEmpty ? "" : prefix.shellQuoted + " ")--resume"),
-                "To abandon it: "
-                    + globals.connection.suggestion(
-                        "kvctl lease revoke \(LeaseText.hex(marker.lease))"),
+                "the undo of \(marked.name) (\(printer.note(marked.note))) was interrupted, and other changes have followed; nothing was changed",
+                ownsMarker
+                    ? "To revert the remaining \(Words.count(left, "key")) and keep the later changes: \(command)"
+                    : Self.otherCommandAdvice,
+                abandonAdvice(marker),
             ], status: ExitStatus.failure)
+    }
+
+    private static let otherCommandAdvice: String =
+        "The interrupted undo had another prefix or user. To finish it, repeat that command with --resume"
+
+    private func abandonAdvice(_ marker: UndoMarker) -> String {
+        "To abandon it: "
+            + globals.connection.suggestion("kvctl lease revoke \(LeaseText.hex(marker.lease))")
     }
 
     /// From the current values to those that the change replaced.

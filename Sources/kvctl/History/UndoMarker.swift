@@ -7,8 +7,7 @@ import KVClient
 ///
 /// A second undo reverts a finished one, but completes an interrupted one. The history cannot tell
 /// them apart, because the interruption may come after the last write. The marker is a lease
-/// without keys, which needs no permission for a reserved key and creates no revision. One marks
-/// the change, and one the command's prefix, so that undoing a part does not end the whole.
+/// without keys, which needs no permission for a reserved key and creates no revision.
 struct UndoMarker {
     /// The default retention of the change history.
     private static let ttlSeconds: Int64 = 90 * 86_400
@@ -16,6 +15,8 @@ struct UndoMarker {
     private let client: KVClient
     let lease: Int64
 
+    /// Marks the change, for every command that sees any of its keys.
+    ///
     /// - Parameter note: that of any batch of the change that is reverted.
     init(for note: Etcd.ChangeNote, _ client: KVClient) {
         self.init(
@@ -23,6 +24,14 @@ struct UndoMarker {
             client)
     }
 
+    /// Marks the keys that the first undo saw, through its prefix and its user's permissions. Only
+    /// an undo of the same keys may clear the change's marker.
+    init(keysOf change: ManualChange, _ client: KVClient) {
+        let keys: [UInt8] = change.changes.flatMap { $0.kv.key + [0] }
+        self.init(Array("undo of \(change.revisions)\n".utf8) + keys, client)
+    }
+
+    /// Tells a repeated command to search the whole history.
     init(prefix: some Sequence<UInt8>, _ client: KVClient) {
         self.init(Array("undo under\n".utf8) + prefix, client)
     }
@@ -52,14 +61,5 @@ struct UndoMarker {
 
     func isSet() async throws(KVClientError) -> Bool {
         try await client.leaseTimeToLive(lease).ttl >= 0
-    }
-
-    /// Whether the undo of a wider prefix is unfinished.
-    static func isSet(above prefix: [UInt8], _ client: KVClient) async throws(KVClientError) -> Bool
-    {
-        for end in prefix.indices where end == 0 || prefix[end - 1] == KeyPathMapping.slash {
-            if try await UndoMarker(prefix: prefix[..<end], client).isSet() { return true }
-        }
-        return false
     }
 }

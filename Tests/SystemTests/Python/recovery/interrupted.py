@@ -247,6 +247,7 @@ def check_commands_between():
         (["del {p}k0", "put {p}k1 new"], True, without_k0 | {"k1": "new"}),
         ([f"put {{p}}{name} 1" for name in many], True, OLD | many),
         (["rollback {p} --to {revision}", "del {p}k0", "put {p}typo 1"], False, without_k0),
+        (["rollback {p} --to {revision}", "put {p}k0 new", "put {p}k0 old"], False, OLD | {"k0": "new"}),
     ]:
         prefix = interrupted(*lines)
         assert len(lines) == len(many) or kvctl("undo --dry-run", check=False).returncode == is_refused
@@ -258,6 +259,18 @@ def check_commands_between():
         kvctl(f"put {prefix}k1 later")
         kvctl(f"undo {prefix}")
         assert store.read(prefix) == intended
+
+    # A user who sees only some of the keys neither ends the undo, nor is told to resume it.
+    prefix, user = interrupted("put {p}k9x 1"), " --user narrow:secret"
+    for line in ("user add root:secret", "user add narrow:secret", "role add narrow", "user grant-role narrow narrow",
+                 f"role grant-permission narrow readwrite {prefix}k9 --prefix", "auth enable"):
+        kvctl(line)
+    assert "repeat that command" in kvctl("undo" + user, check=False).stderr
+    kvctl("undo --resume" + user)
+    assert "nothing of that change is left" in kvctl("undo" + user, check=False).stderr
+    kvctl("auth disable" + ROOT)
+    kvctl(f"undo {prefix}")
+    assert store.read(prefix) == OLD | {"k9x": "1"}
 
 
 group, programs = sys.argv[1:]
@@ -271,10 +284,9 @@ with Martlet(programs) as martlet:
     Path("new").mkdir()
     for name, value in NEW.items():
         Path("new", name).write_text(value)
-    if group == "history":
-        # First, because the rows kill an undo of all keys before it has removed its marker.
-        check_commands_between()
     for row in TABLE[group]:
         check(row)
+    if group == "history":
+        check_commands_between()
     if group == "cluster":
         check_replacement()
