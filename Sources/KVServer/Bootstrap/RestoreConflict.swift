@@ -19,18 +19,22 @@ extension ServerConfiguration {
                     initial-cluster setting
                     """)
         }
-        guard let restore, restore.members.count > 1, let urls = restore.own?.urls,
-            !urls.contains(where: mayAcceptPeers)
-        else { return nil }
+        guard let restore, restore.members.count > 1, let own = restore.own else { return nil }
+        if own.name != name, restore.members.contains(where: { $0.name == name }) {
+            return .settings(
+                "\(dataDirectory) was restored for the member \(own.name), but this is \(name)",
+                remedy: "move the directory away, and restore again with --name \(name)")
+        }
+        guard !own.urls.contains(where: mayAcceptPeers) else { return nil }
         return .settings(
             """
-            \(dataDirectory) was restored with the peer URL \(urls.joined(separator: ",")), but this \
+            \(dataDirectory) was restored with the peer URL \(own.urls.joined(separator: ",")), but this \
             member listens at \(listenPeers.map(\.description).joined(separator: ",")), so the other \
             members cannot reach it
             """,
             remedy: """
                 \(restoreAgain). If the restored URL is right, correct listen-peer-urls, or behind a \
-                proxy, initial-cluster
+                proxy, initial-advertise-peer-urls
                 """)
     }
 
@@ -38,11 +42,12 @@ extension ServerConfiguration {
 
     private var restoreAgain: String {
         let list: [String] = initialCluster.flatMap { name, urls in urls.map { "\(name)=\($0)" } }
-        return
-            "to restore them as one cluster, move the directory away and restore again on each with "
-            + (namesOtherMembers
-                ? "--initial-cluster \(list.joined(separator: ","))"
-                : "the members' peer URLs in --initial-cluster")
+        return """
+            to restore them as one cluster, move the directory away and restore again on each, with \
+            --wait-for-majority and the same list of all current members
+            """
+                + (namesOtherMembers
+                    ? ", such as --initial-cluster \(list.joined(separator: ","))" : "")
     }
 
     /// A machine has many names, so hosts are not compared. Without a member list, a port may be mapped.
@@ -51,7 +56,7 @@ extension ServerConfiguration {
         let listed: [Endpoint] = initialCluster.flatMap(\.urls).compactMap {
             try? Endpoint($0, flag: "")
         }
-        return (listenPeers + listed).contains {
+        return (listenPeers + advertisePeers + listed).contains {
             $0.isSecure == endpoint.isSecure && ($0.port == endpoint.port || !namesOtherMembers)
         }
     }

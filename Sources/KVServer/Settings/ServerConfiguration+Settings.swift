@@ -65,7 +65,7 @@ extension ServerConfiguration {
         self.init(
             name: name, dataDirectory: dataDirectory, listenClients: listenClients,
             advertiseClients: advertiseClients.map(\.description), listenPeers: listenPeers,
-            initialCluster: initialCluster,
+            advertisePeers: advertisePeers, initialCluster: initialCluster,
             clusterToken: settings.text("initial-cluster-token"),
             isNewCluster: settings.text("initial-cluster-state") == "new",
             maxRequestBytes: Int(

@@ -15,6 +15,7 @@ struct ServerConfiguration: Sendable {
     var listenMonitoring: [Endpoint] = []
     var advertiseClients: [String]
     var listenPeers: [Endpoint]
+    var advertisePeers: [Endpoint] = []
     /// The name and peer URLs of every initial member. It need not be consistent with the other
     /// settings once the data directory has an identity.
     var initialCluster: [(name: String, urls: [String])]

@@ -126,6 +126,11 @@ def wrong_peer_urls(programs):
             for text in martlet.log("n1"), startup_check(martlet, "n1").stdout:
                 assert f"--initial-cluster n1={martlet.members['n1'].peer_url}," in text, text
 
+        restore("n1", lambda member: member.peer_url)
+        shutil.rmtree("n2")
+        shutil.copytree("n1", "n2")
+        assert martlet.start_member("n2").wait(HANG_SECONDS) == 64 and "with --name n2" in martlet.log("n2")
+
         # A wrong host looks like a firewall.
         for name in THREE:
             restore(name, lambda member: member.peer_url.replace(HOST, "127.0.0.2"))
