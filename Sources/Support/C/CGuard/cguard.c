@@ -78,9 +78,9 @@ int martlet_tree_step(struct martlet_tree *tree, enum martlet_tree_event event, 
     switch (event) {
     case martlet_tree_send: number = (int)value; break;
     case martlet_tree_signalled:
-        // A command may survive the first three, and then still needs its daemons.
-        tree->is_signalled |=
-            value == SIGHUP || value == SIGINT || value == SIGQUIT || value == SIGTERM;
+        // A command may survive the first four, and then still needs its daemons.
+        tree->is_signalled |= value == SIGHUP || value == SIGINT || value == SIGQUIT ||
+                              value == SIGABRT || value == SIGTERM;
         tree->terminates_orphans |= value == SIGTERM;
         break;
     case martlet_tree_stop:

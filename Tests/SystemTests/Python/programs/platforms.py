@@ -81,11 +81,15 @@ def notifications(martlet: Martlet) -> None:
     martlet.stop("unit")
 
     manager = Manager(martlet)
-    aborts = "signal.pthread_sigmask(signal.SIG_BLOCK, [6]); send('READY=1'); signal.sigwait([6]); os._exit(7)"
-    manager.start("run app/", aborts)
-    manager.expect("READY=1")
+    manager.start("lock job", """if True:
+        worker = os.posix_spawnp("sleep", ["sleep", "200"], os.environ, setsigmask=[])
+        signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGABRT])
+        send(str(worker))
+        signal.sigwait([signal.SIGABRT])
+        os._exit(7)""")
+    worker = Path("/proc", manager.receive())
     manager.main.send_signal(signal.SIGABRT)
-    assert manager.main.wait(HANG_SECONDS) == 7
+    assert manager.main.wait(HANG_SECONDS) == 7 and not worker.exists()
 
     manager.start("run app/ --once", "p = os.spawnlp(os.P_NOWAIT, 'sleep', 'sleep', '200'); send(f'MAINPID={p}')")
     os.kill(int(manager.receive().removeprefix("MAINPID=")), signal.SIGKILL)
