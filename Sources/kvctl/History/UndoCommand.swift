@@ -53,13 +53,12 @@ struct UndoCommand: AsyncParsableCommand {
         let (difference, skipped): (StateDifference, [String]) = try await reversal(
             of: target, resuming: interrupted, client)
         for keys in skipped { Output.note("kvctl: skipped \(keys)") }
-        let marker: UndoMarker = UndoMarker(for: target.note, client)
-        let keysMarker: UndoMarker = UndoMarker(keysOf: target, client)
-        let ownsMarker: Bool = try await marker.isSet() ? keysMarker.isSet() : true
-        guard !difference.items.isEmpty || isResumed && ownsMarker else {
+        var claim: UndoClaim = try await UndoClaim(target, prefix: directory, client)
+        guard !difference.items.isEmpty || isResumed && claim.isOwner else {
             throw CommandFailure(
                 lines: ["nothing of that change is left to revert"]
-                    + (ownsMarker ? [] : [Self.otherCommandAdvice, abandonAdvice(marker)]),
+                    + (claim.isOwner
+                        ? [] : [Self.otherCommandAdvice, abandonAdvice(claim.change)]),
                 status: ExitStatus.failure)
         }
         let asks: Bool =
@@ -77,23 +76,18 @@ struct UndoCommand: AsyncParsableCommand {
         let author: KVClient = try globals.makeClient(reason: reason)
         let writer: ChangeWriter =
             difference.items.isEmpty ? ChangeWriter(author) : try await ChangeWriter(author, change)
-        // In this order, an interruption never leaves the change's marker without an owner.
-        let markers: [UndoMarker] =
-            [UndoMarker(prefix: directory, client)] + (ownsMarker ? [keysMarker, marker] : [])
-        func clearMarkers() async { for marker in markers.reversed() { await marker.clear() } }
-        for marker in markers where try await !marker.set() {
+        if try await !claim.begin() {
             Output.note(
                 "kvctl: warning: the server grants no lease, so this undo cannot be resumed. If it is "
                     + "interrupted, run \(unrecorded.rollbackCommand) \(target.revisions.lowerBound - 1)"
             )
-            break
         }
         let revision: Int64
         do {
             revision = try await plan.execute(writer, globals)
         } catch {
             let isUnknown: Bool = (error as? CommandFailure)?.status == ExitStatus.outcomeUnknown
-            if !isResumed, !isUnknown, plan.writtenCount == 0 { await clearMarkers() }
+            if !isResumed, !isUnknown, plan.writtenCount == 0 { await claim.end() }
             throw error
         }
         Output.write(
@@ -107,7 +101,7 @@ struct UndoCommand: AsyncParsableCommand {
                 ]))
         writer.printConfirmationHint(globals)
         await UnconfirmedChanges.warn(in: subtree.ranges, except: writer.lease, globals, client)
-        await clearMarkers()
+        await claim.end()
     }
 
     /// Finds and announces the change to revert.
@@ -159,11 +153,9 @@ struct UndoCommand: AsyncParsableCommand {
         let marked: ManualChange = interrupted.change
         let left: Int = try await reversal(of: marked, resuming: interrupted, client).difference
             .items.count
-        let marker: UndoMarker = UndoMarker(for: marked.note, client)
-        let keysMarker: UndoMarker = UndoMarker(keysOf: marked, client)
-        let ownsMarker: Bool = try await keysMarker.isSet()
+        let claim: UndoClaim = try await UndoClaim(marked, prefix: directory, client)
         guard left > 0 else {
-            for marker in [marker, keysMarker] where ownsMarker && !dryRun { await marker.clear() }
+            if !dryRun { await claim.end() }
             return
         }
         let command: String = globals.connection.suggestion(
@@ -171,15 +163,15 @@ struct UndoCommand: AsyncParsableCommand {
         throw CommandFailure(
             lines: [
                 "the undo of \(marked.name) (\(printer.note(marked.note))) was interrupted, and other changes have followed; nothing was changed",
-                ownsMarker
+                claim.isOwner
                     ? "To revert the remaining \(Words.count(left, "key")) and keep the later changes: \(command)"
                     : Self.otherCommandAdvice,
-                abandonAdvice(marker),
+                abandonAdvice(claim.change),
             ], status: ExitStatus.failure)
     }
 
     private static let otherCommandAdvice: String =
-        "The interrupted undo had another prefix or user. To finish it, repeat that command with --resume"
+        "An undo with another prefix or user was interrupted. If it is unfinished, repeat that command with --resume"
 
     private func abandonAdvice(_ marker: UndoMarker) -> String {
         "To abandon it: "

@@ -24,11 +24,15 @@ struct UndoMarker {
             client)
     }
 
-    /// Marks the keys that the first undo saw, through its prefix and its user's permissions. Only
-    /// an undo of the same keys may clear the change's marker.
+    /// Marks the keys that the first undo saw, through its prefix and its user's permissions.
     init(keysOf change: ManualChange, _ client: KVClient) {
         let keys: [UInt8] = change.changes.flatMap { $0.kv.key + [0] }
         self.init(Array("undo of \(change.revisions)\n".utf8) + keys, client)
+    }
+
+    /// Marks that an undo of other keys of the same change has begun.
+    init(joining change: UndoMarker) {
+        self.init(Array("undo with \(change.lease)".utf8), change.client)
     }
 
     /// Tells a repeated command to search the whole history.

@@ -229,12 +229,15 @@ def check_replacement():
 
 def check_commands_between():
     """Other commands come between an interrupted undo and its second run."""
+    def interrupt(prefix):
+        next(n for n in itertools.count(1) if run_until(n, f"undo {prefix}", "") and store.read(prefix))
+        assert "k9" not in store.read(prefix) and "k0" in store.read(prefix)
+
     def interrupted(*lines):
         prefix = f"p{next(numbers)}/"
         revision = store.write(prefix, OLD)
         kvctl(f"del --prefix {prefix}")
-        next(n for n in itertools.count(1) if run_until(n, f"undo {prefix}", "") and store.read(prefix))
-        assert "k9" not in store.read(prefix) and "k0" in store.read(prefix)
+        interrupt(prefix)
         for line in lines:
             kvctl(line.format(p=prefix, revision=revision))
         return prefix
@@ -259,6 +262,18 @@ def check_commands_between():
         kvctl(f"put {prefix}k1 later")
         kvctl(f"undo {prefix}")
         assert store.read(prefix) == intended
+
+    # Two undos of different parts are interrupted.
+    prefix = f"p{next(numbers)}/"
+    parts = [prefix + "x/", prefix + "y/"]
+    for part in parts:
+        store.write(part, OLD)
+    kvctl(f"del --prefix {prefix}")
+    for part in parts:
+        interrupt(part)
+    for part in parts:
+        kvctl(f"undo {part}")
+        assert store.read(part) == OLD
 
     # A user who sees only some of the keys neither ends the undo, nor is told to resume it.
     prefix, user = interrupted("put {p}k9x 1"), " --user narrow:secret"
