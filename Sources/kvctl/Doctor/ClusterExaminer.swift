@@ -85,18 +85,23 @@ struct ClusterExaminer: Sendable {
             eventLoops: eventLoops)
     }
 
-    private func query(_ endpoint: Endpoint, loginAt others: [Endpoint] = []) async -> Result<
-        EndpointReport, ClosedPort
-    > {
+    private func query(
+        _ endpoint: Endpoint, loginAt others: [Endpoint] = [], redials: Int = 2
+    ) async -> Result<EndpointReport, ClosedPort> {
         let client = client(endpoint, loginAt: others)
         let result: Result<EndpointReport, ClosedPort>
         do throws(KVClientError) {
             result = .success(try await query(client))
         } catch {
-            result =
-                error.isMemberBehind && others.isEmpty
-                ? await query(endpoint, loginAt: endpoints)
-                : .failure(await explain(error, at: endpoint))
+            if error.isMemberBehind, others.isEmpty {
+                result = await query(endpoint, loginAt: endpoints)
+            } else {
+                let port: ClosedPort = await explain(error, at: endpoint)
+                // Behind a balancer, the probe may have reached another member.
+                result =
+                    port.obstacle == .delay && error.kind == .unreachable && redials > 0
+                    ? await query(endpoint, loginAt: others, redials: redials - 1) : .failure(port)
+            }
         }
         await client.shutdown()
         return result
@@ -120,7 +125,9 @@ struct ClusterExaminer: Sendable {
         case .rejects: return port(.handshake)
         case .starting(let reason): return port(.starting, reason)
         case .responds:
-            guard error.kind != .unreachable else { return port(.handshake) }
+            guard error.kind != .unreachable || error.cause.contains("no response within") else {
+                return port(.handshake)
+            }
             return await probe.quorumFailure().map { port(.quorum, $0) } ?? port(.delay)
         }
     }

@@ -266,31 +266,45 @@ def accents(cluster):
         assert all(("combining marks" in response) == (pairs > 50) for response in responses), responses
 
 
-def stopping(cluster):
-    """A put is on the wire when its member stops, behind one address."""
-    leader, stopped, _ = cluster.started()
+def balance(cluster, choose, withholds):
+    """Gives kvctl one address. A client is no longer heard once `withholds(member, data)` is true."""
     listener = cluster.enter_context(socket.create_server((HOST, 0)))
-    server = cluster.processes[stopped]
 
     def relay(client, member):
         with client, socket.create_connection((HOST, cluster.members[member].port)) as link:
             others = {client: link, link: client}
             while data := (source := select.select(others, [], [])[0][0]).recv(1 << 16):
-                if member == stopped and b"on the wire" in data:
+                if source is client and withholds(member, data):
                     del others[client]
-                    server.terminate()
-                    server.wait(HANG_SECONDS)
                 else:
                     others[source].sendall(data)
 
     def accept():
         while True:
-            client, _ = listener.accept()
-            member = stopped if server.returncode is None else leader
-            threading.Thread(target=relay, args=(client, member), daemon=True).start()
+            threading.Thread(target=relay, args=(listener.accept()[0], choose()), daemon=True).start()
 
     threading.Thread(target=accept, daemon=True).start()
     cluster.endpoint = f"{HOST}:{listener.getsockname()[1]}"
+
+
+def silent_behind_balancer(cluster):
+    leader, silent, _ = cluster.started()
+    first = iter([silent])
+    balance(cluster, lambda: next(first, leader), lambda member, _: member == silent)
+    assert "handshake" not in (report := cluster.kvctl("doctor", check=False).stdout) and "quorum" in report, report
+
+
+def stopping(cluster):
+    """A put is on the wire when its member stops."""
+    leader, stopped, _ = cluster.started()
+    server = cluster.processes[stopped]
+
+    def withholds(member, data):
+        if is_put := member == stopped and b"on the wire" in data:
+            cluster.stop(stopped)
+        return is_put
+
+    balance(cluster, lambda: stopped if server.returncode is None else leader, withholds)
     cluster.kvctl("put", "key", "on the wire")
     assert server.returncode == 0
     assert cluster.call(leader, "kv/range", key=KEY)["kvs"][0]["version"] == "2"
@@ -299,4 +313,4 @@ def stopping(cluster):
 if __name__ == "__main__":
     run_scenario(
         hung_disk, hung_disk_with_login, repeated_renewals, abandoned, moved, deleted_directory, full_stderr,
-        accents, stopping, kind=Cluster, starts_store=False)
+        accents, silent_behind_balancer, stopping, kind=Cluster, starts_store=False)
