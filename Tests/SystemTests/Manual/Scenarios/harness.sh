@@ -134,7 +134,7 @@ if [ "$1" = -u ]; then shift 2; fi
 exec "$@"
 END
 script bin/install <<'END'
-[ "${*:1:7}" = "-d -o martlet -g martlet -m 0700" ] && mkdir -m 0700 "$8"
+[ "${*:1:7}" = "-d -o martlet -g martlet -m 0700" ] && mkdir -p -m 0700 "$8"
 END
 script bin/systemctl <<<'echo "systemctl $*"'
 script Scripts/cluster.sh <<'END'
