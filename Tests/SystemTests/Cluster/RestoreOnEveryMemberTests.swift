@@ -90,7 +90,8 @@ struct RestoreOnEveryMemberTests {
         let expiry = ContinuousClock.now + .milliseconds(13_200)
         #expect(try ProcessCluster.probe(cluster.clientPorts[0], "/livez").status == 200)
         try await Task.sleep(until: expiry)
-        #expect(try cluster.control("put", "k", "v", on: 0).errors.contains("start n1, n2"))
+        let advice = "start n1 at http://127.0.0.1:\(cluster.peerPorts[1]), n2 at "
+        #expect(try cluster.control("put", "k", "v", on: 0).errors.contains(advice))
         try cluster.start(1)
         try await cluster.waitForReadiness(1)
         #expect(try cluster.control("get", "leased", on: 1).output == "leased\n1\n")
