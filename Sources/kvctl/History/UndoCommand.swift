@@ -53,13 +53,15 @@ struct UndoCommand: AsyncParsableCommand {
         let (difference, skipped): (StateDifference, [String]) = try await reversal(
             of: target, resuming: interrupted, client)
         for keys in skipped { Output.note("kvctl: skipped \(keys)") }
-        var claim: UndoClaim = try await UndoClaim(target, prefix: directory, client)
-        guard !difference.items.isEmpty || isResumed && claim.isOwner else {
-            throw CommandFailure(
-                lines: ["nothing of that change is left to revert"]
-                    + (claim.isOwner
-                        ? [] : [Self.otherCommandAdvice, abandonAdvice(claim.change)]),
-                status: ExitStatus.failure)
+        if difference.items.isEmpty {
+            let claim: UndoClaim = try await UndoClaim(target, prefix: directory, client)
+            guard isResumed && claim.isOwner else {
+                throw CommandFailure(
+                    lines: ["nothing of that change is left to revert"]
+                        + (claim.isOwner
+                            ? [] : [Self.otherCommandAdvice, abandonAdvice(claim.change)]),
+                    status: ExitStatus.failure)
+            }
         }
         let asks: Bool =
             !yes && !dryRun && !difference.items.isEmpty && Output.isTerminal(STDIN_FILENO)
@@ -76,6 +78,8 @@ struct UndoCommand: AsyncParsableCommand {
         let author: KVClient = try globals.makeClient(reason: reason)
         let writer: ChangeWriter =
             difference.items.isEmpty ? ChangeWriter(author) : try await ChangeWriter(author, change)
+        // Only now, because another undo may have begun during the prompt.
+        var claim: UndoClaim = try await UndoClaim(target, prefix: directory, client)
         if try await !claim.begin() {
             Output.note(
                 "kvctl: warning: the server grants no lease, so this undo cannot be resumed. If it is "
