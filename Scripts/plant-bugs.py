@@ -59,7 +59,7 @@ for target in package.targets where [{names}].contains(target.name) {{
 
 
 def swift_list(all_bugs):
-    rows = "\n".join(f'    ({number}, "{title}", {str("/Restore/" in places[0][0]).lower()}),'
+    rows = "\n".join(f'    ({number}, "{title}", {str("/Restore/Restore" in places[0][0]).lower()}),'
                      for number, (title, places) in all_bugs.items())
     return f"""import Foundation
 

@@ -167,6 +167,23 @@ struct CheckTests {
         }
     }
 
+    @Test("a read index needs a quorum's messages from after the request")
+    func readQuorum() throws {
+        func read(by follower: MemberID) throws {
+            let leader = StubMember(id: 1, term: 3, role: .leader)
+            var check = ReadQuorum()
+            try check.observe(leader)
+            check.observe(
+                Message(from: follower, to: 1, term: 3, body: .readIndexRequest(context: 7)))
+            check.observe(
+                Message(
+                    from: 1, to: follower, term: 3, body: .readIndexResponse(context: 7, index: 1)))
+            try check.observe(leader)
+        }
+        try read(by: 2)
+        #expect(throws: Violation.self) { try read(by: 9) }
+    }
+
     @Test(
         "a leader must commit an entry of its own term before other commits or membership changes")
     func ownTerm() throws {

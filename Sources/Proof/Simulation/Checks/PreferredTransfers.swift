@@ -38,6 +38,8 @@ struct PreferredTransfers {
         fullSince[member] = isFull ? fullSince[member] ?? now : nil
     }
 
+    func isDiskFull(of member: MemberID) -> Bool { fullSince[member] != nil }
+
     mutating func observeTransfer(
         from leader: MemberID, to target: MemberID, isUpwards: Bool, now: Microseconds
     ) throws(Violation) {

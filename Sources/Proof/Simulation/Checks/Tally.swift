@@ -6,11 +6,11 @@ public enum Check: Int, CaseIterable, Sendable {
     // Consensus.
     case electionSafety, electionQuorum, termOrigin, voteDurability, leaderStepDown, logMatching
     case leaderCompleteness, committedHistory, currentTermCommit, matchIndexAccuracy, monotonicity
-    case acknowledgementRetention, configurationConsistency, oneConfigurationChange
+    case acknowledgementRetention, configurationConsistency, oneConfigurationChange, readQuorum
     // Storage and state.
     case quorumDurability, durableIndexAccuracy, logPrefixValidity, syncedDataDurability, powerProbe
     case staleDirectoryExclusion, stateAgreement, timestampMonotonicity, snapshotRoundTrip
-    case applyProgress, overtakenFork, membershipWhileApplyLags
+    case applyProgress, overtakenFork, membershipWhileApplyLags, silenceAfterRestart, corruptHeader
     // Responses.
     case writes, reads, rejections, permissions, denials, leaseExpiry, leaseKeys, watchResponses
     case watchCompleteness, orderSearch, purges, extensionPermissions, cancellation, backups
@@ -18,7 +18,7 @@ public enum Check: Int, CaseIterable, Sendable {
     case lockGrants, lockTenure, lockCleanUp, lockProgress
     // Availability.
     case liveness, progress, failover, convergence, memoryBudget, majorityApplied, shedding
-    case preferredTransfers, preferredLeader, upgrades, restoration
+    case preferredTransfers, preferredLeader, placementOfFullDisk, upgrades, restoration
     // Restore runs only.
     case restoreYield, restoreReads, restoreBesideSource, restoreFencing, restoreOutcome
 
@@ -43,7 +43,7 @@ public enum Exemption: Int, CaseIterable, Sendable {
     case saturatedLink, timeForCatchUp, lagWithOlderRelease, backupWithoutQuorum, backupDuringAlarm
     case restorationWithCorruption, splitOfDifferentSources, splitWithoutWaiting
     case splitWithJoiners, splitWithAssumedWrites, timeForLargeResponse
-    case lockKeyInDoubt, lockKeyPossiblyGranted
+    case lockKeyInDoubt, lockKeyPossiblyGranted, readUnderEarlierConfiguration
 
     /// Returns the condition, and counts the exemption if it holds.
     @discardableResult

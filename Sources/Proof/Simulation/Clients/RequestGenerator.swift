@@ -25,7 +25,8 @@ struct RequestGenerator {
     ) {
         self.work = work
         self.maxOperations = maxOperations
-        userChanges = UserChanges(keys: work.keys, random: random.forked(1))
+        userChanges = UserChanges(
+            keys: work.keys, changesOnlyRoles: work.changesOnlyRoles, random: random.forked(1))
         self.random = random
         self.leaseSeconds = leaseSeconds
         let w = work.weights
@@ -125,7 +126,7 @@ struct RequestGenerator {
         if work.singleKeysOnly { return put }
         if work.emptyPermille > 0, random.chance(work.emptyPermille) { put.value = Data() }
         put.prevKv = random.chance(300)
-        if random.chance(250), let lease = random.pick(leases) { put.lease = lease }
+        if random.chance(work.leasedPermille), let lease = random.pick(leases) { put.lease = lease }
         // `ignoreValue` forbids a value and `ignoreLease` forbids a lease. Some requests set one
         // anyway.
         if random.chance(30) {

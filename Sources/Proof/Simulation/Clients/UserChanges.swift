@@ -8,6 +8,7 @@ struct UserChanges {
     private static let roles = ["app", "ops"].map { [UInt8]($0.utf8) }
 
     let keys: Int
+    let changesOnlyRoles: Bool
     var random: RandomStream
 
     mutating func next(_ present: UserModel) -> AuthChange {
@@ -23,6 +24,11 @@ struct UserChanges {
             return .addUser(user, passwordHash: [1])
         }
         if present.roles[role] == nil, random.chance(800) { return .addRole(role) }
+        if changesOnlyRoles {
+            if present.users[user]?.roles.isEmpty == true { return .grantRole(role, user: user) }
+            return random.chance(550)
+                ? revocation(from: role, present) : .grantPermission(permission(), role: role)
+        }
         switch random.index(20) {
         case 0: return random.chance(300) ? .disable : .enable
         case 1: return .addUser(user, passwordHash: nil)
@@ -32,13 +38,16 @@ struct UserChanges {
         case 6: return .deleteRole(role)
         case 7...10: return .grantRole(random.chance(50) ? root : role, user: user)
         case 11, 12: return .revokeRole(random.chance(50) ? root : role, user: user)
-        case 13, 14:
-            if let granted = random.pick(present.roles[role] ?? []), random.chance(900) {
-                return .revokePermission(key: granted.key, rangeEnd: granted.rangeEnd, role: role)
-            }
-            return .revokePermission(key: key(), rangeEnd: [], role: role)
+        case 13, 14: return revocation(from: role, present)
         default: return .grantPermission(permission(), role: role)
         }
+    }
+
+    private mutating func revocation(from role: [UInt8], _ present: UserModel) -> AuthChange {
+        if let granted = random.pick(present.roles[role] ?? []), random.chance(900) {
+            return .revokePermission(key: granted.key, rangeEnd: granted.rangeEnd, role: role)
+        }
+        return .revokePermission(key: key(), rangeEnd: [], role: role)
     }
 
     private mutating func key() -> [UInt8] { Array("k\(random.index(keys))".utf8) }

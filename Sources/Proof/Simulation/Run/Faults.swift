@@ -48,7 +48,10 @@ struct Faults {
         case .transfer: mean = scenario.machine.transferEveryMicroseconds
         case .membership: mean = scenario.machine.membershipEveryMicroseconds
         case .wipe: mean = 5 * scenario.machine.membershipEveryMicroseconds
-        case .spoiledState: mean = 2 * scenario.machine.membershipEveryMicroseconds
+        case .spoiledState:
+            mean =
+                scenario.machine.corruptionEveryMicroseconds ?? 2
+                * scenario.machine.membershipEveryMicroseconds
         case .oldCopy: mean = scenario.machine.membershipEveryMicroseconds
         case .clockJump: mean = scenario.machine.jumps ? 10_000_000 : 0
         case .fullDisk: mean = scenario.disk.failuresPerMillion > 0 ? 20_000_000 : 0

@@ -31,6 +31,8 @@ final class Member {
         var followedOlderAt: Microseconds?
         /// The last heartbeat that the network delivered, with the time on the process's clock.
         var heartbeat: (term: Term, connection: UInt64, time: Microseconds)?
+        /// The peers that have had no chance to check the directory since a restart.
+        var uncheckedPeers: Set<MemberID> = []
         /// When the process started, on its own clock.
         let startedAt: Microseconds
 
@@ -41,7 +43,7 @@ final class Member {
         }
     }
     /// A snapshot file received from a peer.
-    struct ReceivedSnapshot {
+    struct ReceivedSnapshot: Equatable {
         var file: String
         var bytes: [UInt8]
         var sender: Int

@@ -19,8 +19,7 @@ struct PowerProbe {
     mutating func isDue(after step: DiskStep, _ batch: LogInspection.Batch?) -> Bool {
         let weight: UInt64 =
             switch step {
-            case .remove: 40
-            case .rename, .create: 8
+            case .remove, .rename, .create: 8
             case .write(_, _, let bytes):
                 batch?.changesShape ?? false || bytes.count > 2 * SimulatedDisk.sectorBytes ? 8 : 1
             case .sync, .syncDirectory: 1
@@ -29,16 +28,25 @@ struct PowerProbe {
         return random.chance(weight * permille)
     }
 
+    mutating func isDueBeforeRemoval() -> Bool { random.chance(40 * permille) }
+
+    /// Whether a probe also corrupts the header of the newest segment.
+    mutating func corruptsHeader() -> Bool { random.chance(50) }
+
     /// Whether to probe after a member has recovered its directory.
     mutating func isDueAfterStart() -> Bool { random.chance(20 * permille) }
 
     /// Returns a copy of a disk in a state that a power failure could leave now.
-    mutating func afterLoss(_ disk: SimulatedDisk) -> SimulatedDisk {
+    mutating func afterLoss(_ disk: SimulatedDisk, completing operation: DiskOperation? = nil)
+        -> SimulatedDisk
+    {
         var copy = disk
         copy.failuresPerMillion = 0
         copy.failsAtCall = .max
         copy.isFull = false
         copy.capacity = .max
+        copy.powerFailsAtCall = .max
+        _ = operation?.perform(on: &copy)
         copy.tear = SimulatedDisk.Tear()
         copy.crash(drawingFrom: random.forked(random.next()))
         return copy
@@ -60,11 +68,18 @@ extension LogInspection.Batch {
 extension SimulationRun {
     /// Checks that the member could recover from a power failure now, with everything that it has
     /// acknowledged.
-    func probePower(of member: Member) {
+    ///
+    /// - Parameter operation: One that completes first, ahead of the other lanes.
+    func probePower(of member: Member, after operation: DiskOperation? = nil) {
         guard !Exemption.probeOfDamagedDisk.applies(if: member.isDamaged), !member.disk.hasLostPower
         else { return }
         Check.powerProbe.decided()
-        var disk = powerProbe.afterLoss(member.disk)
+        var disk = powerProbe.afterLoss(member.disk, completing: operation)
+        let isCorrupt: Bool = powerProbe.corruptsHeader()
+        if isCorrupt {
+            Check.corruptHeader.decided()
+            disk.corrupt(member.lastBatch.file, sector: 0)
+        }
         guarded { () throws(Violation) in
             let recovered: RecoveredReplica
             do throws(LogError) {
@@ -72,6 +87,8 @@ extension SimulationRun {
                     &disk, identity: member.identity, limits: scenario.settings.store,
                     pieces: scenario.settings.snapshotChunkSizes)
             } catch {
+                // A member may refuse a corrupt directory, but must not start without its data.
+                if isCorrupt { return }
                 throw Violation(
                     "PowerProbe", "\(member.id) could not start after a power failure now: \(error)"
                 )

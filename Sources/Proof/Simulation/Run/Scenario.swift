@@ -122,6 +122,9 @@ public struct Scenario: Sendable {
         public var jumps = false
         /// Mean time between membership changes; 0 for never.
         public var membershipEveryMicroseconds: Microseconds = 0
+        /// Mean time between corruptions of a member's state; 0 for never, and nil for one in two
+        /// membership changes.
+        var corruptionEveryMicroseconds: Microseconds?
         /// Mean time between leadership transfers; 0 for never.
         public var transferEveryMicroseconds: Microseconds = 0
         /// Mean time between upgrades or downgrades of a member; 0 for never. If set, all members
@@ -153,6 +156,10 @@ public struct Scenario: Sendable {
         /// The number of writes per thousand that are manual changes, which the change history
         /// records.
         public var reasonPermille: UInt64 = 0
+        /// The number of puts per thousand that have a lease.
+        var leasedPermille: UInt64 = 250
+        /// Whether users and passwords stay as they are, so that tokens outlive auth changes.
+        var changesOnlyRoles: Bool = false
         /// The number of values per thousand that are empty.
         var emptyPermille: UInt64 = 0
         /// Mean time between periods in which a member's memory budget throttles clients; 0 for
@@ -212,6 +219,7 @@ public struct Scenario: Sendable {
         self =
             seed % Self.steadySeeds == Self.steadySeeds - 1
             ? .steady(seed: seed) : Scenario(withFaults: seed)
+        if let focus = Focus(seed: seed) { narrow(to: focus) }
     }
 
     init(withFaults seed: UInt64) {

@@ -48,6 +48,7 @@ extension SimulationRun {
             try matchIndexAccuracy.observe(replica, durableLogs: durableLog(of:))
             try termOrigin.observe(replica)
             try electionQuorum.observe(replica)
+            try readQuorum.observe(replica)
             try currentTermCommit.observe(replica)
             try configurationConsistency.observe(replica)
             try durableIndexAccuracy.observe(replica, durableLogs: durableLog(of:))
@@ -93,6 +94,7 @@ extension SimulationRun {
     func observe(_ message: Message) {
         guarded { () throws(Violation) in try voteDurability.observe(message) }
         electionQuorum.observe(message)
+        readQuorum.observe(message)
         acknowledgementRetention.observe(message)
     }
 }

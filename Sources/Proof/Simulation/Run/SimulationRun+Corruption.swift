@@ -24,9 +24,10 @@ extension SimulationRun {
     }
 
     private func scheduleResync(_ member: Member) {
+        let longest: Microseconds = scenario.machine.corruptionEveryMicroseconds ?? 19_000_000
         schedule(
             .resync(member: member.position),
-            in: faults.random.draw(UInt64(1_000_000)...20_000_000))
+            in: 1_000_000 + faults.random.draw(0...longest))
     }
 
     /// Acts as an operator who resyncs a member if it has a corruption alarm.

@@ -11,12 +11,17 @@ extension SimulationRun {
     }
 
     private func begin(_ lane: Int, of member: Member) {
+        let operation: DiskOperation = member.lanes[lane][0]
+        // A file that may go now must not be needed now, however slow its removal turns out to be.
+        if takesAFileAway(operation), powerProbe.isDueBeforeRemoval() {
+            probePower(of: member, after: operation)
+        }
         var delay = random.draw(scenario.disk.delayMicroseconds)
         if phase == .faults, random.chance(scenario.disk.stallPermille) { delay *= 100 }
         if phase == .faults, lane == 0, scenario.disk.slowMember == member.position {
             delay = min(delay * scenario.disk.slowFactor, Self.slowestMicroseconds)
         }
-        if phase == .faults, takesAFileAway(member.lanes[lane][0]) {
+        if phase == .faults, takesAFileAway(operation) {
             delay = min(delay * scenario.disk.removalFactor, Self.slowestMicroseconds)
         }
         if lane == 0, member.diskStallsUntil > now + delay {
@@ -131,9 +136,29 @@ extension SimulationRun {
         if to.isRunning, !from.isCorrupt, network.canConnect(from.position, to.position),
             let snapshot = from.readSnapshot(file, term: term)
         {
-            succeeded = receive(snapshot, at: to)
+            for arrival in arrivals(of: snapshot, at: to) where to.isRunning {
+                if receive(arrival, at: to), arrival == snapshot { succeeded = true }
+            }
         }
         deliver(.snapshotSent(to: to.id, succeeded: succeeded), to: from)
+    }
+
+    /// A snapshot, sometimes with a late transfer of the previous one before or after it.
+    private func arrivals(of snapshot: Member.ReceivedSnapshot, at member: Member) -> [Member
+        .ReceivedSnapshot]
+    {
+        guard phase == .faults, var late = member.received, members[late.sender].isRunning,
+            faults.random.chance(200)
+        else { return [snapshot] }
+        // A deposed leader may have had the same snapshot.
+        if let position = SnapshotName.index(snapshot.file).flatMap({
+            committedHistory.position(at: $0)
+        }),
+            position.term <= late.term, late.term < snapshot.term
+        {
+            (late.file, late.bytes) = (snapshot.file, snapshot.bytes)
+        }
+        return faults.random.shuffled([late, snapshot])
     }
 
     /// Delivers the last snapshot again, as if its sender had missed the acknowledgement.

@@ -27,6 +27,7 @@ extension SimulationRun {
             handleResponse(request, .failure(failure), by: member)
         case .sendPeer(let peer, let frame):
             checkStaleness(of: frame, sentBy: member)
+            checkPlacement(in: frame, sentBy: member)
             send(frame, from: member, to: Int(peer) - 1)
         case .peerFault(let peer, let fault):
             report(
@@ -221,15 +222,15 @@ extension SimulationRun {
         }
     }
 
-    /// The tags of frames that commit their sender: vote requests, votes, responses to a leader and
-    /// `timeoutNow`. The checks decode only these.
-    private static let bindingTags: [UInt8] = [3, 4, 6, 8, 9]
+    /// The tags of frames that commit their sender: vote requests, votes, responses to a leader,
+    /// `timeoutNow` and read indexes. The checks decode only these.
+    private static let bindingTags: [UInt8] = [3, 4, 6, 8, 9, 10, 11]
 
     /// The tags of responses to appends and heartbeats. The term follows the tag.
     private static let contactTags: [UInt8] = [6, 8]
 
     private static let heartbeatTag: UInt8 = 7
-    private static let timeoutNowTag: UInt8 = 9
+    static let timeoutNowTag: UInt8 = 9
     static let forwardTag: UInt8 = 32
     private static let rejectionTags: [UInt8] = [33, 38]
     static let majorityAppliedTag: UInt8 = 44
@@ -243,6 +244,7 @@ extension SimulationRun {
             report("NoFalseAlarms", "\(member.id) sent an undecodable frame")
             return
         }
+        checkSilence(of: member, sending: message)
         observe(message)
     }
 
@@ -313,6 +315,7 @@ extension SimulationRun {
             if member.process?.replica.leader == members[peer].id {
                 member.process?.lastLostForward = nil
             }
+            member.process?.uncheckedPeers.remove(members[peer].id)
             deliver(.peerConnected(MemberID(peer + 1)), to: member)
         case .disconnected(let peer):
             guard network.connection(position, peer) == nil else { return }
@@ -321,6 +324,7 @@ extension SimulationRun {
             guard network.connection(position, peer) == nil, !members[peer].isRunning else {
                 return
             }
+            member.process?.uncheckedPeers.remove(members[peer].id)
             deliver(.peerProcessGone(MemberID(peer + 1)), to: member)
         }
     }

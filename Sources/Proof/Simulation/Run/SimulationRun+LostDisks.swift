@@ -170,6 +170,20 @@ extension SimulationRun {
         deliver(.directoryRecord(record), to: member)
     }
 
+    /// Checks that a restarted member gives each peer an election timeout to report a rollback
+    /// before it votes or acknowledges entries. It cannot know whether its directory is stale.
+    func checkSilence(of member: Member, sending message: Message) {
+        guard let process = member.process, let peer = process.uncheckedPeers.min() else { return }
+        switch message.body {
+        case .voteResponse, .appendResponse:
+            Check.silenceAfterRestart.decided()
+            let timeout: Microseconds = scenario.settings.raft.electionTimeoutMicroseconds
+            guard member.clock.local(at: now) < process.startedAt + timeout else { return }
+            report("StaleDirectoryExclusion", "n\(member.id) does not wait for n\(peer)'s check")
+        default: break
+        }
+    }
+
     /// Checks a frame that a member with a stale directory sends to a peer that can detect it.
     func checkOutdated(_ member: Member, sending frame: [UInt8], to receiver: Int) {
         guard member.hasStaleDirectory else { return }

@@ -92,6 +92,11 @@ extension SimulationRun {
                 boot: member.start, seed: random.next(),
                 now: member.clock.local(at: now), valueChecks: member.validator.checks),
             maxSortedKeys: scenario.maxSortedKeys, now: member.clock.local(at: now))
+        if configurations[member.id] != nil, let process = member.process {
+            process.uncheckedPeers = Set(process.replica.configuration.members).subtracting([
+                member.id
+            ])
+        }
         log("n\(member.id) starts with \(count) entries\(torn)")
         deliver(wallClock(of: member), to: member)
         deliver(.start, to: member)

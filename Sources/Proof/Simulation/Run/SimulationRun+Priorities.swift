@@ -25,6 +25,15 @@ extension SimulationRun {
         }
     }
 
+    /// Checks that a member with a full disk does not offer to lead.
+    func checkPlacement(in frame: [UInt8], sentBy member: Member) {
+        guard preferredTransfers.isDiskFull(of: member.id),
+            case .placement(_, let canLead) = try? PeerCodec.decode(frame, from: member.id, to: 0)
+        else { return }
+        Check.placementOfFullDisk.decided()
+        if canLead { report("PreferredTransfers", "n\(member.id) offers to lead with a full disk") }
+    }
+
     /// Checks at the end of a run that leadership settles on a preferred member. It must return
     /// there in time after a transfer, but not while a manual transfer holds.
     func checkPreferredLeader() {

@@ -61,6 +61,7 @@ public final class SimulationRun {
     var matchIndexAccuracy = MatchIndexAccuracy()
     var termOrigin: TermOrigin
     var electionQuorum = ElectionQuorum()
+    var readQuorum = ReadQuorum()
     var currentTermCommit = CurrentTermCommit()
     var configurationConsistency = ConfigurationConsistency()
     var durableIndexAccuracy = DurableIndexAccuracy()

@@ -1,0 +1,73 @@
+import RaftCore
+
+/// Short runs that stress one mechanism, without the faults that would hide its failure. A restart
+/// or a new leader, for example, repairs what only a retry should.
+extension Scenario {
+    enum Focus: CaseIterable {
+        case lostForwards, failedTransfers, splitStateChecks, resyncs, roleChanges, watchCatchUp
+        case membershipDuringApply
+
+        /// One seed in five has a focus. None of them is steady, single-key or has many keys.
+        init?(seed: UInt64) {
+            guard seed % 5 == 2 else { return nil }
+            self = Self.allCases[Int(seed / 5 % UInt64(Self.allCases.count))]
+        }
+    }
+
+    mutating func narrow(to focus: Focus) {
+        removeOtherFaults()
+        switch focus {
+        case .lostForwards:
+            lose(SimulationRun.forwardTag, permille: 900)
+            Simplification.snapshots.apply(to: &self)
+        case .failedTransfers:
+            lose(SimulationRun.timeoutNowTag, permille: 900)
+            priorities = [0, 50, 100]
+            settings.leaderHoldMicroseconds = 8 * settings.raft.electionTimeoutMicroseconds
+            settings.maxLeaderBackoffMicroseconds = 20 * settings.raft.electionTimeoutMicroseconds
+            machine.pauseEveryMicroseconds = 3_000_000
+        case .splitStateChecks:
+            // Members forward their votes, so some checks end without a majority.
+            lose(SimulationRun.forwardTag, permille: 600)
+            corruptOften()
+        case .resyncs:
+            corruptOften()
+            work.lockClients = 4
+            // An older snapshot arrives first, while the log still has its position.
+            (settings.snapshotEntries, settings.retainedEntries) = (3, 60)
+            network.snapshotMicroseconds = 300_000...600_000
+        case .roleChanges:
+            // Permissions change under watches, and under leases with several keys and last wills.
+            work.weights = RequestWeights(put: 60, read: 5, revoke: 10, users: 30, wills: 10)
+            (work.keys, work.watches, work.leasedPermille) = (5, 8, 800)
+            (work.changesOnlyRoles, work.hasRules) = (true, false)
+            faultMicroseconds = 50_000_000
+        case .watchCatchUp:
+            // Several notifications become due between two events of a watcher that catches up.
+            settings.watchProgressMicroseconds = 3_000
+            settings.workLimits.watches.changes = 1
+            (members, work.watches) = (1, 8)
+        case .membershipDuringApply:
+            // The slow member starts as the only one, and so as the leader.
+            (members, machine.slowApplyMember, settings.workLimits.inlineKeys) = (1, 0, 0)
+            machine.membershipEveryMicroseconds = 1_000_000
+            machine.corruptionEveryMicroseconds = 0
+        }
+    }
+
+    private mutating func removeOtherFaults() {
+        (members, learners, faultMicroseconds) = (3, 0, 20_000_000)
+        (network, disk) = (NetworkFaultProfile(), DiskFaultProfile())
+        (machine, targetedFaults, priorities) = (MachineFaultProfile(), [], [])
+        (endsInDisaster, settings.requestTimeoutMicroseconds) = (false, 3_000_000)
+    }
+
+    private mutating func lose(_ tag: UInt8, permille: UInt64) {
+        (network.unreliableKinds, network.unreliablePermille) = ([tag], permille)
+    }
+
+    private mutating func corruptOften() {
+        machine.corruptionEveryMicroseconds = 500_000
+        settings.reportMicroseconds = 200_000
+    }
+}
