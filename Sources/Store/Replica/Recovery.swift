@@ -24,6 +24,8 @@ public struct RecoveredReplica: Sendable {
     let membership: MembershipRecord
     /// The start IDs of the processes that have run on the directory.
     private(set) var starts: StartRecord
+    /// Whether another process ran on the directory before the one that called `begin`.
+    private(set) var isRestart: Bool = false
 
     /// Initializes the data directory of a new member.
     ///
@@ -66,6 +68,10 @@ public struct RecoveredReplica: Sendable {
     /// Records a new process in the directory, before it contacts any peer. On a full disk nothing
     /// is recorded, and the previous start ID stays in use.
     public mutating func begin(boot: UInt64, on disk: inout some Disk) throws(LogError) {
+        // The log shows the starts that a full disk or the first release has not recorded.
+        isRestart =
+            !starts.startIDs.isEmpty || entryCount > 0
+            || log.vote != RecordedVote(term: log.base.term, vote: 0)
         do throws(LogError) {
             var record = starts
             try record.add(boot, to: &disk)

@@ -105,7 +105,7 @@ public struct Replica: ~Copyable {
             settings: raftSettings, seed: random.next(), now: now)
         // On its first start, a member has no votes or acknowledgements that it could have lost.
         staleDirectoryCheck = StaleDirectoryCheck(
-            of: recovered.starts.startIDs.count > 1
+            of: recovered.isRestart
                 ? core.configuration.members.filter { $0 != recovered.identity.memberID } : [],
             deadline: now + settings.raft.electionTimeoutMicroseconds)
         snapshots = SnapshotManager(recovered, mark: core.snapshot)

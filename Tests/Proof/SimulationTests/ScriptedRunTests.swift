@@ -56,6 +56,25 @@ struct ScriptedRunTests {
         #expect(victim.condition.isHalted)
     }
 
+    @Test("a restart waits for the peers although a start is unrecorded", arguments: [true, false])
+    func unrecordedStart(isDiskFull: Bool) throws {
+        let simulation = SimulationRun(seed: 1, scenario: Scenario())
+        let member = simulation.members[0]
+        func waits() -> Bool { member.process!.replica.staleDirectoryCheck.silentUntil > 0 }
+        #expect(!waits())
+        simulation.runUntil(4_000_000)
+        simulation.crash(member, losesPower: false)
+        if isDiskFull {
+            member.disk.capacity = member.disk.usedBytes
+        } else {
+            try member.disk.remove("starts")
+        }
+        simulation.start(member)
+        let starts = try StartRecord.load(from: &member.disk).startIDs
+        try #require(member.isRunning && starts.count == 1)
+        #expect(waits())
+    }
+
     @Test("no disk is corrupted that a stopped leader's uncommitted configuration needs")
     func rotAfterRemoval() throws {
         var scenario = Scenario()
