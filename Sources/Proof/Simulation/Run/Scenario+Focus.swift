@@ -47,6 +47,10 @@ extension Scenario {
             settings.watchProgressMicroseconds = 3_000
             settings.workLimits.watches.changes = 1
             (members, work.watches) = (1, 8)
+            // The smallest budgets would send them more slowly than they become due.
+            settings.workLimits.watches.sentMessages = 100
+            settings.workLimits.watches.sentBytes = 100_000
+            settings.scheduling.turnWork = 512
         case .membershipDuringApply:
             // The slow member starts as the only one, and so as the leader.
             (members, machine.slowApplyMember, settings.workLimits.inlineKeys) = (1, 0, 0)
