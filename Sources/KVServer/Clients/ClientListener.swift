@@ -67,7 +67,7 @@ final class ClientListener {
     /// - Throws: The `SocketListener` error for the first address that cannot be bound.
     func listen(on endpoints: [Endpoint]) throws {
         let (service, router, limits, logger) = (services.service, router, limits, logger)
-        let (connections, rotation) = (connections, rotation)
+        let (connections, rotation, gateway) = (connections, rotation, gateway)
         servers = try SocketListener.all(
             of: endpoints, backlog: 1_024, openFiles: openFiles, security: security, loop: loop,
             logger: logger
@@ -76,6 +76,9 @@ final class ClientListener {
             try channel.pipeline.syncOperations.addHandler(
                 ProtocolSniffer(
                     http2: { channel in
+                        // This connection has missed the GOAWAY. Clients wait for SETTINGS, so it
+                        // has no request yet whose outcome could be unknown.
+                        guard !gateway.isStopping else { throw ChannelError.alreadyClosed }
                         let http = connections.streamServer(router, on: channel, logger: logger)
                         let handler = GRPCServerHandler(
                             service: service, limits: limits, rotation: rotation, plainHTTP: http)

@@ -310,7 +310,30 @@ def stopping(cluster):
     assert cluster.call(leader, "kv/range", key=KEY)["kvs"][0]["version"] == "2"
 
 
+def late_preface(cluster):
+    """A connection is accepted before its member starts to stop, and sends its first bytes afterwards."""
+    leader, stopped, other = cluster.started()
+    address = HOST, cluster.members[stopped].port
+    for member in leader, other:
+        cluster.processes[member].send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, cluster.processes[member].pid, os.WSTOPPED)
+    link = cluster.enter_context(socket.create_connection(address, HANG_SECONDS))
+    # This put keeps the member from exiting.
+    cluster.send(stopped, "kv/put", key=KEY)
+    assert wait_for(lambda: "\netcd_server_proposals_pending 1\n" in cluster.get(stopped, "/metrics"))
+    cluster.processes[stopped].terminate()
+
+    def refuses():
+        with socket.socket() as probe:
+            return probe.connect_ex(address) != 0
+
+    assert wait_for(refuses)
+    with contextlib.suppress(ConnectionError):
+        link.sendall(http2.first_call("KV/Range", field(1, b"key")))
+        assert link.recv(1) == b""
+
+
 if __name__ == "__main__":
     run_scenario(
         hung_disk, hung_disk_with_login, repeated_renewals, abandoned, moved, deleted_directory, full_stderr,
-        accents, silent_behind_balancer, stopping, kind=Cluster, starts_store=False)
+        accents, silent_behind_balancer, stopping, late_preface, kind=Cluster, starts_store=False)
