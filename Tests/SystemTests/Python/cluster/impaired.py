@@ -43,6 +43,10 @@ class Cluster(Martlet):
         self.callback(child.kill)
         self.processes[name] = child
 
+    def freeze(self, member):
+        self.processes[member].send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self.processes[member].pid, os.WSTOPPED)
+
     def connect(self, member):
         return http.client.HTTPConnection(HOST, self.members[member].port, timeout=HANG_SECONDS)
 
@@ -185,8 +189,7 @@ def abandoned(cluster):
     leader, follower, _ = cluster.started()
     lease = cluster.call(follower, "lease/grant", TTL=600)["ID"]
     won = cluster.call(follower, "election/campaign", name=encoded("chief"), lease=lease)
-    cluster.processes[leader].send_signal(signal.SIGSTOP)
-    os.waitid(os.P_PID, cluster.processes[leader].pid, os.WSTOPPED)
+    cluster.freeze(leader)
     requests = [
         cluster.send(follower, "kv/put", key=KEY),
         cluster.send(follower, "lock/lock", name=encoded("lock"), lease=lease),
@@ -315,8 +318,7 @@ def late_preface(cluster):
     leader, stopped, other = cluster.started()
     address = HOST, cluster.members[stopped].port
     for member in leader, other:
-        cluster.processes[member].send_signal(signal.SIGSTOP)
-        os.waitid(os.P_PID, cluster.processes[member].pid, os.WSTOPPED)
+        cluster.freeze(member)
     link = cluster.enter_context(socket.create_connection(address, HANG_SECONDS))
     # This put keeps the member from exiting.
     cluster.send(stopped, "kv/put", key=KEY)
