@@ -61,6 +61,25 @@ struct StaleDirectoryTests {
         #expect(isOutdated(cluster.nodes[0].stopped))
     }
 
+    @Test("entries that a sole voter appends do not hide a rollback", arguments: [true, false])
+    func soleVoter(isRolledBack: Bool) throws {
+        let cluster = try TestCluster(size: 1, seed: 21)
+        cluster.run(microseconds: 3_000_000)
+        let copy = cluster.nodes[0].disk
+        put(600, to: cluster, on: 0)
+        // A member that joins now receives this record.
+        let original = try #require(cluster.nodes[0].running)
+        let found = original.replica.directoryRecord(of: 1)
+        let record = try #require(found)
+        cluster.crash(0)
+        if isRolledBack { cluster.nodes[0].disk = copy }
+        try cluster.start(0)
+        put(700, to: cluster, on: 0)
+        #expect(try #require(cluster.nodes[0].status).lastIndex > record.heldIndex)
+        cluster.deliver(.directoryRecord(record), to: 0)
+        #expect(isOutdated(cluster.nodes[0].stopped) == isRolledBack)
+    }
+
     @Test("a restarted member stays out of consensus until all peers have checked its directory")
     func silence() throws {
         let cluster = try cluster()

@@ -14,6 +14,8 @@ import RaftCore
 struct MemberReporter: ~Copyable {
     /// The start IDs of the processes that have run on this directory. The last is the current one.
     private let starts: [UInt64]
+    /// The end of the log that the earlier processes left.
+    private let recoveredIndex: LogIndex
     /// Whether the cluster has recorded this process's start ID.
     private var isStartRecorded = false
     /// Whether this member has yet to report its hash for the current state check, or a new check
@@ -23,7 +25,10 @@ struct MemberReporter: ~Copyable {
     private var reportedRevision: Int64 = 0
     private var nextReport: Microseconds = 0
 
-    init(starts: [UInt64]) { self.starts = starts }
+    init(starts: [UInt64], recoveredIndex: LogIndex) {
+        self.starts = starts
+        self.recoveredIndex = recoveredIndex
+    }
 
     /// Returns when the next report is due.
     func nextDeadline(_ node: borrowing NodeState) -> Microseconds {
@@ -66,7 +71,10 @@ struct MemberReporter: ~Copyable {
     /// Stops this member if a peer's record shows that its data directory is stale.
     func compareDirectory(with record: DirectoryRecord, _ node: inout NodeState) {
         guard record.member == node.id else { return }
-        if starts.contains(record.start), node.core.lastIndex >= record.heldIndex { return }
-        node.stop(.staleDirectory(lastIndex: node.core.lastIndex, heldIndex: record.heldIndex))
+        // New entries do not replace what an earlier process held. A copy from when this member was
+        // the only voter appends them before any peer connects.
+        let lastIndex: LogIndex = record.start == starts.last ? node.core.lastIndex : recoveredIndex
+        if starts.contains(record.start), lastIndex >= record.heldIndex { return }
+        node.stop(.staleDirectory(lastIndex: lastIndex, heldIndex: record.heldIndex))
     }
 }
