@@ -19,6 +19,7 @@ public enum Check: Int, CaseIterable, Sendable {
     // Availability.
     case liveness, progress, failover, convergence, memoryBudget, majorityApplied, shedding
     case preferredTransfers, preferredLeader, placementOfFullDisk, upgrades, restoration
+    case livenessAfterRemoval
     // Restore runs only.
     case restoreYield, restoreReads, restoreBesideSource, restoreFencing, restoreOutcome
 

@@ -470,9 +470,13 @@ extension SimulationRun {
         cut(
             [leader.position], from: members.indices.filter { $0 != leader.position },
             bothWays: true, for: scenario.faultMicroseconds)
-        ask(
-            leader, to: "remove itself",
-            MembershipRecord(members: others, removedIDs: record.removedIDs + [leader.id]))
+        log("an operator asks n\(leader.id) to remove itself")
+        let rest = MembershipRecord(members: others, removedIDs: record.removedIDs + [leader.id])
+        deliverOperatorRequest(.changeMembership, rest.encode(), to: leader)
+        // The crash ends the request with the faults, and the leader cannot commit it afterwards.
+        queue.schedule(
+            .targetedFault(.crash, member: leader.position, boot: leader.boot),
+            at: scenario.faultMicroseconds - 1)
     }
 
     /// Sends etcd's membership request. Any member forwards it, and the leader computes the new
@@ -496,10 +500,18 @@ extension SimulationRun {
         // A change that is still pending when the faults end could break the healed majority.
         let end = now + scenario.settings.requestTimeoutMicroseconds
         guard phase != .faults || end < scenario.faultMicroseconds else { return }
+        deliverOperatorRequest(kind, body, to: member)
+    }
+
+    private func deliverOperatorRequest(
+        _ kind: ClientRequest.Kind, _ body: [UInt8], to member: Member
+    ) {
         let request = ClientRequest(
             id: clients.nextOperatorRequest(), kind: kind, body: body, principal: Clients.root)
         switch kind {
-        case .member, .changeMembership: clients.membershipRequests[request.id] = end
+        case .member, .changeMembership:
+            clients.membershipRequests[request.id] =
+                now + scenario.settings.requestTimeoutMicroseconds
         default: break
         }
         deliver(.requests([request]), to: member)

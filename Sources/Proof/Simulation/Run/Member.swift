@@ -57,6 +57,7 @@ final class Member {
         var lastIndex: LogIndex
         /// The peers in the copy's configuration.
         var peers: [MemberID]
+        var isOfSoleVoter: Bool
     }
     enum Condition: Equatable {
         case running

@@ -5,7 +5,7 @@ import RaftCore
 extension Scenario {
     enum Focus: CaseIterable {
         case lostForwards, failedTransfers, splitStateChecks, resyncs, roleChanges, watchCatchUp
-        case membershipDuringApply
+        case membershipDuringApply, removalOfLeader, resetsOfStalledLog
 
         /// One seed in five has a focus. None of them is steady, single-key or has many keys.
         init?(seed: UInt64) {
@@ -56,6 +56,18 @@ extension Scenario {
             (members, machine.slowApplyMember, settings.workLimits.inlineKeys) = (1, 0, 0)
             machine.membershipEveryMicroseconds = 1_000_000
             machine.corruptionEveryMicroseconds = 0
+        case .removalOfLeader:
+            // The other member then needs the vote of a non-voter with a longer log.
+            (members, machine.endsWithRemoval, faultMicroseconds) = (2, true, 5_000_000)
+        case .resetsOfStalledLog:
+            // The leader's snapshot arrives while a compaction is being written.
+            targetedFaults = [TargetedFault(trigger: .renamesSnapshot, action: .stalledAndCutOff)]
+            (targetedFaultPauseElectionTimeouts, faultMicroseconds) = (4, 12_000_000)
+            settings.raft.electionTimeoutMicroseconds = 500_000
+            settings.raft.heartbeatIntervalMicroseconds = 50_000
+            (settings.snapshotEntries, settings.retainedEntries) = (5, 10)
+            (settings.log.segmentByteCount, disk.probePermille) = (16 << 10, 25)
+            (work.requestsPerSecond, work.sessions, work.bulkPermille) = (100, 30, 400)
         }
     }
 

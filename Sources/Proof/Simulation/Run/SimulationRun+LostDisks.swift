@@ -40,7 +40,8 @@ extension SimulationRun {
         let process = member.process!
         member.copy = Member.Copy(
             disk: member.disk, start: member.start, lastIndex: process.replica.lastIndex,
-            peers: process.replica.configuration.members.filter { $0 != member.id })
+            peers: process.replica.configuration.members.filter { $0 != member.id },
+            isOfSoleVoter: process.replica.configuration.voters == [member.id])
     }
 
     /// Rolls a directory back to its copy, provided that a peer can detect it. The member loses its
@@ -91,7 +92,8 @@ extension SimulationRun {
         }
         let others = members.filter { $0 !== member && !$0.condition.isHalted }
         let knowing = others.filter { knows($0, that: copy, isOldFor: member) }
-        if knowing.count == others.count { return false }
+        // A sole voter serves without its peers, so one must reach it while it waits for them.
+        if knowing.count == others.count, !copy.isOfSoleVoter { return false }
         let isReached = knowing.contains { other in
             copy.peers.contains(other.id) && other.pausedUntil <= now
                 && network.canConnect(other.position, member.position)

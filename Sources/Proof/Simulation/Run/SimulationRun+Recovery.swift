@@ -98,6 +98,7 @@ extension SimulationRun {
         let span = Self.recoveryElectionTimeouts * timeout
         let slack = span / 1_000_000 * scenario.machine.slowestPerMillion + 200_000
         healed = chooseMajority()
+        if healed.contains(where: hasUncommittedRemoval) { Check.livenessAfterRemoval.decided() }
         recovery = RecoveryMonitor(
             start: now, span: span + slack,
             allowances: [
@@ -118,6 +119,12 @@ extension SimulationRun {
         let indexes: [LogIndex] = members.map { $0.process?.replica.lastIndex ?? 0 }
         recovery?.firstIndexes = indexes
         for position in healed { probe(members[position]) }
+    }
+
+    private func hasUncommittedRemoval(_ position: Int) -> Bool {
+        guard let process = members[position].process else { return false }
+        return !process.replica.configuration.contains(process.replica.id)
+            && process.replica.configurationIndex > process.replica.commitIndex
     }
 
     /// The time that a leader with a full disk needs to detect free space, or to find a successor

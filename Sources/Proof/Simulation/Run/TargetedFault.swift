@@ -34,6 +34,8 @@ struct TargetedFault: Sendable {
         case cutOffWithCallers
         /// The member and one peer are partitioned from the rest.
         case cutOffWithCompanion
+        /// The member is partitioned, and its log stalls until after it is reachable again.
+        case stalledAndCutOff
         /// The member is partitioned from the voters, but not from the learners.
         case leftWithLearners
         /// The member is killed or loses power shortly afterwards.
@@ -210,7 +212,8 @@ extension SimulationRun {
 
     private func inject(_ member: Member, _ action: TargetedFault.Action) {
         switch action {
-        case .cutOff, .cutOffWithCallers, .cutOffWithCompanion, .leftWithLearners, .delayTimeoutNow:
+        case .cutOff, .cutOffWithCallers, .cutOffWithCompanion, .stalledAndCutOff,
+            .leftWithLearners, .delayTimeoutNow:
             perform(action, on: member)
         case .crash, .transferLeadership:
             schedule(
@@ -237,6 +240,10 @@ extension SimulationRun {
             guard let companion = faultTrigger.random.pick(others) else { return }
             isolate(
                 [member.position, companion], for: faultTrigger.random.draw(timeout...4 * timeout))
+        case .stalledAndCutOff:
+            let duration: Microseconds = faultTrigger.random.draw(timeout...2 * timeout)
+            isolate([member.position], for: duration)
+            member.diskStallsUntil = min(now + duration + timeout, scenario.faultMicroseconds)
         case .leftWithLearners:
             let learners = member.process!.replica.configuration.learners.map { Int($0) - 1 }
             isolate(
