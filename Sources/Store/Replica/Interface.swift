@@ -297,8 +297,8 @@ public enum ReplicaFailure: Error, Equatable, Sendable, CustomStringConvertible 
             """
         case .staleDirectory(let lastIndex, let heldIndex):
             """
-            the data directory is an older copy: it ends at entry \(lastIndex), but this member \
-            has since held entry \(heldIndex) or run on a newer copy, so votes and \
+            the data directory is an older copy: this member has since \
+            \(lastIndex < heldIndex ? "held entry \(heldIndex)" : "run on a newer one"), so votes and \
             acknowledgements are lost; restore the newest directory, or replace the member with \
             `kvctl member replace NAME`
             """

@@ -22,8 +22,7 @@ public struct RecoveredReplica: Sendable {
     let olderSnapshots: [LogIndex]
     let limits: StoreLimits
     let membership: MembershipRecord
-    /// The start IDs of the processes that have run on the directory.
-    private(set) var starts: StartRecord
+    private(set) var starts: StartHistory
     /// Whether another process ran on the directory before the one that called `begin`.
     private(set) var isRestart: Bool = false
 
@@ -62,7 +61,7 @@ public struct RecoveredReplica: Sendable {
         return RecoveredReplica(
             identity: identity, logBox: TransferBox(log), metadata: metadata, snapshot: snapshot,
             olderSnapshots: older, limits: limits, membership: membership,
-            starts: try StartRecord.load(from: &disk))
+            starts: try StartHistory(from: &disk))
     }
 
     /// Records a new process in the directory, before it contacts any peer. On a full disk nothing
@@ -70,11 +69,11 @@ public struct RecoveredReplica: Sendable {
     public mutating func begin(boot: UInt64, on disk: inout some Disk) throws(LogError) {
         // The log shows the starts that a full disk or the first release has not recorded.
         isRestart =
-            !starts.startIDs.isEmpty || entryCount > 0
+            starts.current != nil || entryCount > 0
             || log.vote != RecordedVote(term: log.base.term, vote: 0)
         do throws(LogError) {
             var record = starts
-            try record.add(boot, to: &disk)
+            try record.add(boot, lastIndex: log.lastIndex, to: &disk)
             starts = record
         } catch {
             guard case .disk(let cause) = error, cause.kind == .noSpace else { throw error }

@@ -95,6 +95,7 @@ public struct Replica: ~Copyable {
         writes = WritePath(
             firstSequence: random.next(), history: settings.history, valueChecks: valueChecks)
         announcer = MemberAnnouncer(attributes)
+        reports = MemberReporter(starts: recovered.starts)
         replicator = Replicator(startedAt: now)
         let noOp = Envelope.encode(kind: .noop, origin: Replica.noOrigin, body: [])
         var raftSettings = settings.raft
@@ -102,7 +103,6 @@ public struct Replica: ~Copyable {
         raftSettings.noOpDigest = entryDigest(noOp)
         let core = recovered.makeRaft(
             settings: raftSettings, seed: random.next(), now: now)
-        reports = MemberReporter(starts: recovered.starts.startIDs, recoveredIndex: core.lastIndex)
         // On its first start, a member has no votes or acknowledgements that it could have lost.
         staleDirectoryCheck = StaleDirectoryCheck(
             of: recovered.isRestart

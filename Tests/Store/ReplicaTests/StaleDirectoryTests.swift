@@ -61,8 +61,9 @@ struct StaleDirectoryTests {
         #expect(isOutdated(cluster.nodes[0].stopped))
     }
 
-    @Test("entries that a sole voter appends do not hide a rollback", arguments: [true, false])
-    func soleVoter(isRolledBack: Bool) throws {
+    @Test(
+        "entries that a sole voter appends do not hide a rollback", arguments: [true, false], 0...2)
+    func soleVoter(isRolledBack: Bool, restarts: Int) throws {
         let cluster = try TestCluster(size: 1, seed: 21)
         cluster.run(microseconds: 3_000_000)
         let copy = cluster.nodes[0].disk
@@ -75,9 +76,31 @@ struct StaleDirectoryTests {
         if isRolledBack { cluster.nodes[0].disk = copy }
         try cluster.start(0)
         put(700, to: cluster, on: 0)
+        for _ in 0..<restarts {
+            cluster.crash(0)
+            try cluster.start(0)
+        }
         #expect(try #require(cluster.nodes[0].status).lastIndex > record.heldIndex)
         cluster.deliver(.directoryRecord(record), to: 0)
         #expect(isOutdated(cluster.nodes[0].stopped) == isRolledBack)
+    }
+
+    @Test("a start's log is bounded by later starts, also across those of an older release")
+    func startsOfOlderRelease() throws {
+        var disk = MemoryDisk()
+        for (start, index) in [(1, 0), (2, 20), (3, nil), (4, 40), (5, nil)] as [(UInt64, UInt64?)]
+        {
+            if let index {
+                var history = try StartHistory(from: &disk)
+                try history.add(start, lastIndex: index, to: &disk)
+            } else {
+                var record = try StartRecord.load(from: &disk)
+                try record.add(start, to: &disk)
+            }
+        }
+        let history = try StartHistory(from: &disk)
+        let left = (UInt64(1)...6).map { history.indexLeft(by: $0, lastIndex: 60) }
+        #expect(left == [20, 40, 40, 60, 60, nil])
     }
 
     @Test("a restarted member stays out of consensus until all peers have checked its directory")

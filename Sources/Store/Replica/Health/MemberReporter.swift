@@ -12,10 +12,7 @@ import RaftCore
 /// - **Diverged states.** The leader's report starts a comparison of state hashes, and each
 ///   member's next report contains its hash (`StateCheck`).
 struct MemberReporter: ~Copyable {
-    /// The start IDs of the processes that have run on this directory. The last is the current one.
-    private let starts: [UInt64]
-    /// The end of the log that the earlier processes left.
-    private let recoveredIndex: LogIndex
+    private let starts: StartHistory
     /// Whether the cluster has recorded this process's start ID.
     private var isStartRecorded = false
     /// Whether this member has yet to report its hash for the current state check, or a new check
@@ -25,10 +22,7 @@ struct MemberReporter: ~Copyable {
     private var reportedRevision: Int64 = 0
     private var nextReport: Microseconds = 0
 
-    init(starts: [UInt64], recoveredIndex: LogIndex) {
-        self.starts = starts
-        self.recoveredIndex = recoveredIndex
-    }
+    init(starts: StartHistory) { self.starts = starts }
 
     /// Returns when the next report is due.
     func nextDeadline(_ node: borrowing NodeState) -> Microseconds {
@@ -38,7 +32,7 @@ struct MemberReporter: ~Copyable {
 
     /// Updates the reporting state after a report was applied or the store was replaced.
     mutating func review(_ node: borrowing NodeState) {
-        isStartRecorded = node.store.directory(of: node.id)?.start == starts.last
+        isStartRecorded = node.store.directory(of: node.id)?.start == starts.current
         owesStateHash =
             node.store.pendingStateCheck(of: node.id) != nil || node.store.needsStateCheck
     }
@@ -54,7 +48,7 @@ struct MemberReporter: ~Copyable {
                 ? node.settings.reportMicroseconds : MemberAnnouncer.retryMicroseconds)
         guard node.store.versionRecord.clusterVersion > ClusterVersionRecord.firstVersion,
             node.core.leader != nil,
-            !node.log.isDiskFull, let start = starts.last,
+            !node.log.isDiskFull, let start = starts.current,
             node.store.members.contains(where: { $0.id == node.id })
         else { return }
         reportedRevision = node.store.revision
@@ -71,10 +65,9 @@ struct MemberReporter: ~Copyable {
     /// Stops this member if a peer's record shows that its data directory is stale.
     func compareDirectory(with record: DirectoryRecord, _ node: inout NodeState) {
         guard record.member == node.id else { return }
-        // New entries do not replace what an earlier process held. A copy from when this member was
-        // the only voter appends them before any peer connects.
-        let lastIndex: LogIndex = record.start == starts.last ? node.core.lastIndex : recoveredIndex
-        if starts.contains(record.start), lastIndex >= record.heldIndex { return }
-        node.stop(.staleDirectory(lastIndex: lastIndex, heldIndex: record.heldIndex))
+        let lastIndex: LogIndex = node.core.lastIndex
+        let left: LogIndex? = starts.indexLeft(by: record.start, lastIndex: lastIndex)
+        if let left, left >= record.heldIndex { return }
+        node.stop(.staleDirectory(lastIndex: left ?? lastIndex, heldIndex: record.heldIndex))
     }
 }

@@ -222,7 +222,7 @@ extension RestoreRecord {
         precondition(phase == .yielded, "only a side that has yielded may move its files aside")
         do throws(DiskError) {
             for file in try disk.list()
-            where ["identity", "starts"].contains(file) || file.hasPrefix("log-")
+            where ["identity", "starts", StartIndexes.file].contains(file) || file.hasPrefix("log-")
                 || SnapshotName.index(file) != nil
             {
                 try disk.rename(file, to: "\(yieldedDirectory)/\(file)")
