@@ -5,7 +5,7 @@ import Validation
 @Suite("Rule lookup by longest prefix")
 struct RuleSetTests {
     private func rules(_ texts: [String: String]) throws -> RuleSet {
-        RuleSet(try texts.map { (prefix: Array($0.key.utf8), rule: try ValidationRule($0.value)) })
+        RuleSet(try texts.map { (prefix: Array($0.key.utf8), value: try ValidationRule($0.value)) })
     }
 
     @Test("the rule with the longest matching prefix applies")
