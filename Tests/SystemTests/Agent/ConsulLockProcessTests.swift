@@ -16,6 +16,9 @@ struct ConsulLockProcessTests {
         .alone)
     func faults() throws { try check("consul_api/locks.py", "faults") }
 
+    @Test("after an outage, an agent that has acknowledged a write also serves reads")
+    func recovery() throws { try check("consul_api/locks.py", "recovery") }
+
     @Test(
         "sessions survive restarts, watches stay narrow, and access control applies",
         arguments: ["restarts", "watches", "ends", "access"])

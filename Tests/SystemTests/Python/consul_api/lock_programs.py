@@ -116,7 +116,6 @@ def consul_semaphore(setup):
         lines = turns.read_text().split()
         assert old not in lines[lines.index(new):] and steady.poll() is None
         assert wait_for(lambda: setup.apis[0].call("PUT", "session/create").status == 200)
-        assert wait_for(lambda: setup.apis[0].get("session/list").status == 200)
     steady.terminate()
     steady.wait(HANG_SECONDS)
 

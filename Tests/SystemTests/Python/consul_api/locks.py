@@ -123,6 +123,28 @@ def without_leader(cluster, api, members):
     assert patient.result().json == api.get("kv/data").json
 
 
+def recovery(martlet):
+    """`consul lock` creates a session, and exits if its first read then fails."""
+    # A write races its agent's probe, so several agents send each.
+    writes = [("PUT", "session/create"), ("PUT", "kv/a"), ("DELETE", "kv/a"),
+              ("PUT", "txn", json.dumps([operation("set", "a")]))] * 3
+    apis = [martlet.start_agent(f"n{number}", "--consul-api") for number in range(len(writes))]
+
+    def read_after(api, write):
+        assert wait_for(lambda: api.call(*write).status == 200)
+        return api.get("session/list")
+
+    [member] = martlet.members
+    martlet.kill(member)
+    for api in apis:
+        assert wait_for(lambda api=api: b"no contact with the store's leader" in api.get("session/list").body)
+    martlet.start_store()
+    reads = [api.pool.submit(read_after, api, write) for api, write in zip(apis, writes, strict=True)]
+    concurrent.futures.wait(reads)
+    for write, read in zip(writes, reads, strict=True):
+        assert read.result().status == 200, (write, read.result().body)
+
+
 def restarts(martlet):
     """Sessions survive a restart of their agent, and a restored value has another index."""
     a, b = (martlet.start_agent(node, "--consul-api") for node in "ab")
@@ -266,4 +288,5 @@ def access(martlet):
 
 
 if __name__ == "__main__":
-    run_scenario(faults, restarts, watches, ends, access, kind=Cluster if sys.argv[1] == "faults" else Martlet)
+    run_scenario(faults, recovery, restarts, watches, ends, access,
+                 kind=Cluster if sys.argv[1] == "faults" else Martlet)

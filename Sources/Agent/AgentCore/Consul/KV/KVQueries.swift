@@ -33,6 +33,9 @@ actor KVQueries {
     private static let probeInterval: Duration = .seconds(1)
     private static let failedProbeInterval: Duration = .milliseconds(200)
     private static let probeTimeout: TimeAmount = .seconds(2)
+    /// Outlasts a failing probe and the next one. It is below `StoreContact.limitSeconds`, so that a
+    /// lock holder that waits for a response still learns of an outage on time.
+    private static let contactWait: TimeAmount = .seconds(4)
     /// Further reads wait in the agent, so that the probe never queues behind a crowd of them.
     private static let maxConcurrentReads: Int = 128
     /// How long a `?stale` read waits for a leader.
@@ -64,6 +67,7 @@ actor KVQueries {
     private var contact: StoreContact = StoreContact()
     /// Why the last probe failed; nil if it succeeded.
     private var probeError: KVClientError?
+    private var nextSuccessfulProbe: ChangeSignal = ChangeSignal()
 
     init(_ store: KVStore, as subscriber: Subscriber?, probing key: String, log: Logger) {
         self.subscriber = subscriber
@@ -307,6 +311,14 @@ actor KVQueries {
 
     // MARK: - Contact
 
+    /// Returns once the probe has noticed that the store is back, or has had the time to.
+    ///
+    /// A write cannot count as contact itself: only the probe notices another member or cluster.
+    func awaitContact() async {
+        guard probeError != nil || .now() >= contact.deadline else { return }
+        await nextSuccessfulProbe.wait(until: .now() + Self.contactWait)
+    }
+
     /// Probes the store, and wakes the queries when it is lost, regained or replaced.
     private func keepContact() async {
         var last: Etcd.ResponseHeader?
@@ -338,6 +350,8 @@ actor KVQueries {
                 if hasServedStale { signals.fireAll() }
                 (last, probeError, hasServedStale) = (header ?? last, nil, false)
                 contact.confirm(sent: sent, revision: header?.revision ?? .max)
+                nextSuccessfulProbe.fire()
+                nextSuccessfulProbe = ChangeSignal()
                 pause = max(Self.probeInterval - Duration(NIODeadline.now() - sent), .zero)
             } catch {
                 probeError = error

@@ -45,6 +45,13 @@ struct StoreRoutes: Sendable {
 
     /// Nil if the path is none of these routes.
     func respond(to request: ConsulRequest) async throws(ConsulError) -> HTTPReply? {
+        guard let response = try await route(request) else { return nil }
+        // After an outage, a client takes an acknowledged write as proof that it can read again.
+        if request.head.method != .GET, response.status == .ok { await queries.awaitContact() }
+        return response
+    }
+
+    private func route(_ request: ConsulRequest) async throws(ConsulError) -> HTTPReply? {
         if request.path.starts(with: "kv/".utf8) {
             return try await keys.respond(to: request, key: Array(request.path.dropFirst(3)))
         }
