@@ -73,6 +73,8 @@ def consul_lock(setup):
     lock(0, agent=0)
     assert wait_for(lambda: writers() == ["0"])
     lock(1, agent=1)
+    # A write in flight can fail with the leader, and `consul lock` does not retry its session's creation.
+    assert wait_for(lambda: setup.apis[1].get("session/node/n1").json)
     with setup.leader_killed("job/.lock"):
         assert writers() == ["0"] and setup.cluster.processes["lock0"].poll() is None
     setup.cluster.cut()
