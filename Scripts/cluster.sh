@@ -278,13 +278,37 @@ launch() {
         ${security[@]+"${security[@]}"}
 }
 
+# http_get PORT PATH [SCHEME] prints the response, and fails unless its status is 200.
+http_get() (
+    local request response
+    printf -v request 'GET %s HTTP/1.1\r\nHost: 127.0.0.1:%s\r\nConnection: close\r\n\r\n' "$2" "$1"
+    if [ "${3-}" = https ]; then
+        response=$(printf %s "$request" | timeout 2 openssl s_client -quiet -verify_return_error \
+            -CAfile "$dir/tls/ca.pem" -connect "127.0.0.1:$1") || true
+    else
+        exec 3<>"/dev/tcp/127.0.0.1/$1" || exit
+        printf %s "$request" >&3
+        response=$(timeout 2 cat <&3) || true
+    fi
+    [[ $response == "HTTP/1.1 200 "* ]] && echo "$response"
+) 2>/dev/null
+
+member_ctl() {
+    "$(bin)/kvctl" --endpoints "$(client_url "$1")" --dial-timeout 1s --command-timeout 2s "${@:2}" 2>/dev/null
+}
+
+# Whether a linearizable read succeeds; `endpoint health` also fails while an alarm is active. The
+# probe needs no login. kvctl reaches members that require a client certificate, or lack the probe.
+member_serves() {
+    http_get "$(client_port "$1")" /readyz/linearizable_read "$(scheme)" ||
+        member_ctl "$1" get --prefix --count-only health
+} >/dev/null
+
 wait_ready() {
     local deadline=$((SECONDS + wait_seconds)) n ended
     for n in "$@"; do
         ended=no
-        # A linearizable read: `endpoint health` also fails while an alarm is active.
-        until "$(bin)/kvctl" --endpoints "$(client_url "$n")" --dial-timeout 1s \
-            --command-timeout 2s get --prefix --count-only health >/dev/null 2>&1; do
+        until member_serves "$n"; do
             # It was being killed when it was taken for one that runs.
             if [ $ended = no ] && [[ " $found " == *" $n "* ]] && ! running_pid "$n" >/dev/null
             then
@@ -305,7 +329,7 @@ leader() {
     local n
     for n in $(nodes); do
         running_pid "$n" >/dev/null || continue
-        if [ "$(status_field "$n" role)" = leader ]; then echo "$n"; return; fi
+        if [ "$(member_role "$n")" = leader ]; then echo "$n"; return; fi
     done
     die "the cluster has no leader; see: Scripts/cluster.sh status$options"
 }
@@ -337,19 +361,26 @@ node_list() { nodes | paste -sd ' ' | sed 's/ /, /g'; }
 # --- agent --------------------------------------------------------------------------------------
 
 # The catalog answers once the agent has read the services from the cluster.
-agent_serves() (
-    local address line
-    address=127.0.0.1:$(agent_http_port)
-    exec 3<>"/dev/tcp/${address/://}" || exit
-    printf 'GET /v1/catalog/services HTTP/1.1\r\nHost: %s\r\nConnection: close\r\n\r\n' \
-        "$address" >&3
-    read -r -t 2 line <&3 && [[ $line == *" 200 "* ]]
-) 2>/dev/null
+agent_serves() { http_get "$(agent_http_port)" /v1/catalog/services >/dev/null; }
+
+# The agent takes its login from the environment, as kvctl does, and would retry a denial for ever.
+# It may still start during an outage, from its cache.
+require_agent_login() {
+    local n
+    for n in $(nodes); do
+        if running_pid "$n" >/dev/null && member_serves "$n"; then
+            ctl get --prefix --count-only /services/ >/dev/null ||
+                die "the agent cannot read /services/; export MARTLET_USER and MARTLET_PASSWORD for a user who may"
+            return
+        fi
+    done
+}
 
 start_agent() {
     if ! running_pid agent >/dev/null; then
         [ -x "$(bin)/kvagent" ] || die "$(bin)/kvagent is missing; build it, or omit --bin"
         require_agent_ports
+        require_agent_login
         mkdir -p "$dir"/agent/{state,config/{services,templates,ports}}
         spawn agent "$(bin)/kvagent" --endpoints "$(endpoints)" --node local --address 127.0.0.1 \
             --config "$dir/agent/config" --state "$dir/agent/state" --consul-api \
@@ -372,7 +403,7 @@ ctl() { "$(bin)/kvctl" --endpoints "$(endpoints)" --command-timeout 10s "$@"; }
 # A node gets its vote when it has caught up; only then may the next change follow.
 wait_vote() {
     local deadline=$((SECONDS + wait_seconds))
-    until [[ $(node_status "$1") != *'"isLearner":true'* ]]; do
+    until [[ $(member_role "$1") =~ ^(leader|follower)$ ]]; do
         [ $SECONDS -lt $deadline ] || die "member $1 is not a voter after $wait_seconds s; see $(log_file "$1")"
         sleep 0.1
     done
@@ -423,6 +454,8 @@ replace_node() {
     done
     [ $((2 * others)) -gt "$all" ] ||
         die "without n$n, only $others of $all members are running, which is no quorum; start the others before you delete its data"
+    # Like the replacement, this needs the root role if authentication is enabled.
+    ctl user list >/dev/null || die "n$n cannot be replaced, and keeps its data"
     if running_pid "$n" >/dev/null; then signal_node "$n" KILL; fi
     rm -rf "$dir/n$n"
     touch "$(joined_file "$n")"
@@ -472,11 +505,6 @@ restore_cluster() {
 
 # --- status -------------------------------------------------------------------------------------
 
-# kvctl's JSON for one node, reduced to the fields we show.
-node_status() {
-    "$(bin)/kvctl" --endpoints "$(client_url "$1")" --dial-timeout 1s --command-timeout 2s \
-        endpoint status -w json 2>/dev/null
-}
 # Zeros are left out of the JSON, as etcdctl does.
 json_field() {
     local pattern="\"$2\":\"?([0-9]+)"
@@ -488,38 +516,46 @@ leads() {
     [ "$leader" != 0 ] && [ "$leader" = "$(json_field "$1" member_id)" ]
 }
 
-status_field() {
-    local json
-    json=$(node_status "$1") || { echo unreachable; return; }
-    case $2 in
-    role) if leads "$json"; then echo leader; else echo follower; fi ;;
-    esac
+metric() { sed -n "s/^$2 //p" <<<"$1"; }
+
+# Prints a member's role, term, revision and applied index. As in member_serves, there are two ways
+# to ask: the status needs a login if authentication is enabled, and the metrics do not.
+member_state() {
+    local text role=follower
+    if text=$(member_ctl "$1" endpoint status -w json); then
+        if leads "$text"; then role=leader; fi
+        if [[ $text == *'"isLearner":true'* ]]; then role=learner; fi
+        echo "$role $(json_field "$text" raftTerm) $(json_field "$text" revision)" \
+            "$(json_field "$text" raftAppliedIndex)"
+    elif text=$(http_get "$(client_port "$1")" /metrics "$(scheme)"); then
+        if [ "$(metric "$text" etcd_server_is_leader)" = 1 ]; then role=leader; fi
+        if [ "$(metric "$text" etcd_server_is_learner)" = 1 ]; then role=learner; fi
+        echo "$role $(metric "$text" martlet_raft_term) $(metric "$text" martlet_revision)" \
+            "$(metric "$text" etcd_server_proposals_applied_total)"
+    fi
 }
+member_role() { member_state "$1" | cut -d ' ' -f 1; }
 
 show_status() {
-    local n pid json role highest=0 applied
-    local -a jsons=()
+    local n pid role term revision highest=0 applied
+    local -a states=()
     for n in $(nodes); do
-        jsons[n]=$(node_status "$n" || true)
-        applied=$(json_field "${jsons[n]}" raftAppliedIndex)
-        if [ "$applied" -gt "$highest" ]; then highest=$applied; fi
+        states[n]=$(member_state "$n")
+        applied=${states[n]##* }
+        if [ "${applied:-0}" -gt "$highest" ]; then highest=$applied; fi
     done
     printf '%-6s %-8s %-9s %5s %9s %5s %9s  %s\n' member pid role term revision lag size URL
     for n in $(nodes); do
         pid=$(running_pid "$n") || pid=-
-        json=${jsons[n]}
-        if [ -z "$json" ]; then
+        if [ -z "${states[n]}" ]; then
             role=$([ "$pid" = - ] && echo stopped || echo starting)
             printf '%-6s %-8s %-9s %5s %9s %5s %9s  %s\n' "n$n" "$pid" "$role" - - - - \
                 "$(client_url "$n")"
             continue
         fi
-        role=follower
-        if leads "$json"; then role=leader; fi
-        printf '%-6s %-8s %-9s %5s %9s %5s %9s  %s\n' "n$n" "$pid" "$role" \
-            "$(json_field "$json" raftTerm)" "$(json_field "$json" revision)" \
-            "$((highest - $(json_field "$json" raftAppliedIndex)))" \
-            "$(du -sh "$dir/n$n" 2>/dev/null | cut -f1)" "$(client_url "$n")"
+        read -r role term revision applied <<<"${states[n]}"
+        printf '%-6s %-8s %-9s %5s %9s %5s %9s  %s\n' "n$n" "$pid" "$role" "$term" "$revision" \
+            "$((highest - applied))" "$(du -sh "$dir/n$n" 2>/dev/null | cut -f1)" "$(client_url "$n")"
     done
     has_agent || return 0
     role=running

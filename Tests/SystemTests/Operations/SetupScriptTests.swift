@@ -19,6 +19,15 @@ struct SetupScriptTests {
             "setup/cluster_ports.py", [scripts, PythonScript.programs, "\(port)"])
     }
 
+    @Test(
+        "cluster.sh works without a login, or says that it needs one", .needs(.openssl),
+        arguments: [[], ["--tls"]])
+    func withoutLogin(flags: [String]) throws {
+        let port = try Ports.consecutive(30).lowerBound
+        try PythonScript.check(
+            "setup/cluster_login.py", [scripts, PythonScript.programs, "\(port)"] + flags)
+    }
+
     @Test("SwiftPM runs only if a source or a program has changed")
     func rebuilds() throws { try PythonScript.check("setup/rebuilds.py", [scripts]) }
 }
