@@ -138,7 +138,7 @@ struct ReleasedDataTests {
 /// From `71f2882` on, the data also has users, history, validation rules, last wills and a rollout.
 /// `Python/cluster/released.py` compares all of it with the record.
 extension ReleasedDataTests {
-    private static let recordedVersions = ["71f2882", "15df691", "1967df7", "40d0898"]
+    private static let recordedVersions = ["71f2882", "15df691", "1967df7", "40d0898", "3b482b6"]
     /// The recorded change history must not age out.
     private static let flags = ["--kept-changes-days", "0"]
 
@@ -243,10 +243,14 @@ extension ReleasedDataTests {
     ) throws -> (BackgroundCommand, port: Int) {
         try unpack("\(version)/agent.tar.xz", to: cluster.directory)
         let (directory, port) = (cluster.directory.path + "/agent", try Ports.free(1)[0])
+        // The agent must render it from its state.
+        unlink(directory + "/config/templates/batch.conf")
         let agent = try BackgroundCommand(
-            ProcessCluster.program("kvagent"),
+            URL(fileURLWithPath: "/usr/bin/env"),
             [
-                "--config", directory + "/config", "--state", directory + "/state", "--node",
+                // The state has file names that depend on the relative path of the definitions.
+                "-C", directory, ProcessCluster.program("kvagent").path,
+                "--config", "config", "--state", directory + "/state", "--node",
                 "second", "--address", "127.0.0.1", "--http", "127.0.0.1:\(port)", "--dns", "none",
                 "--consul-api", "--endpoints", cluster.endpoints, "--user", "root:sample-root",
                 "--consul-token-file", directory + "/token", "--consul-kv-prefix", keyPrefix,
@@ -264,7 +268,7 @@ extension ReleasedDataTests {
 
     @Test(
         "an agent keeps its registrations, and the store its overrides", .needs(.curl, .xz),
-        arguments: ["15df691", "1967df7", "40d0898"])
+        arguments: ["15df691", "1967df7", "40d0898", "3b482b6"])
     func registrations(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         let (agent, port) = try startSecondAgent(version, for: cluster)
@@ -289,7 +293,7 @@ extension ReleasedDataTests {
 
     @Test(
         "a passing TTL check, an external node and a Consul lock survive", .needs(.curl, .xz),
-        arguments: ["1967df7", "40d0898"])
+        arguments: ["1967df7", "40d0898", "3b482b6"])
     func consulState(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try await startSingle(version, in: cluster)
@@ -313,7 +317,7 @@ extension ReleasedDataTests {
 
     @Test(
         "kvctl run starts from its cache, and then updates the cache and the directory",
-        .needs(.curl, .xz), arguments: ["1967df7", "40d0898"])
+        .needs(.curl, .xz), arguments: ["1967df7", "40d0898", "3b482b6"])
     func clientFiles(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try unpack("\(version)/client.tar.xz", to: cluster.directory)
@@ -338,7 +342,7 @@ extension ReleasedDataTests {
 
     @Test(
         "a stopped change stays stopped, and a new instance starts with the good values",
-        .needs(.curl, .xz), arguments: ["40d0898"])
+        .needs(.curl, .xz), arguments: ["40d0898", "3b482b6"])
     func stoppedChange(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try unpack("\(version)/client.tar.xz", to: cluster.directory)
@@ -356,6 +360,71 @@ extension ReleasedDataTests {
             ], in: cluster.directory)
         try await eventually(instance.errors) { !instance.output.isEmpty }
         #expect(instance.output == "good\n", "\(instance.errors)")
+        withExtendedLifetime(cluster) {}
+    }
+
+    @Test(
+        "an instance without a cache starts with the proven version of each prefix",
+        .needs(.curl, .xz), arguments: ["3b482b6"])
+    func provenVersion(version: String) async throws {
+        let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
+        try await startSingle(version, in: cluster)
+        let instance = try BackgroundCommand(
+            ProcessCluster.program("kvctl"),
+            [
+                "--user=root:sample-root", "--endpoints", cluster.endpoints, "run", "common/",
+                "cart/", "--app", "cart", "--max-unavailable", "1", "--", "sh", "-c",
+                "echo $MODE $REGION; exec sleep infinity",
+            ], in: cluster.directory)
+        try await eventually(instance.errors) { !instance.output.isEmpty }
+        #expect(instance.output.hasPrefix("good us\n"), "\(instance.errors)")
+        withExtendedLifetime(cluster) {}
+    }
+
+    @Test(
+        "an interrupted undo is completed, and a lock keeps its holder", .needs(.curl, .xz),
+        arguments: ["3b482b6"])
+    func interruptedCommands(version: String) async throws {
+        let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
+        try await startSingle(version, in: cluster)
+        let user = "--user=root:sample-root"
+        func countKeys() throws -> String {
+            try cluster.control(user, "get", "--prefix", "--count-only", "bulk").output
+        }
+        #expect(try countKeys() == "128\n")
+        let undo = try cluster.control(user, "undo", "bulk", "--yes")
+        #expect(undo.code == 0, "\(undo)")
+        #expect(try countKeys() == "140\n")
+        let locks = try cluster.control(user, "locks", "locks/report")
+        #expect(locks.output.contains("sample-host"), "\(locks)")
+    }
+
+    @Test(
+        "a directory that was restored alone starts with its whole state",
+        .needs(.curl, .python3, .xz), arguments: ["3b482b6"])
+    func restoredAlone(version: String) async throws {
+        let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
+        try unpack("\(version)/alone.tar.xz", to: cluster.directory)
+        try cluster.start(
+            0, cluster.arguments(0) + ["--data-dir", cluster.directory.path + "/alone"])
+        try await cluster.waitForReadiness(0)
+        try expectMatch([
+            "state", "\(cluster.clientPorts[0])", path("\(version)/single.before.json"), "history",
+            "members",
+        ])
+    }
+
+    @Test(
+        "a template that must not be empty keeps its last instances", .needs(.curl, .xz),
+        arguments: ["3b482b6"])
+    func guardedTemplate(version: String) async throws {
+        let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
+        try await startSingle(version, in: cluster)
+        let (agent, _) = try startSecondAgent(version, for: cluster)
+        let file = cluster.directory.path + "/agent/config/templates/batch.conf"
+        try await eventually(agent.errors) {
+            (try? String(contentsOfFile: file, encoding: .utf8)) == "7070"
+        }
         withExtendedLifetime(cluster) {}
     }
 
