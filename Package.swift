@@ -253,6 +253,7 @@ let package = Package(
         library("Tests/TestSupport", ["DurableLog"]),
         library("Tests/CTestProcess"),
         library("Tests/ProcessSupport", ["CTestProcess", "TestSupport"]),
+        library("Tests/ManualSupport", ["ProcessSupport", "TestSupport"], exclude: ["Scenarios"]),
 
         tests(
             "Tests/Agent/AgentCoreTests",
@@ -328,6 +329,7 @@ let package = Package(
                 "Simulation", "SwiftProtobuf", "Watchdog",
             ]),
         tests("Tests/RaftCoreTests", ["RaftCore"], exclude: ["Scripts"]),
+        tests("Tests/SmokeTests", ["KVServer", "ManualSupport", "kvctl"]),
         tests("Tests/Store/DurableLogTests", ["DurableLog", "TestSupport"]),
         tests("Tests/Store/KVCoreTests", ["ByteCoding", "EtcdWire", "KVCore", "TestSupport"]),
         tests(
@@ -356,10 +358,10 @@ let package = Package(
                 "CWebUI", "Certificates", "Configuration", "ConfigurationTesting", "DataDirectory",
                 "DurableLog", "EtcdMessages", "EtcdWire", "HTTP2", "IPAddresses", "InMemoryLogging",
                 "KVClient", "KVConfiguration", "KVCore", "KVDiscovery", "KVRollouts", "KVServer",
-                "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "ProcessSupport", "RaftCore",
-                "Replica", "ServiceLifecycle", "ServiceProcess", "SocketTransport", "SwiftProtobuf",
-                "TestSupport", "kvagent", "kvctl",
-            ], exclude: ["Manual/Scenarios", "Python", "Released"]),
+                "Logging", "ManualSupport", "NIOCore", "NIOHTTP1", "NIOPosix", "ProcessSupport",
+                "RaftCore", "Replica", "ServiceLifecycle", "ServiceProcess", "SocketTransport",
+                "SwiftProtobuf", "TestSupport", "kvagent", "kvctl",
+            ], exclude: ["Python", "Released"]),
         tests(
             "Tests/kvctlTests",
             [
@@ -370,9 +372,9 @@ let package = Package(
     swiftLanguageModes: [.v6]
 )
 
-// `Scripts/test.sh --filter TARGET` builds no other tests.
-if let selected = Context.environment["MARTLET_TEST_TARGET"] {
-    package.targets.removeAll { $0.isTest && $0.name != selected }
+// `Scripts/test.sh` builds only the test targets that it runs, and lists them with commas.
+if let selected = Context.environment["MARTLET_TEST_TARGET"]?.split(separator: ",") {
+    package.targets.removeAll { $0.isTest && !selected.contains($0.name[...]) }
 }
 
 /// The compiler options of a module in the release build of `Scripts/swiftpm.sh`, which the tests
@@ -381,7 +383,8 @@ func scriptSettings(_ module: String) -> [SwiftSetting] {
     guard Context.environment["MARTLET_SCRIPT_BUILD"] != nil else { return [] }
     // Optimization triples the time to compile, and the speed of these modules does not matter.
     let unoptimized: Set<String> = [
-        "ClientCommand", "KVConfiguration", "KVRollouts", "ProcessSupport", "kvagent", "kvctl",
+        "ClientCommand", "KVConfiguration", "KVRollouts", "ManualSupport", "ProcessSupport",
+        "kvagent", "kvctl",
     ]
     if unoptimized.contains(module) || module.hasSuffix("Tests") {
         return [.unsafeFlags(["-enable-testing", "-Onone"])]

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds the API reference of the library products into .build/docc. A warning is an error.
-# It reads the modules that Scripts/test.sh has built.
+# It reads the modules that Scripts/test.sh --all has built.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 

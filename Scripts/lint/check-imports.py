@@ -25,6 +25,7 @@ PORTABLE_C_TARGETS: set[str] = {"CPathValidation", "CYAML", "CZlib"}
 # Dependencies that are run or linked, but not imported.
 NOT_IMPORTED: dict[str, set[str]] = {
     "SystemTests": {"KVServer", "kvagent", "kvctl"},
+    "SmokeTests": {"KVServer", "kvctl"},
     "ProcessSupport": {"CTestProcess"},
     "ClusterPrograms": {"KVServer", "kvctl"},
 }

@@ -10,9 +10,8 @@ import sys
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor, wait
-from pathlib import Path
 
-from . import checks, processes, suites
+from . import checks, handover, levels, processes, suites
 from .report import Report
 
 PROGRESS_SECONDS: int = 30
@@ -40,21 +39,11 @@ def select(tests: list[str], filters: list[re.Pattern[str]], skips: list[re.Patt
     return selected
 
 
-def only_target(filters: list[re.Pattern[str]]) -> str | None:
-    """The test target whose name starts the only filter. Other targets are neither built nor run."""
-    if len(filters) != 1 or "|" in filters[0].pattern:
-        return None
-    name = re.split(r"\W", filters[0].pattern.removeprefix("^"))[0]
-    return name if f'/{name}"' in Path("Package.swift").read_text() and name.endswith("Tests") else None
-
-
-def build(target: str | None, report: Report) -> bool:
-    report.say(f"building {target or 'the programs and tests'} (logs: {processes.LOGS})")
+def build(report: Report) -> bool:
+    report.say(f"building the programs and tests (logs: {processes.LOGS})")
     began = time.monotonic()
     result = ThreadPoolExecutor(1).submit(
-        processes.run, "build", ["Scripts/swiftpm.sh", "build", "release", "--product", "martletPackageTests"],
-        {"MARTLET_TEST_TARGET": target} if target else {},
-    )
+        processes.run, "build", ["Scripts/swiftpm.sh", "build", "release", "--product", "martletPackageTests"])
     while wait([result], PROGRESS_SECONDS).not_done:
         last_line = processes.log_of("build").read_text(errors="replace").strip().rpartition("\n")[2]
         report.say(last_line[:100] or "planning the build")
@@ -62,44 +51,81 @@ def build(target: str | None, report: Report) -> bool:
     return result.result()
 
 
-def main() -> int:
+def report_missing_tools(report: Report) -> None:
+    if os.environ.get("CI"):
+        report.failed.append("tools")
+    for line in processes.log_of("tools").read_text(errors="replace").splitlines():
+        if " is missing: " in line:
+            report.say(line)
+
+
+def run(level: levels.Level, report: Report) -> None:
+    # The checks' builds get it too, because SwiftPM plans again whenever it changes.
+    os.environ.pop("MARTLET_TEST_TARGET", None)
+    if level.targets:
+        os.environ["MARTLET_TEST_TARGET"] = ",".join(level.targets)
+    # A whole run installs its tools during the build. Otherwise each test installs what it needs.
+    is_whole = level.omissions is None
+    os.environ["MARTLET_TEST_TOOLS"] = "check" if is_whole else "install"
+    pool = ThreadPoolExecutor(1)
+    install = pool.submit(processes.run, "tools", ["Scripts/test-tools.sh", "install"]) if is_whole else None
+    if not build(report):
+        return
+    if install and not install.result():
+        report_missing_tools(report)
+
+    tests = select(suites.list_tests(), level.filters, level.skips)
+    report.total += len(tests)
+    background = pool.submit(checks.run_all, level.checks, report)
+    suites.run_all(tests, report)
+    background.result()
+
+
+def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="Scripts/test.sh")
+    parser.add_argument("--all", action="store_true")
+    parser.add_argument("--rest", action="store_true")
     parser.add_argument("--filter", action="append", default=[], type=pattern)
     parser.add_argument("--skip", action="append", default=[], type=pattern)
     options = parser.parse_args()
-    is_whole = not options.filter and not options.skip
+    if options.rest and (options.all or options.filter or options.skip):
+        parser.error("--rest takes no other option")
+    return options
 
-    # Another run would replace the logs and the test bundle. The lock lasts until this process exits.
+
+def lock_checkout() -> None:
+    """Another run would replace the logs and the test bundle. The lock lasts until this process exits."""
     processes.LOGS.parent.mkdir(exist_ok=True)
     try:
         fcntl.flock(os.open(f"{processes.LOGS}.lock", os.O_CREAT), fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
         sys.exit("Scripts/test.sh is already running in this checkout; wait for it, or use another")
-    os.environ.pop("MARTLET_TEST_TARGET", None)
+
+
+def main() -> int:
+    options = parse()
+    lock_checkout()
+    if options.rest:
+        report = handover.take()
+        if "build" not in report.failed:
+            run(levels.rest(), report)
+        return report.summarize()
+
     shutil.rmtree(processes.LOGS, ignore_errors=True)
     processes.LOGS.mkdir(parents=True)
     report = Report()
-    # A whole run installs its tools during the build. Otherwise each test installs what it needs.
-    os.environ["MARTLET_TEST_TOOLS"] = "check" if is_whole else "install"
-    pool = ThreadPoolExecutor(1)
-    installs = [pool.submit(processes.run, "tools", ["Scripts/test-tools.sh", "install"])] if is_whole else []
-    if not build(only_target(options.filter), report):
-        return report.summarize()
-    if not all(install.result() for install in installs):
-        if os.environ.get("CI"):
-            report.failed.append("tools")
-        for line in processes.log_of("tools").read_text(errors="replace").splitlines():
-            if " is missing: " in line:
-                report.say(line)
-
-    tests = select(suites.list_tests(), options.filter, options.skip)
-    if not is_whole:
-        report.say("only a whole run includes: " + ", ".join(check.name for check in checks.CHECKS))
-    report.total = len(tests)
-    background = pool.submit(checks.run_all, checks.CHECKS if is_whole else [], report)
-    suites.run_all(tests, report)
-    background.result()
-    return report.summarize()
+    if options.filter or options.skip:
+        level = levels.selection(options.filter, options.skip)
+        run(level, report)
+    elif options.all:
+        level = levels.everything()
+        run(level, report)
+    else:
+        level = levels.quick()
+        inputs = handover.fingerprint()
+        run(level, report)
+        handover.save(report, inputs)
+    return report.summarize(level.omissions)
 
 
 if __name__ == "__main__":

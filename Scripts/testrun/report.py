@@ -40,7 +40,7 @@ class Report:
         progress = f"[{len(self.finished)}/{self.total}] " if self.total else ""
         self.say(f"{progress}{name} {'passed' if passed else 'FAILED'} ({seconds:.0f} s)")
 
-    def summarize(self) -> int:
+    def summarize(self, omissions: str | None = None) -> int:
         """Prints the summary, and returns the exit code."""
         if self.finished:
             print("\nSlowest tests:")
@@ -51,10 +51,13 @@ class Report:
             by_reason[reason].append(test)
         for reason, tests in by_reason.items():
             print(f"\nSkipped: {reason}", *tests, sep="\n  ")
+        self.failed.sort()
         for name in self.failed:
             print(f"\nFailed: {name} (log: {log_of(name)})", *excerpt(name), sep="\n")
         if len(self.failed) > 1:
             print("\nAll failures:", *self.failed, sep="\n  ")
+        if omissions:
+            print(f"\n{omissions}")
         outcome = f"after {time.monotonic() - self.began:.0f} seconds"
         if self.skipped:
             outcome += f"; {len(self.skipped)} skipped"

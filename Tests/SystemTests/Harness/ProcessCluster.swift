@@ -26,18 +26,7 @@ final class ProcessCluster {
     /// An election timeout that no test outlasts.
     static let withoutElectionTimeout = "--election-timeout=\(beyondHangLimitSeconds * 1_000)"
 
-    /// Locates a program next to the test bundle, or in the directory that `MARTLET_TEST_PROGRAMS`
-    /// names.
-    static func program(_ name: String) -> URL {
-        if let folder = ProcessInfo.processInfo.environment["MARTLET_TEST_PROGRAMS"] {
-            return URL(fileURLWithPath: folder).appendingPathComponent(name)
-        }
-        return Bundle.allBundles.map { $0.bundleURL.deletingLastPathComponent() }
-            .map { $0.appendingPathComponent(name) }
-            .first { FileManager.default.isExecutableFile(atPath: $0.path) }
-            ?? URL(fileURLWithPath: CommandLine.arguments[0]).deletingLastPathComponent()
-            .appendingPathComponent(name)
-    }
+    static func program(_ name: String) -> URL { builtProgram(name) }
 
     /// The RAM disk, if it has this much space. A container's has only 64 MB by default.
     static func ramDisk(freeBytes: UInt) -> URL? {

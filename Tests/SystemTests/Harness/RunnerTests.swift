@@ -1,5 +1,6 @@
 import Foundation
 import ProcessSupport
+import TestSupport
 import Testing
 
 @Suite("The runner of Scripts/test.sh")
@@ -9,6 +10,9 @@ struct RunnerTests {
         let bundle = try FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")
         try PythonScript.check("runner/accounting.py", [bundle])
     }
+
+    @Test("CI's two runs cover every test once, and share one verdict", .needs(.python3))
+    func levels() throws { try PythonScript.check("runner/levels.py", [Repository.root.path]) }
 }
 
 /// The tests that `accounting.py` gives to the runner. It chooses the outcome of the first.

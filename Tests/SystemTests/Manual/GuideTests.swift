@@ -1,6 +1,7 @@
 import Foundation
 import KVClient
 import KVDiscovery
+import ManualSupport
 import ProcessSupport
 import TestSupport
 import Testing

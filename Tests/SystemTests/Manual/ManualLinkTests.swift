@@ -1,4 +1,5 @@
 import Foundation
+import ManualSupport
 import ProcessSupport
 import TestSupport
 import Testing

@@ -58,7 +58,7 @@ struct ExampleSandbox {
             "HOME=\(directory.path)", "BASE_PORT=\(basePort)", "REPOSITORY=\(Repository.root.path)",
             "NGINX_PROGRAM=\(ForeignTool.nginxPath)",
             "PROMTOOL=\(ForeignTool.prometheusDirectory)/promtool",
-            "PROGRAMS=\(ProcessCluster.program("kvctl").deletingLastPathComponent().path)",
+            "PROGRAMS=\(builtProgram("kvctl").deletingLastPathComponent().path)",
         ]
         let command = [
             "sh", "-c", "cd && exec timeout -k 30 \(scriptLimitSeconds) bash \(script) >log 2>&1",

@@ -19,3 +19,12 @@ scenario() {
     [ "$(grep -cx /services/web/1 logs/lease)" = 1 ]
 }
 twice scenario
+
+# A service that dies cannot revoke its lease, so a leader must expire it: also the next one.
+is_unregistered() { [ "$(kvctl get --prefix --count-only /services/)" = 0 ]; }
+start service kvctl lease run --ttl 4s --put /services/web/2=address -- sleep infinity
+eventually has_value /services/web/2 address
+# shellcheck disable=SC2154  # harness.sh sets it.
+kill -KILL "${pids[service]}"
+Scripts/cluster.sh kill leader
+eventually is_unregistered

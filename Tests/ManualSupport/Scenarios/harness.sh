@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Shared by all scenarios. ExampleSandbox copies these scripts and the manual's blocks (examples/)
 # to a temporary directory, and rewrites the addresses and system paths in both.
-: "${BASE_PORT:?run the scenarios through ManualExampleTests.swift}"
+: "${BASE_PORT:?run the scenarios through Scripts/test.sh}"
 set -Eeuo pipefail
 
 mkdir -p bin logs Scripts /etc/martlet /var/lib /run/

@@ -2,9 +2,9 @@ import Foundation
 import TestSupport
 
 /// The code blocks, anchors and links of a Markdown file in the repository.
-struct MarkdownPage {
+package struct MarkdownPage {
     /// The HTML comment on the line before a code block.
-    enum Marker: Equatable {
+    package enum Marker: Equatable {
         /// `<!-- example: SCENARIO/NAME -->`
         case example(scenario: String, name: String)
         /// `<!-- not run: REASON -->`
@@ -22,26 +22,26 @@ struct MarkdownPage {
         }
     }
 
-    struct Block {
-        let line: Int
+    package struct Block {
+        package let line: Int
         let indentation: Int
-        let language: String
-        let marker: Marker?
-        var code = ""
+        package let language: String
+        package let marker: Marker?
+        package var code = ""
     }
 
-    let path: String
-    private(set) var blocks: [Block] = []
-    private(set) var anchors: Set<String> = []
-    private(set) var links: [String] = []
+    package let path: String
+    package private(set) var blocks: [Block] = []
+    package private(set) var anchors: Set<String> = []
+    package private(set) var links: [String] = []
 
-    static func all() throws -> [MarkdownPage] {
+    package static func all() throws -> [MarkdownPage] {
         let nested = try files(in: ["docs", "Examples", "Tests"]).filter { $0.hasSuffix(".md") }
         return try (["README.md", "CONTRIBUTING.md"] + nested).map { try MarkdownPage($0) }
     }
 
     /// All paths under these directories, relative to the repository.
-    static func files(in directories: [String]) throws -> [String] {
+    package static func files(in directories: [String]) throws -> [String] {
         try directories.flatMap { directory in
             try FileManager.default.subpathsOfDirectory(atPath: Repository.url(directory).path)
                 .sorted().map { "\(directory)/\($0)" }
@@ -49,16 +49,16 @@ struct MarkdownPage {
     }
 
     /// The anchor that GitHub derives from a heading.
-    static func anchor(_ heading: some StringProtocol) -> String {
+    package static func anchor(_ heading: some StringProtocol) -> String {
         heading.lowercased().filter { $0.isLetter || $0.isNumber || " -_".contains($0) }
             .replacing(" ", with: "-")
     }
 
-    init(_ path: String) throws {
+    package init(_ path: String) throws {
         self.init(path, text: try String(contentsOf: Repository.url(path), encoding: .utf8))
     }
 
-    init(_ path: String, text: String) {
+    package init(_ path: String, text: String) {
         self.path = path
         var open: Block?
         var previous: Substring = ""

@@ -1,0 +1,14 @@
+import Foundation
+
+/// Locates a program next to the test bundle, or in the directory that `MARTLET_TEST_PROGRAMS`
+/// names.
+package func builtProgram(_ name: String) -> URL {
+    if let folder = ProcessInfo.processInfo.environment["MARTLET_TEST_PROGRAMS"] {
+        return URL(fileURLWithPath: folder).appendingPathComponent(name)
+    }
+    return Bundle.allBundles.map { $0.bundleURL.deletingLastPathComponent() }
+        .map { $0.appendingPathComponent(name) }
+        .first { FileManager.default.isExecutableFile(atPath: $0.path) }
+        ?? URL(fileURLWithPath: CommandLine.arguments[0]).deletingLastPathComponent()
+        .appendingPathComponent(name)
+}
