@@ -31,6 +31,14 @@ def numbered(number: int) -> str:
     return f"bench/{number:010}"
 
 
+# The kinds of operation that the manual has a figure for.
+WHOLE_STORE: str = "Hash, list, compare, delete or compact everything"
+CATCH_UP: str = "Send the deletion of all keys to a watcher"
+JSON_CATCH_UP: str = "Send that deletion as JSON"
+OTHER: str = "Any other"
+#: In milliseconds, by kind.
+longest_reads: dict[str, float] = {}
+
 EVERYTHING: dict[str, object] = {"key": encoded("bench/"), "range_end": encoded("bench0")}
 PUT: dict[str, object] = {"success": [{"request_put": {"key": encoded("a")}}]}
 FILL: tuple[str, ...] = ("fill", "--keys", str(KEYS), "--value-bytes", "16")
@@ -86,7 +94,7 @@ class Member:
             finally:
                 watchers.kill()
 
-    def measure(self, title: str, operation: Callable[[], object]) -> None:
+    def measure(self, title: str, operation: Callable[[], object], kind: str = WHOLE_STORE) -> None:
         """A serializable read waits for nothing but the loop."""
         reads = self.start_load("run", "serializable-range", "--rate", "1000", "--until-input-ends")
         time.sleep(0.3)
@@ -95,6 +103,7 @@ class Member:
         seconds = time.monotonic() - start
         time.sleep(1)
         longest = json.loads(reads.communicate()[0])["latency"]["maximumMicroseconds"] / 1000
+        longest_reads[kind] = max(longest, longest_reads.get(kind, 0))
         print(f"| {title} | {seconds * 1000:,.0f} ms | {longest:,.0f} ms |", flush=True)
 
 
@@ -114,17 +123,17 @@ def await_expiry(member: Member) -> None:
 
 def overload(member: Member) -> None:
     pings = rpc.frame(rpc.PING, 0, 0, bytes(8)) * 300_000
-    member.measure("Flood with PINGs", lambda: flood(member, pings))
+    member.measure("Flood with PINGs", lambda: flood(member, pings), OTHER)
     resets = b"".join(
         rpc.frame(rpc.HEADERS, rpc.END_HEADERS, stream, rpc.header_block("KV/Range", b""))
         + rpc.frame(rpc.RST_STREAM, 0, stream, bytes(4)) for stream in range(1, 200_000, 2))
-    member.measure("Flood with stream resets", lambda: flood(member, resets))
+    member.measure("Flood with stream resets", lambda: flood(member, resets), OTHER)
     for lease in range(1, 10_001):
         member.call("lease/grant", {"ID": lease, "TTL": 3})
-    member.measure("Wait for the last of 10,000 leases with a TTL of 3 s", lambda: await_expiry(member))
+    member.measure("Wait for the last of 10,000 leases with a TTL of 3 s", lambda: await_expiry(member), OTHER)
     puts = member.start_load("run", "put", "--connections", "32", "--streams", "32", "--until-input-ends")
     member.measure("Get /health beside 1,024 puts in flight", lambda: urllib.request.urlopen(
-        f"http://{member.endpoint}/health", timeout=60).read())
+        f"http://{member.endpoint}/health", timeout=60).read(), OTHER)
     puts.communicate()
 
 
@@ -137,7 +146,7 @@ def fill_history(member: Member) -> None:
 
 def keys_and_leases(member: Member) -> None:
     member.load(*FILL, "--lease", "1", "--leases", str(LEASES))
-    member.measure("None", lambda: None)
+    member.measure("None", lambda: None, OTHER)
     member.measure("HashKV", lambda: member.call("maintenance/hashkv", {}))
     member.measure("List all leases", lambda: member.kvctl("lease", "list"))
     member.measure("List a lease with all keys", lambda: member.kvctl("lease", "timetolive", "1", "--keys"))
@@ -151,25 +160,27 @@ def keys_and_leases(member: Member) -> None:
     member.measure("Compact", lambda: member.kvctl("compaction", str(json.loads(member.load("status"))["revision"])))
     member.load(*FILL)
     member.measure("Delete all keys, with a reason", lambda: member.kvctl("del", "--prefix", "bench/", "-m", "test"))
-    member.measure("Fill the change history until it drops that deletion", lambda: fill_history(member))
+    member.measure("Fill the change history until it drops that deletion", lambda: fill_history(member), OTHER)
 
 
 def watches(member: Member) -> None:
     member.load(*FILL)
     with member.many_watchers() as watchers:
         member.measure("Delete all keys, with watchers", lambda: member.call("kv/deleterange", EVERYTHING))
-        member.measure("Add a role, with watchers", lambda: member.kvctl("role", "add", "reader"))
-        member.measure("Disconnect all watchers", watchers.kill)
+        member.measure("Add a role, with watchers", lambda: member.kvctl("role", "add", "reader"), OTHER)
+        member.measure("Disconnect all watchers", watchers.kill, OTHER)
     with member.many_watchers("--one-key"):
-        member.measure("Put one key that all watchers watch", lambda: member.kvctl("put", numbered(0), "v"))
+        member.measure("Put one key that all watchers watch", lambda: member.kvctl("put", numbered(0), "v"), OTHER)
     member.load(*FILL)
     revision = json.loads(member.load("status"))["revision"] + 1
     with member.watch_all(revision):
-        member.measure("Delete all keys, with one watcher of all", lambda: member.call("kv/deleterange", EVERYTHING))
+        member.measure(
+            "Delete all keys, with one watcher of all", lambda: member.call("kv/deleterange", EVERYTHING), CATCH_UP)
     with contextlib.ExitStack() as stack:
-        member.measure("Catch up on that deletion", lambda: stack.enter_context(member.watch_all(revision)))
+        member.measure("Catch up on that deletion", lambda: stack.enter_context(member.watch_all(revision)), CATCH_UP)
     with contextlib.ExitStack() as stack:
-        member.measure("The same as JSON", lambda: stack.enter_context(member.watch_all(revision, as_json=True)))
+        member.measure(
+            "The same as JSON", lambda: stack.enter_context(member.watch_all(revision, as_json=True)), JSON_CATCH_UP)
 
 
 def delete_provisionally(member: Member, number: int) -> None:
@@ -183,7 +194,7 @@ def wills(member: Member) -> None:
     for lease in range(1 << 40, (1 << 40) + WILLS):
         member.call("lease/grant", {"ID": lease, "TTL": 40})
         member.call("memory/will", {"lease": lease, "txn": PUT})
-    member.measure("Checkpoint the leases with last wills", lambda: time.sleep(3))
+    member.measure("Checkpoint the leases with last wills", lambda: time.sleep(3), OTHER)
     member.measure("List all last wills", lambda: member.call("memory/wills", {}))
     member.load("fill", "--keys", str(PENDING_CHANGES + 1_000), "--value-bytes", "16")
     last = PENDING_CHANGES // 1_000
@@ -191,7 +202,8 @@ def wills(member: Member) -> None:
         member.call("lease/grant", {"ID": (1 << 41) + number, "TTL": 600})
     for number in range(last):
         delete_provisionally(member, number)
-    member.measure("Delete a range provisionally, with pending changes", lambda: delete_provisionally(member, last))
+    member.measure(
+        "Delete a range provisionally, with pending changes", lambda: delete_provisionally(member, last), OTHER)
 
 
 def on_new_member(programs: str, *groups: Callable[[Member], None]) -> None:
@@ -209,3 +221,6 @@ if __name__ == "__main__":
     print("| Operation | Duration | Longest concurrent read |\n|---|---|---|")
     on_new_member(sys.argv[1], keys_and_leases, watches, wills)
     on_new_member(sys.argv[1], overload)
+    print("\n| Kind of operation | Longest read, ms |\n|---|--:|")
+    for kind, longest in longest_reads.items():
+        print(f"| {kind} | {longest:,.0f} |")
