@@ -116,6 +116,9 @@ extension EtcdError {
     public static let leaseNotFound = EtcdError(
         code: .notFound,
         message: "etcdserver: requested lease not found")
+    /// The key of a waiting `Lock` or `Campaign` was deleted. etcd says this even if the lease lives.
+    public static let lockKeyDeleted = EtcdError(
+        code: .unknown, message: "mutex: session is expired")
     /// The member does not exist.
     public static let memberNotFound = EtcdError(
         code: .notFound,

@@ -31,6 +31,8 @@ final class LockWaiterShell {
             switch effect {
             case .grantLease(let seconds):
                 store.grantLease(seconds: seconds) { [self] in execute(waiter.leaseGranted($0)) }
+            case .checkLease(let lease):
+                execute(waiter.leaseChecked(exists: store.replica.hasLease(lease)))
             case .revokeLease(let lease): store.revokeLease(lease)
             case .transact(let step, let request):
                 store.transact(request, isCleanUp: step == .leave) { [self] in

@@ -161,6 +161,8 @@ final class ReplicaLoop: @unchecked Sendable {
         }
     }
 
+    func hasLease(_ id: Int64) -> Bool { replica.hasLease(id) }
+
     var restoreGate: RestoreGate { replica.restoreGate }
 
     /// See `RestoreSession.step`.

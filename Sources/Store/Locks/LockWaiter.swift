@@ -13,6 +13,12 @@ import Replica
 /// A request therefore removes only what cannot have been granted. It is granted only a key that it
 /// has written, so a key that nobody has rewritten since its creation has no other holder. Nor has
 /// a key behind a predecessor. In any other case, the key stays until its lease ends.
+///
+/// A request never joins twice, because its member cannot know that the client still waits:
+///
+/// 1. The member drops off the network, and the client retries at another one.
+/// 2. The client is granted the lock, works and unlocks.
+/// 3. The member returns, and finds the key deleted. A new key would block the queue.
 package struct LockWaiter {
     /// The purpose of a transaction. The shell returns it with the outcome.
     package enum Step {
@@ -22,6 +28,8 @@ package struct LockWaiter {
     package enum Effect {
         /// Answered by `leaseGranted`.
         case grantLease(seconds: Int64)
+        /// Answered by `leaseChecked`, from the member's applied state.
+        case checkLease(Int64)
         /// A `ClientRequest.isCleanUp`.
         case revokeLease(Int64)
         /// Answered by `transacted`. The step `leave` is a `ClientRequest.isCleanUp`.
@@ -89,6 +97,13 @@ package struct LockWaiter {
         }
     }
 
+    /// Tells the client why its key is gone, and so whether it can ask again with this lease.
+    package mutating func leaseChecked(exists: Bool) -> [Effect] {
+        guard exists else { return fail(RequestFailure(.leaseNotFound)) }
+        let detail: String = "this request's key was deleted; repeat the request to queue again"
+        return fail(RequestFailure(.lockKeyDeleted, detail: detail))
+    }
+
     package mutating func transacted(
         _ step: Step, _ result: Result<DecodedTxnResponse, RequestFailure>
     ) -> [Effect] {
@@ -118,6 +133,7 @@ package struct LockWaiter {
     /// Creates the key, or takes it over if it is still as it was read. A client that retries thus
     /// keeps its position, because the create revision does not change.
     private func write(over existing: KeyValue?) -> [Effect] {
+        precondition(written == nil, "a request must join the queue only once")
         var put = PutRequest()
         (put.key, put.value, put.lease) = (key, value, lease)
         let read: RequestOperation = .range(RangeRequest(key: key))
@@ -158,9 +174,10 @@ package struct LockWaiter {
     private mutating func foundPredecessor(_ outcome: DecodedTxnResponse) -> [Effect] {
         guard isClientWaiting else { return [] }
         let own: KeyValue? = outcome.keyValues[0].first
-        // The key was deleted or recreated. Rejoin, which fails if the lease has expired.
         guard let own, own.numbers.createRevision == written?.createRevision else {
-            return write(over: own)
+            // The key was deleted or recreated, so nothing is left to clean up.
+            written = nil
+            return [.checkLease(lease)]
         }
         guard let predecessor = outcome.keyValues[1].first else { return grant(own, outcome) }
         let deletions: [WatchCreateRequest] = [predecessor.key, key].map {

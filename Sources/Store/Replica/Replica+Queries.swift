@@ -75,6 +75,9 @@ extension Replica {
         node.placements.announcements[peer]?.placement
     }
 
+    /// Whether a lease exists in this member's applied state.
+    package func hasLease(_ id: Int64) -> Bool { node.store.lease(id) != nil }
+
     /// Returns the number of watches on a stream.
     public func watcherCount(on stream: WatchStreamID) -> Int { watches.watcherCount(on: stream) }
 

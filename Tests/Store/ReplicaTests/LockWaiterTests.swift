@@ -54,6 +54,9 @@ private final class Contest {
         }
     }
 
+    /// The member never learns that the client has gone.
+    func vanish(_ lease: Int64) -> Request? { current.removeValue(forKey: lease) }
+
     func unlock(_ lease: Int64) throws {
         if holder?.lease == lease { holder = nil }
         var deletion = DeleteRangeRequest()
@@ -119,6 +122,7 @@ private final class Contest {
         for effect in effects {
             switch effect {
             case .grantLease, .revokeLease: Issue.record("every client has its own lease")
+            case .checkLease: try execute(request.waiter.leaseChecked(exists: true), request)
             case .transact(let step, let transaction):
                 func report(_ result: Result<DecodedTxnResponse, RequestFailure>) {
                     inFlight.append { [self] in
@@ -140,6 +144,9 @@ private final class Contest {
                 request.isEnded = true
                 guard current[request.lease] === request else { continue }
                 current[request.lease] = nil
+                if case .failure(let failure) = result, failure.error == .lockKeyDeleted {
+                    try lock(request.lease)
+                }
                 guard case .success(let grant) = result else { continue }
                 try #require(holder == nil && grant.leader.revision > lastToken)
                 (holder, lastToken) = (grant.leader, grant.leader.revision)
@@ -179,6 +186,20 @@ struct LockWaiterTests {
             }
         }
         #expect(grants > 300)
+    }
+
+    @Test("a request on a dead connection does not bring back a key that its client has deleted")
+    func silentConnection() throws {
+        let contest = try Contest(seed: 1)
+        for lease in contest.leases.prefix(2) {
+            try contest.lock(lease)
+            try contest.settle()
+        }
+        let request = try #require(contest.vanish(contest.leases[1]))
+        for lease in contest.leases.prefix(2) { try contest.unlock(lease) }
+        try contest.settle()
+        #expect(request.isEnded)
+        #expect(try !contest.hasKey(contest.leases[1]))
     }
 
     @Test(

@@ -15,7 +15,7 @@ public enum Check: Int, CaseIterable, Sendable {
     case writes, reads, rejections, permissions, denials, leaseExpiry, leaseKeys, watchResponses
     case watchCompleteness, orderSearch, purges, extensionPermissions, cancellation, backups
     // Locks.
-    case lockGrants, lockTenure, lockCleanUp, lockProgress
+    case lockGrants, lockTenure, lockCleanUp, lockJoins, lockProgress
     // Availability.
     case liveness, progress, failover, convergence, memoryBudget, majorityApplied, shedding
     case preferredTransfers, preferredLeader, placementOfFullDisk, upgrades, restoration

@@ -4,7 +4,8 @@ import RaftCore
 import Replica
 
 /// A client that locks, gives up, retries at any member with the same lease, unlocks and locks
-/// again. The sessions renew and revoke its leases at random.
+/// again. Its connections can die silently, and it can leave for good without revoking its lease.
+/// The sessions renew and revoke its leases at random.
 final class LockClient {
     /// The call for which the client waits.
     private struct Call {
@@ -13,6 +14,9 @@ final class LockClient {
         let deadline: Microseconds
         var request: SimulatedLockRequest?
     }
+
+    /// How long a member can take a dead connection for a live one.
+    private static let maxSilenceMicroseconds: Microseconds = 8_000_000
 
     private unowned let run: SimulationRun
     private let number: Int
@@ -50,7 +54,10 @@ final class LockClient {
     /// The member learns of it later, and may grant the lock meanwhile.
     private func giveUp(_ call: Call) {
         self.call = nil
-        call.store.after(max(call.arrival, run.now) - run.now + latency()) {
+        let diesSilently: Bool = run.phase == .faults && random.chance(200)
+        let delay: Microseconds =
+            diesSilently ? random.draw(1...Self.maxSilenceMicroseconds) : latency()
+        call.store.after(max(call.arrival, run.now) - run.now + delay) {
             if let request = call.request { request.cancel() } else { call.store.withdraw() }
         }
     }
@@ -121,7 +128,11 @@ final class LockClient {
         let transaction = TxnRequest(if: resigns ? [isHeld] : [], then: [.deleteRange(deletion)])
         store.after(delay) { [self] in
             store.transact(transaction) { [self] result in
-                if endCall(on: store), case .success = result { (held, lease) = (nil, reusable) }
+                guard endCall(on: store), case .success = result else { return }
+                held = nil
+                // A new client then takes this one's place, and nobody reuses a key that is left.
+                let leavesForGood: Bool = random.chance(200)
+                lease = leavesForGood ? nil : reusable
             }
         }
     }

@@ -2,6 +2,7 @@
 ///
 /// A client that was granted the lock keeps it until it unlocks or its lease ends, and fencing
 /// tokens rise. A request that ends without a grant leaves no key that cannot have been granted.
+/// No request brings back a key that it has lost, whether or not it is granted in the end.
 struct LockOracle {
     /// It sorts before every range that the other clients delete.
     static let name: [UInt8] = Array("a-lock".utf8)
@@ -13,6 +14,8 @@ struct LockOracle {
     private var lastToken: Int64 = 0
     /// The values of the requests that have ended without a grant. Each request has its own value.
     private var departed: Set<[UInt8]> = []
+    /// The create revision of the key that each request has written, by the request's value.
+    private var places: [[UInt8]: Int64] = [:]
     private var checkedRevision: Int64 = 0
 
     /// Returns the lock's keys at a revision, front first.
@@ -59,6 +62,7 @@ struct LockOracle {
         guard model.revision > checkedRevision else { return }
         checkedRevision = model.revision
         try checkHolder(model)
+        try checkJoins(model)
         if model.changes(at: model.revision).contains(where: { departed.contains($0.version.value) }
         ) {
             try checkDeparted(Self.queue(in: model, at: model.revision))
@@ -73,6 +77,20 @@ struct LockOracle {
             throw Violation(
                 "LockOracle",
                 "the holder of token \(holder.create) has lost its key, but not its lease")
+        }
+    }
+
+    /// The request's client may have unlocked through another member, and would never delete a new key.
+    private mutating func checkJoins(_ model: Model) throws(Violation) {
+        for change in model.changes(at: model.revision) {
+            guard change.version.key.starts(with: Self.start),
+                let key = model.value(change.version.key, at: model.revision)
+            else { continue }
+            Check.lockJoins.decided()
+            if let earlier = places.updateValue(key.create, forKey: key.value), earlier != key.create {
+                throw Violation(
+                    "LockOracle", "the request that had token \(earlier) has joined the queue again")
+            }
         }
     }
 

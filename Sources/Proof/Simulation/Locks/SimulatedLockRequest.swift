@@ -75,6 +75,9 @@ final class SimulatedLockRequest {
                 lease = (try? result.get()) ?? 0
                 completed(with: waiter.leaseGranted(result))
             }
+        case .checkLease(let lease):
+            let exists: Bool = store.process?.replica.hasLease(lease) == true
+            waiter.leaseChecked(exists: exists).forEach(execute)
         case .revokeLease(let lease):
             pendingCount += 1
             store.revokeLease(lease) { [self] result in
