@@ -75,7 +75,11 @@ final class ClientServices {
         requireLeader.endStreams = { [unowned self] in
             for session in sessions.all {
                 for stream in session.leaderRequiredStreams.sorted() {
-                    service.fail(stream, of: session, RequestFailure(.noLeader))
+                    if let watch = session.watches[stream] {
+                        watch.dismiss(.noLeader)
+                    } else {
+                        service.fail(stream, of: session, RequestFailure(.noLeader))
+                    }
                 }
             }
             outbox.send()
@@ -96,12 +100,15 @@ final class ClientServices {
     }
 
     /// Whether every accepted request has received its response.
-    var isIdle: Bool { replica.pendingRequestCount == 0 && ranges.isIdle && passwords.isIdle }
+    var isIdle: Bool {
+        replica.pendingRequestCount == 0 && ranges.isIdle && passwords.isIdle
+            && !sessions.all.contains { $0.watches.values.contains(where: \.isDismissed) }
+    }
 
     /// Rejects new streams, and fails watches, locks and elections, which could stay open forever.
     func stopAccepting() {
         for session in sessions.all {
-            for watch in session.watches.values { watch.fail(RequestFailure(.stopped)) }
+            for watch in session.watches.values { watch.dismiss(.stopped) }
             for call in session.coordination.values { call.fail(RequestFailure(.stopped)) }
             session.connection.shutDownGracefully()
         }

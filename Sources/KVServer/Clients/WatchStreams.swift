@@ -63,6 +63,7 @@ final class WatchStream: ReplicaWatcher {
     /// The bytes charged to the memory budget for the backlog.
     private var reservedBytes: Int = 0
     private var hasEnded: Bool = false
+    private(set) var isDismissed: Bool = false
     private var step: Scheduled<Void>?
 
     init(
@@ -163,9 +164,9 @@ final class WatchStream: ReplicaWatcher {
         session.reject(stream, failure)
     }
 
-    /// Closes the watch and fails the stream.
-    func fail(_ failure: RequestFailure) {
-        replica.closeWatch(id)
-        watchFailed(failure)
+    /// Fails the stream, once its watches have what they need to resume at another member.
+    func dismiss(_ error: EtcdError) {
+        isDismissed = true
+        replica.submit(.watchDismissed(id, error))
     }
 }

@@ -142,6 +142,8 @@ public enum ReplicaEvent: Sendable {
     case watchPaused(WatchStreamID)
     /// The stream's client has caught up with what was sent.
     case watchResumed(WatchStreamID)
+    /// The stream's client must move to another member. `watchFailed` follows its last responses.
+    case watchDismissed(WatchStreamID, EtcdError)
     /// The stream ended.
     case watchClosed(WatchStreamID)
     /// A frame arrived on the main link to a peer.

@@ -6,7 +6,7 @@ import RaftCore
 extension Replica {
     mutating func reviewLag() {
         guard lag.review(&node) else { return }
-        watches.failAll(.memberBehind, &node)
+        watches.dismissAll(.memberBehind, node)
         // `WritePath.offer` refuses these, and all later writes.
         writes.sendUnsentWrites(&node)
     }

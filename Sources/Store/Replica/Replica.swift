@@ -169,6 +169,8 @@ public struct Replica: ~Copyable {
             watches.pause(stream)
         case .watchResumed(let stream):
             watches.resume(stream)
+        case .watchDismissed(let stream, let error):
+            watches.dismiss(stream, error, node)
         case .watchClosed(let stream):
             watches.close(stream)
         case .peerFrame(let peer, let frame):

@@ -52,7 +52,8 @@ extension SimulationRun {
         where Exemption.watchEndedByOverload.applies(
             if: expectedRejections.contains(.tooManyRequests)):
             streamEnded(stream)
-        case .watchFailed(let stream, .memberBehind): streamEnded(stream)
+        case .watchFailed(let stream, .memberBehind), .watchFailed(let stream, .stopped):
+            streamEnded(stream)
         case .watchFailed(let stream, let error):
             report("NoFalseAlarms", "watch stream \(stream) failed: \(error)")
         case .corruptionAlarmChanged(let reason): corruptionAlarmChanged(reason, of: member)

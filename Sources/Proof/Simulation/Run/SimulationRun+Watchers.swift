@@ -29,6 +29,9 @@ extension SimulationRun {
             guard let id = clients.random.pick(watcher.oracle.watches.keys.sorted()) else { break }
             clients.watchers[position].oracle.didRequestCancel(id)
             send(.cancel(watchID: id), on: position)
+        case 7 where clients.random.chance(500):
+            // As at a graceful stop.
+            deliver(.watchDismissed(watcher.stream, .stopped), to: members[watcher.member])
         default: break
         }
     }
@@ -48,7 +51,7 @@ extension SimulationRun {
         deliver(.watchClosed(watcher.stream), to: members[watcher.member])
     }
 
-    /// Records that a member has failed the stream, because of a corruption alarm or overload.
+    /// Records that a member has failed the stream, so that its client opens another.
     func streamEnded(_ stream: WatchStreamID) {
         guard let position = clients.watcherOfStream.removeValue(forKey: stream) else { return }
         clients.watchers[position].isOpen = false

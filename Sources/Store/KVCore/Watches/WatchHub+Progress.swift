@@ -32,6 +32,25 @@ extension WatchHub {
         sendDueProgress(into: &deliveries)
     }
 
+    /// Lets the quiet watches of a stream that is about to end resume at another member. They have
+    /// missed nothing, but would ask for a compacted revision. Other watches get no notification,
+    /// because their programs may not expect an empty response.
+    ///
+    /// It cannot wait while the hub is busy, so it reports the last revision that was published.
+    public func prepareResumption(
+        of stream: UInt64, compactedRevision: Int64, into deliveries: inout [WatchDelivery]
+    ) {
+        // After a snapshot, watchers that lack events count as synced until the review visits them.
+        guard let state = streams[stream], review?.firstMissed == nil else { return }
+        let resumable: Int64 = min(compactedRevision, publishedRevision)
+        for watcher in state.ordered where watcher.isSynced && watcher.knownRevision < resumable {
+            deliveries.append(
+                WatchDelivery(
+                    stream: stream, watchID: watcher.id, revision: publishedRevision,
+                    kind: .progress))
+        }
+    }
+
     mutating func sendDueProgress(into deliveries: inout [WatchDelivery]) {
         guard !isBusy else { return }
         for stream in progressRequests.sorted() { progress(stream: stream, into: &deliveries) }
@@ -42,6 +61,7 @@ extension WatchHub {
             let isQuiet: Bool = !watcher.wasServed && !watcher.stream.isPaused
             if watcher.progressNotify, watcher.isSynced, isQuiet, !watcher.isAhead(of: revision) {
                 deliver(.progress, to: watcher, into: &deliveries)
+                watcher.knownRevision = revision
             }
             watcher.wasServed = false
         }

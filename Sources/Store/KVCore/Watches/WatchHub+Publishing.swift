@@ -160,6 +160,7 @@ extension WatchHub {
         publishedBytes += watcher.batch.byteCount
         // If a snapshot interrupts this revision, the watcher must not get it again.
         watcher.nextRevision = publishedRevision + 2
+        watcher.knownRevision = publishedRevision + 1
         deliverBatch(of: watcher, through: publishedRevision + 1, into: &deliveries)
     }
 

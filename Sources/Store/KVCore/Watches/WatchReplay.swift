@@ -59,6 +59,7 @@ struct CatchUpTurn {
         var encoder = EventEncoder(version, compactedRevision: compactedRevision)
         let event = encoder.event(prevKV: watcher.prevKV)
         bytes += event.count
+        watcher.knownRevision = version.modRevision
         watcher.batch.append(event, fragmentBytes: fragmentBytes)
     }
 

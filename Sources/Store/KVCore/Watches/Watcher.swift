@@ -18,6 +18,9 @@ final class Watcher {
     /// The first revision not delivered yet. For a synced watcher this is only a lower bound,
     /// because it receives every published event through the index.
     @exclusivity(unchecked) var nextRevision: Int64
+    /// The revision after which the client of a synced watcher would resume: that of its last event
+    /// or its own progress notification, or else the one before its start.
+    @exclusivity(unchecked) var knownRevision: Int64
     /// Whether the watcher is in the index.
     @exclusivity(unchecked) var isSynced = false
     /// Whether the watcher is in the catch-up queue.
@@ -57,6 +60,7 @@ final class Watcher {
         fragment = request.fragment
         progressNotify = request.progressNotify
         nextRevision = next
+        knownRevision = next - 1
     }
 
     /// Discards a suspended replay; the next one begins at `nextRevision` again.

@@ -72,9 +72,25 @@ struct WatchManager: ~Copyable {
     /// once.
     mutating func sweepClosedStreams() { hub.sweep() }
 
+    /// Includes the streams whose first watch is waiting for a read round.
+    private var streamIDs: [WatchStreamID] { Set(hub.streamIDs).union(held.streams).sorted() }
+
+    /// Ends a stream so that its watches can resume at another member.
+    mutating func dismiss(_ stream: WatchStreamID, _ error: EtcdError, _ node: borrowing NodeState) {
+        hub.prepareResumption(
+            of: stream, compactedRevision: node.store.compactedRevision, into: &outbox.deliveries)
+        close(stream)
+        outbox.end(stream, with: error)
+    }
+
+    mutating func dismissAll(_ error: EtcdError, _ node: borrowing NodeState) {
+        for stream in streamIDs { dismiss(stream, error, node) }
+    }
+
+    /// Ends all streams at once. This member's history may differ from the others', so a progress
+    /// notification could make a client skip events.
     mutating func failAll(_ error: EtcdError, _ node: inout NodeState) {
-        // Include the streams whose first watch is waiting for a read round.
-        for stream in Set(hub.streamIDs).union(held.streams).sorted() {
+        for stream in streamIDs {
             hub.closeStream(stream)
             node.effects.append(.watchFailed(stream, error))
         }
@@ -91,9 +107,7 @@ struct WatchManager: ~Copyable {
         guard node.restoreGate.mode == .open else {
             return node.effects.append(.watchFailed(stream, .noLeader))
         }
-        guard !node.isBehind else {
-            return node.effects.append(.watchFailed(stream, .memberBehind))
-        }
+        guard !node.isBehind else { return dismiss(stream, .memberBehind, node) }
         if let failure = node.sizeFailure(of: bytes) {
             return node.effects.append(.watchFailed(stream, failure.error))
         }
@@ -111,10 +125,7 @@ struct WatchManager: ~Copyable {
         }
         let isFirst: Bool = !held.contains(stream)
         guard held.append(bytes, on: stream, limit: node.settings.scheduling.maxHeldWatchBytes)
-        else {
-            close(stream)
-            return node.effects.append(.watchFailed(stream, .tooManyRequests))
-        }
+        else { return dismiss(stream, .tooManyRequests, node) }
         if isFirst { requestReadRound(for: stream, by: principal, node, &reads) }
     }
 
