@@ -2,11 +2,10 @@ import Logging
 import NIOCore
 import SocketTransport
 
-/// Holds a new member's ports from before its data directory is initialized until the node listens
-/// on them.
+/// Holds a member's ports from before it changes its data directory until the node listens on them.
 ///
 /// A directory belongs permanently to the cluster named by the flags of its first start. A start
-/// that fails because a port is in use must therefore not initialize it.
+/// that fails because a port is in use must therefore neither initialize it nor count as a start.
 ///
 /// `@unchecked Sendable`: used on its loop only.
 final class HeldPorts: @unchecked Sendable {

@@ -36,11 +36,9 @@ enum Server {
         let security = try ConnectionSecurity(
             configuration.tls, timeouts: configuration.peerTimeouts, loop: loop, logger: logger)
         let ports = HeldPorts(loop: loop)
-        if DirectoryContent(configuration.dataDirectory) != .member {
-            try ports.hold(
-                configuration.listenClients + configuration.listenClientHTTP
-                    + configuration.listenMonitoring, logger: logger)
-        }
+        try ports.hold(
+            configuration.listenClients + configuration.listenClientHTTP
+                + configuration.listenMonitoring, logger: logger)
         let probes = StartupProbes(
             configuration, security: security, openFiles: openFiles, logger: logger)
         if let entry = applyRecord.crashLoopEntry {
@@ -81,6 +79,8 @@ enum Server {
                 try loop.submit { try node.serve() }.wait()
             }
         } catch {
+            // The entry that the node is replaying has not caused this.
+            applyRecord.recordOrderlyStop()
             throw StartupError.listening(error)
         }
         let signals = SignalWatch(signals: stopSignals) { number in
@@ -171,6 +171,7 @@ enum Server {
                 try configuration.restoreConflict(known, restore, on: &disk)
             }
             if let conflict { throw conflict }
+            try ports.hold(configuration.listenPeers, logger: logger)
         }
         var assignment: ClusterJoin.Assignment?
         if known == nil {

@@ -85,6 +85,23 @@ struct StaleDirectoryTests {
         #expect(isOutdated(cluster.nodes[0].stopped) == isRolledBack)
     }
 
+    @Test(
+        "failed starts neither condemn an intact directory nor excuse lost entries",
+        arguments: [false, true])
+    func failedStarts(isRolledBack: Bool) throws {
+        let cluster = try cluster()
+        put(10, to: cluster)
+        let copy = cluster.nodes[0].disk
+        put(600, to: cluster)
+        cluster.crash(0)
+        if isRolledBack { cluster.nodes[0].disk = copy }
+        var record = StartRecord((1...StartRecord.maxCount).map { 1 << 40 + UInt64($0) })
+        try record.add(1 << 41, to: &cluster.nodes[0].disk)
+        try cluster.start(0)
+        cluster.run(microseconds: 3_000_000)
+        #expect(isOutdated(cluster.nodes[0].stopped) == isRolledBack)
+    }
+
     @Test("a start's log is bounded by later starts, also across those of an older release")
     func startsOfOlderRelease() throws {
         var disk = MemoryDisk()

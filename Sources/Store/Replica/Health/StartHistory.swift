@@ -34,9 +34,16 @@ struct StartHistory {
     /// Returns the highest index that the process with this start ID can have left in a log that
     /// now ends at `lastIndex`, or nil if it has not run on this directory.
     func indexLeft(by start: UInt64, lastIndex: LogIndex) -> LogIndex? {
-        guard let position = record.startIDs.lastIndex(of: start) else { return nil }
-        return record.startIDs[(position + 1)...].compactMap { indexes.byStart[$0] }
-            .reduce(lastIndex, min)
+        starts(after: start)?.compactMap { indexes.byStart[$0] }.reduce(lastIndex, min)
+    }
+
+    /// A full record may have evicted the start, as after a long series of failed ones. Its absence
+    /// then proves only that it has not run since the oldest retained start.
+    private func starts(after start: UInt64) -> ArraySlice<UInt64>? {
+        if let position = record.startIDs.lastIndex(of: start) {
+            return record.startIDs[(position + 1)...]
+        }
+        return record.startIDs.count < StartRecord.maxCount ? nil : record.startIDs[...]
     }
 }
 
