@@ -235,8 +235,6 @@ extension KVClient {
                     name: name, key: Array(response.leader.key), fencingToken: response.leader.rev,
                     leaseID: lease)
             } catch {
-                // The member cannot know that this client still waits, so it must ask again.
-                if error.cause == EtcdError.lockKeyDeleted.message { continue }
                 if error.kind == .refused(.permissionDenied) {
                     // Only a waiter that has had the permission has a key.
                     let own = try? await leaseTimeToLive(lease, keys: true)

@@ -97,6 +97,25 @@ struct WatchRequestTests {
         #expect(watching.take() == ["1/1@2 +a=v#2", "1/-1@2 progress"])
     }
 
+    @Test("before a stream ends, only current watches with a compacted position get progress")
+    func resumption() {
+        let watching = WatchFixture()
+        watching.watch("quiet")
+        watching.watch("busy")
+        watching.watch("future", start: 100)
+        for key in ["early", "other", "busy", "other"] { watching.put(key) }
+        // Their responses have the newest revision, but a client resumes after its last event.
+        watching.watch("early", start: 1)
+        watching.watch("busy", start: 1)
+        watching.catchUp()
+        watching.watch("unsynced", start: 1)
+        _ = watching.take()
+        watching.hub.prepareResumption(of: 1, compactedRevision: 0, into: &watching.deliveries)
+        #expect(watching.take() == [])
+        watching.hub.prepareResumption(of: 1, compactedRevision: 4, into: &watching.deliveries)
+        #expect(watching.take() == ["1/0@5 progress", "1/3@5 progress"])
+    }
+
     @Test("no progress notification is below a watch's start revision minus one")
     func progressAhead() {
         let watching = WatchFixture()

@@ -87,9 +87,12 @@ struct LockOracle {
                 let key = model.value(change.version.key, at: model.revision)
             else { continue }
             Check.lockJoins.decided()
-            if let earlier = places.updateValue(key.create, forKey: key.value), earlier != key.create {
+            if let earlier = places.updateValue(key.create, forKey: key.value),
+                earlier != key.create
+            {
                 throw Violation(
-                    "LockOracle", "the request that had token \(earlier) has joined the queue again")
+                    "LockOracle", "the request that had token \(earlier) has joined the queue again"
+                )
             }
         }
     }

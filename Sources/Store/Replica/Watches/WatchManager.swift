@@ -76,7 +76,8 @@ struct WatchManager: ~Copyable {
     private var streamIDs: [WatchStreamID] { Set(hub.streamIDs).union(held.streams).sorted() }
 
     /// Ends a stream so that its watches can resume at another member.
-    mutating func dismiss(_ stream: WatchStreamID, _ error: EtcdError, _ node: borrowing NodeState) {
+    mutating func dismiss(_ stream: WatchStreamID, _ error: EtcdError, _ node: borrowing NodeState)
+    {
         hub.prepareResumption(
             of: stream, compactedRevision: node.store.compactedRevision, into: &outbox.deliveries)
         close(stream)
