@@ -149,6 +149,15 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} has stalled."
 
+      # A stalled disk has the alert above.
+      - alert: MartletMemberUnhealthy
+        expr: martlet_health_problem{job=~".*(martlet|etcd).*", problem!="disk_stalled"} == 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.job }}: {{ $labels.instance }} is unhealthy: {{ $labels.problem }}."
+
       # A full budget stays above 7/8, or falls to 3/4 each time that connections are closed.
       - alert: MartletClientMemoryFull
         expr: |

@@ -342,3 +342,17 @@ tests:
         values: 0x60
     promql_expr_test:
       - {expr: ALERTS, eval_time: 60m}
+
+  - name: an unhealthy member
+    interval: 1m
+    input_series:
+      - series: martlet_health_problem{job="martlet", instance="a", problem="data_directory_missing"}
+        values: 0 1x10
+      - series: martlet_health_problem{job="martlet", instance="b", problem="behind"}
+        values: 0 0 0 0 1 0x6
+    alert_rule_test:
+      - alertname: MartletMemberUnhealthy
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: martlet, instance: a, problem: data_directory_missing}
+            exp_annotations: {summary: "martlet: a is unhealthy: data_directory_missing."}

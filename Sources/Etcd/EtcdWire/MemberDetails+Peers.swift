@@ -15,6 +15,11 @@ extension MemberDetails {
         public var lagEntries: UInt64?
         /// The age of the oldest committed entry that is not yet on the peer's disk.
         public var lagMicroseconds: UInt64?
+        /// Whether the peer is the leader, or has responded to it within an election timeout. A
+        /// follower learns this once a second. Nil without a leader, or under one before 0.7.0.
+        public var isHeardByLeader: Bool?
+        /// Whether the peer votes. `MemberList` also shows a voter that is still catching up as one.
+        public var isVoter: Bool = false
 
         /// Creates a peer with only its member ID set.
         public init(id: UInt64) { self.id = id }
@@ -29,6 +34,8 @@ extension MemberDetails {
                 case 4: roundTripMicroseconds = try reader.readUInt64(tag)
                 case 5: lagEntries = try reader.readUInt64(tag)
                 case 6: lagMicroseconds = try reader.readUInt64(tag)
+                case 7: isHeardByLeader = try reader.readBool(tag)
+                case 8: isVoter = try reader.readBool(tag)
                 default: try reader.skip(tag)
                 }
             }
@@ -40,6 +47,7 @@ extension MemberDetails {
             WireWriter.appendString(2, zone, to: &body)
             let numbers: [UInt64?] = [
                 leaderPriority, roundTripMicroseconds, lagEntries, lagMicroseconds,
+                isHeardByLeader.map { $0 ? 1 : 0 }, isVoter ? 1 : nil,
             ]
             for case (let field, let number?) in zip(UInt32(3)..., numbers) {
                 WireWriter.appendPresentUInt64(field, number, to: &body)

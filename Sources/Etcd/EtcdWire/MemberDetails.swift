@@ -71,6 +71,10 @@ public struct MemberDetails: Equatable, Sendable {
     public var peers: [Peer] = []
     /// The members of a restore's source cluster that this member has yet to fence.
     public var unfencedMembers: [UnfencedMember] = []
+    /// The cause and remedy, while another cluster expects one of its members at this one's address.
+    public var duplicateBootstrap: String?
+    /// The cause and remedy, while a restored member serves without a majority of its initial members.
+    public var restoreMinority: String?
 
     /// Creates details with no field set.
     public init() {}
@@ -108,6 +112,8 @@ public struct MemberDetails: Equatable, Sendable {
         static let leaderHold: UInt32 = 1_052
         static let peers: UInt32 = 1_053
         static let unfencedMembers: UInt32 = 1_054
+        static let duplicateBootstrap: UInt32 = 1_055
+        static let restoreMinority: UInt32 = 1_056
         static let clients: UInt32 = 1_060
     }
 
@@ -153,6 +159,8 @@ public struct MemberDetails: Equatable, Sendable {
         add(Field.leaderHold, leaderHoldSeconds)
         for peer in peers { peer.append(field: Field.peers, to: &message) }
         for member in unfencedMembers { member.append(field: Field.unfencedMembers, to: &message) }
+        WireWriter.appendString(Field.duplicateBootstrap, duplicateBootstrap ?? "", to: &message)
+        WireWriter.appendString(Field.restoreMinority, restoreMinority ?? "", to: &message)
         for client in clients { client.append(field: Field.clients, to: &message) }
     }
 
@@ -194,6 +202,8 @@ public struct MemberDetails: Equatable, Sendable {
             case Field.data: dataBytes = try reader.readUInt64(tag)
             case Field.freeDisk: freeDiskBytes = try reader.readUInt64(tag)
             case Field.kept: keptBytes = try reader.readUInt64(tag)
+            case Field.duplicateBootstrap: duplicateBootstrap = try Self.text(&reader, tag)
+            case Field.restoreMinority: restoreMinority = try Self.text(&reader, tag)
             case Field.zone: zone = try Self.text(&reader, tag)
             case Field.leaderPriority: leaderPriority = try reader.readUInt64(tag)
             case Field.leaderHold: leaderHoldSeconds = try reader.readUInt64(tag)

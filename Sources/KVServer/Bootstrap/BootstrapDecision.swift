@@ -46,6 +46,9 @@ struct BootstrapDecision {
         where peers.isEmpty && cluster != clusterID {
             return .lost(addition(to: cluster))
         }
+        for case .response(.unknown(let known)) in inboundPeerReplies where peers.isEmpty {
+            return .lost(move(among: known))
+        }
         var reasons = peers.compactMap(problem)
         let missing = peers.filter(\.isMissing).map(\.description)
         if !missing.isEmpty {
@@ -111,6 +114,20 @@ struct BootstrapDecision {
             remedy: """
                 set initial-cluster and initial-cluster-state as `kvctl member add` printed them, in \
                 the configuration file if there is one; or remove that member from the other cluster
+                """)
+    }
+
+    /// Returns the error for a single initial member that a cluster dials by another URL than the
+    /// one in these settings, as after a move.
+    private func move(among known: [String]) -> StartupError {
+        .settings(
+            """
+            a cluster with members at \(known.joined(separator: ", ")) expects one of them here, but \
+            these settings would create a separate cluster at \(peerURLs.joined(separator: ","))
+            """,
+            remedy: """
+                restore this member's data directory, or use the settings that `kvctl member replace \
+                \(name)` prints; or remove that member from the other cluster
                 """)
     }
 

@@ -1,68 +1,86 @@
-import DurableLog
 import KVCore
+import Logging
 import NIOCore
+import Replica
 import SocketTransport
 
-/// Detects a duplicate bootstrap: this member was bootstrapped although a live cluster has it on
-/// record with another data directory.
+/// Queries the peers that do not recognize this member, and executes `DuplicateBootstrapDecision`.
 ///
-/// This happens if no peer was queried at the first start, because the member was configured not to
-/// wait or was bootstrapped alone. The two clusters then keep rejecting each other's connections,
-/// and each rejection triggers an inquiry. Used on its loop only.
+/// Two clusters with a member at one address keep rejecting each other's connections, so the
+/// decision is taken again for as long as that lasts. Used on its loop only.
 final class DuplicateBootstrapDetector {
-    private let identity: DirectoryIdentity
-    private let dialer: PeerDialer
-    private let members: () -> [ClusterMember]
-    private let confirmed: (StartupError) -> Void
-    private var isInquiring = false
-    /// The cluster that this one was restored to replace. Its members are expected to reappear.
-    var supersededClusterID: UInt64?
+    /// A peer dials twice a second, and an inquiry that gets no response takes a few seconds.
+    private static let noticeLifetime: TimeAmount = .seconds(10)
+    private static let maxInquiries: Int = 16
+    /// A peer keeps dialing at its full rate, unlike a probe or a client with a mistyped port.
+    private static let maxTLSInterval: TimeAmount = .milliseconds(1_500)
+    private static let minTLSDuration: TimeAmount = .seconds(6)
 
-    /// - Parameters:
-    ///   - members: Returns the members of this member's cluster.
-    ///   - confirmed: Called with the fatal error when a duplicate bootstrap is confirmed.
+    private let replica: ReplicaLoop
+    private let isRestored: Bool
+    private let supersededClusterID: UInt64?
+    private let dialer: PeerDialer
+    private let logger: Logger
+    private let stop: (StartupError) -> Void
+    private var inquiries: Set<Endpoint> = []
+    private var latest: (notice: String, until: NIODeadline)?
+    /// The current series of TLS handshakes at a plaintext peer port.
+    private var tlsAttempts: (first: NIODeadline, last: NIODeadline) = (.distantPast, .distantPast)
+
     init(
-        identity: DirectoryIdentity, dialer: PeerDialer, members: @escaping () -> [ClusterMember],
-        confirmed: @escaping (StartupError) -> Void
+        replica: ReplicaLoop, isRestored: Bool, superseding source: UInt64?, dialer: PeerDialer,
+        logger: Logger,
+        stop: @escaping (StartupError) -> Void
     ) {
-        self.identity = identity
+        self.replica = replica
+        self.isRestored = isRestored
+        supersededClusterID = source
         self.dialer = dialer
-        self.members = members
-        self.confirmed = confirmed
+        self.logger = logger
+        self.stop = stop
     }
 
-    /// Queries a peer, unless an inquiry is in progress. A skipped peer triggers another one later.
-    func inquire(_ endpoint: Endpoint) {
-        guard !isInquiring, let own = members().first(where: { $0.id == identity.memberID }) else {
-            return
-        }
-        isInquiring = true
+    /// Why this member may be a second cluster, although it serves.
+    var notice: String? { latest.flatMap { .now() < $0.until ? $0.notice : nil } }
+
+    /// Queries a peer, unless that is in progress. A skipped peer triggers another inquiry later.
+    func inquire(_ endpoint: Endpoint, caller: UInt64?) {
+        let status: MemberStatus = replica.status
+        guard let own = status.members.first(where: { $0.id == status.id }),
+            inquiries.count < Self.maxInquiries, inquiries.insert(endpoint).inserted
+        else { return }
         let guarded = NIOLoopBound(self, eventLoop: dialer.loop)
         JoinInquiry.send(endpoint, for: own.peerURLs, by: dialer).whenComplete { result in
-            guarded.value.isInquiring = false
-            guard case .success(.response(.taken(let occupant))) = result else { return }
-            guarded.value.compare(with: occupant)
+            guarded.value.inquiries.remove(endpoint)
+            let reply: JoinInquiry.Reply = (try? result.get()) ?? .unreachable
+            guarded.value.decide { $0.verdict(caller: caller, reply: reply) }
         }
     }
 
-    private func compare(with occupant: PeerJoin.Occupant) {
-        guard occupant.clusterID != supersededClusterID else { return }
-        // A peer without a leader may be the remnant of an abandoned cluster.
-        guard occupant.hasLeader, occupant.directoryID != identity.directoryID.bytes else { return }
-        let isSameMember =
-            occupant.clusterID == identity.clusterID && occupant.memberID == identity.memberID
-        // Do not stop a multi-member cluster because a member of another cluster has a wrong
-        // address.
-        guard isSameMember || members().count == 1 else { return }
-        confirmed(
-            .directory(
-                """
-                duplicate bootstrap: cluster \(String(occupant.clusterID, radix: 16)) is running \
-                and has member "\(occupant.name)" with a different data directory
-                """,
-                remedy: """
-                    replace this data directory with an empty one, keeping a copy if clients wrote \
-                    to it; then run: kvctl member replace \(occupant.name)
-                    """))
+    /// Handles a TLS handshake at a plaintext peer port.
+    func refusedTLS() {
+        let now: NIODeadline = .now()
+        if now > tlsAttempts.last + Self.maxTLSInterval { tlsAttempts.first = now }
+        tlsAttempts.last = now
+        if now >= tlsAttempts.first + Self.minTLSDuration { decide(\.verdictOnTLSPeer) }
+    }
+
+    private func decide(
+        _ verdict: (DuplicateBootstrapDecision) -> DuplicateBootstrapDecision.Verdict
+    ) {
+        let status: MemberStatus = replica.status
+        // While the founder of a grown cluster replays its log, it looks like a lone member.
+        guard status.members.count > 1 || replica.hasAppliedMembership else { return }
+        let decision = DuplicateBootstrapDecision(
+            identity: replica.identity, members: status.members,
+            mayHaveClientData: replica.mayHaveClientData, isRestored: isRestored,
+            supersededClusterID: supersededClusterID)
+        switch verdict(decision) {
+        case .unrelated: break
+        case .report(let text):
+            if notice == nil { logger.error("\(text)") }
+            latest = (text, .now() + Self.noticeLifetime + dialer.timeouts.handshake)
+        case .stop(let error): stop(error)
+        }
     }
 }

@@ -2,9 +2,19 @@ import DurableLog
 import Replica
 
 extension ServerConfiguration {
+    /// The reason why an initialized directory must not start, because it would be a second cluster.
+    func refusal(
+        of identity: DirectoryIdentity, _ restore: RestoreRecord?, on disk: inout some Disk
+    ) throws(LogError) -> StartupError? {
+        if let marked = try SecondClusterMark.refusal(of: dataDirectory, on: &disk) {
+            return marked
+        }
+        return try restoreConflict(identity, restore, on: &disk)
+    }
+
     /// The error for a first start with settings under which restored members cannot find each
     /// other. Each would serve as a cluster of its own.
-    func restoreConflict(
+    private func restoreConflict(
         _ identity: DirectoryIdentity, _ restore: RestoreRecord?, on disk: inout some Disk
     ) throws(LogError) -> StartupError? {
         guard try StartRecord.load(from: &disk).startIDs.isEmpty else { return nil }
@@ -41,23 +51,31 @@ extension ServerConfiguration {
     private var namesOtherMembers: Bool { initialCluster.count > 1 }
 
     private var restoreAgain: String {
-        let list: [String] = initialCluster.flatMap { name, urls in urls.map { "\(name)=\($0)" } }
-        return """
+        let advice: String = """
             to restore them as one cluster, move the directory away and restore again on each, with \
-            --wait-for-majority and the same list of all current members
+            --wait-for-majority and the same list of the peer URLs at which all members listen now
             """
-                + (namesOtherMembers
-                    ? ", such as --initial-cluster \(list.joined(separator: ","))" : "")
+        // `initial-cluster` may predate a move or a migration to TLS.
+        let listed: [String] = initialCluster.first { $0.name == name }?.urls ?? []
+        guard namesOtherMembers, listed.contains(where: mayAcceptPeers) else { return advice }
+        let list: [String] = initialCluster.flatMap { name, urls in urls.map { "\(name)=\($0)" } }
+        return "\(advice), such as --initial-cluster \(list.joined(separator: ","))"
     }
 
-    /// A machine has many names, so hosts are not compared. Without a member list, a port may be mapped.
+    /// A machine has many names, so hosts are not compared. Without a member list, a port may be
+    /// mapped. The URLs in `initial-cluster` are history, and prove nothing.
     private func mayAcceptPeers(at url: String) -> Bool {
         guard let endpoint = try? Endpoint(url, flag: "") else { return true }
-        let listed: [Endpoint] = initialCluster.flatMap(\.urls).compactMap {
-            try? Endpoint($0, flag: "")
-        }
-        return (listenPeers + advertisePeers + listed).contains {
-            $0.isSecure == endpoint.isSecure && ($0.port == endpoint.port || !namesOtherMembers)
-        }
+        let hasPort: Bool = (listenPeers + advertisePeers).contains { $0.port == endpoint.port }
+        let hasScheme: Bool = endpoint.isSecure ? mayAcceptTLSPeers : acceptsPlaintextPeers
+        return hasScheme && (hasPort || !namesOtherMembers)
+    }
+
+    /// `initial-advertise-peer-urls` does not count, because a migration to TLS can leave it behind.
+    private var acceptsPlaintextPeers: Bool { listenPeers.contains { !$0.isSecure } }
+
+    /// With a certificate, every listener accepts TLS. A proxy can also terminate it.
+    private var mayAcceptTLSPeers: Bool {
+        tls.members != nil || advertisePeers.contains(where: \.isSecure)
     }
 }

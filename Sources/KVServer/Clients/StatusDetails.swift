@@ -18,7 +18,6 @@ struct StatusDetails {
         details.clientMemoryBytes = UInt64(budget.usedBytes)
         details.memoryBudgetBytes = MemoryLimit.current.dataBytes(beside: budget.limitBytes)
         let status: MemberStatus = replica.status
-        details.isDiskStalled = status.isDiskStalled
         details.clusterVersion = UInt64(status.clusterVersion)
         details.clusterVersionLimit = replica.clusterVersionLimit.map(UInt64.init)
         host.addClusterDetails(&details)

@@ -56,6 +56,8 @@ final class ReplicaLoop: @unchecked Sendable {
     private let logger: Logger
     private let stop: (ReplicaFailure) -> Void
     var outlets: Outlets?
+    /// Called before the member stops for that reason.
+    var foundStaleDirectory: () -> Void = {}
 
     @exclusivity(unchecked) private var requests: [ClientRequest] = []
     /// Set while so many clients renew leases that a read round for each would be most of the load.
@@ -160,6 +162,12 @@ final class ReplicaLoop: @unchecked Sendable {
             lag.lag(match: $0, commitIndex: commitIndex, now: time)
         }
     }
+
+    var identity: DirectoryIdentity { replica.identity }
+    var hasAppliedMembership: Bool { replica.hasAppliedMembership }
+    var isOnlyVoter: Bool { replica.isOnlyVoter }
+    var mayHaveClientData: Bool { replica.mayHaveClientData }
+    var heardMembers: [MemberID]? { replica.heardMembers }
 
     func hasLease(_ id: Int64) -> Bool { replica.hasLease(id) }
 
@@ -515,7 +523,9 @@ final class ReplicaLoop: @unchecked Sendable {
         case .compacting(let compaction): log(compaction)
         case .diskSpaceChanged(let shortage): diskSpaceChanged(shortage)
         case .audit(let entries): audit?.add(entries)
-        case .stop(let failure): stop(failure)
+        case .stop(let failure):
+            if case .staleDirectory = failure { foundStaleDirectory() }
+            stop(failure)
         }
     }
 

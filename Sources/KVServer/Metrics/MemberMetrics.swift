@@ -32,6 +32,7 @@ struct MemberMetrics {
         addContents(status, services, to: &text)
         addTraffic(services, to: &text)
         addOverload(status, services.sessions.budget, to: &text)
+        addHealth(to: &text)
         addPlacement(to: &text)
         Self.add(replica.requestCounts, to: &text)
         text.add(.lastBackup, services.downloads.lastCompletionSeconds)
@@ -139,6 +140,15 @@ struct MemberMetrics {
         text.add(.evictedConnections, budget.evictions.count)
         text.add(.queuedRequests, UInt64(status.queuedRequests))
         text.add(.diskStalled, status.isDiskStalled)
+    }
+
+    private func addHealth(to text: inout MetricsText) {
+        var details: MemberDetails = host.report
+        host.addClusterDetails(&details)
+        let samples: [(MetricsText.Labels, UInt64)] = HealthProblem.allCases.map {
+            (["problem": $0.rawValue], details.describe($0) == nil ? 0 : 1)
+        }
+        text.add(.healthProblem, samples)
     }
 
     private func addPlacement(to text: inout MetricsText) {

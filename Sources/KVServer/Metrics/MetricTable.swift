@@ -184,6 +184,9 @@ extension Metric {
     static let diskStalled: Metric = Metric(
         .gauge, "martlet_disk_stalled",
         "Whether a write to the log has been outstanding for an election timeout.")
+    static let healthProblem = Metric(
+        .gauge, "martlet_health_problem",
+        "Whether this member has the labelled problem, which also fails kvctl's health checks.")
     static let lastBackup: Metric = Metric(
         .gauge, "martlet_snapshot_sent_timestamp_seconds",
         "When this process last sent a client a whole snapshot, in seconds since 1970, or 0.")

@@ -108,10 +108,16 @@ final class PeerFrameHandler: ChannelInboundHandler {
         var frame: (Channel, [UInt8]) -> Void
         var malformed: (Channel, String) -> Void
         var inactive: (Channel) -> Void
+        /// Called after `malformed` if the connection has begun with a TLS handshake.
+        var refusedTLS: () -> Void = {}
     }
+
+    /// As a length, these bytes would announce over 64 KiB, which no first frame has.
+    private static let clientHelloStart: [UInt8] = [0x16, 0x03, 0x01]
 
     private let callbacks: Callbacks
     @exclusivity(unchecked) private var cutter = PeerFrameDecoder()
+    @exclusivity(unchecked) private var isFirstRead: Bool = true
 
     init(_ callbacks: Callbacks) { self.callbacks = callbacks }
 
@@ -119,6 +125,13 @@ final class PeerFrameHandler: ChannelInboundHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var bytes = unwrapInboundIn(data)
+        if isFirstRead, bytes.readableBytesView.starts(with: Self.clientHelloStart) {
+            callbacks.malformed(
+                context.channel, "the peer uses TLS, but this member has no --peer-cert-file")
+            callbacks.refusedTLS()
+            return context.close(promise: nil)
+        }
+        isFirstRead = false
         while true {
             switch cutter.next(from: &bytes) {
             case .frame(let payload): callbacks.frame(context.channel, payload)

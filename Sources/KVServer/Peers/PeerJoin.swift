@@ -109,6 +109,38 @@ struct PeerJoin: Equatable, Sendable {
     }
 }
 
+extension PeerJoin {
+    /// Returns the response of a member of a running cluster.
+    func response(
+        clusterID: UInt64, members: [ClusterMember],
+        onRecord: (MemberID) -> (directoryID: [UInt8], hasLeader: Bool)
+    ) -> Response {
+        // Ignore case and scheme: operators type these URLs, and the cluster may be migrating to or
+        // from TLS.
+        func endpoints(_ urls: [String]) -> Set<String> {
+            Set(urls.compactMap { try? Endpoint($0.lowercased(), flag: "a peer URL").address })
+        }
+        let wanted = endpoints(peerURLs)
+        guard
+            let member = members.first(where: { !endpoints($0.peerURLs).isDisjoint(with: wanted) })
+        else {
+            return .unknown(members: members.flatMap(\.peerURLs))
+        }
+        let record = onRecord(member.id)
+        guard record.directoryID.isEmpty else {
+            return .taken(
+                PeerJoin.Occupant(
+                    clusterID: clusterID, memberID: member.id, name: member.name,
+                    directoryID: record.directoryID, hasLeader: record.hasLeader))
+        }
+        return .welcome(
+            clusterID: clusterID, memberID: member.id,
+            membership: MembershipRecord(
+                members: members.map { .init(id: $0.id, peerURLs: $0.peerURLs, role: $0.role) },
+                removedIDs: []))
+    }
+}
+
 extension [UInt8] {
     fileprivate init(texts: [String]) {
         self = []

@@ -217,6 +217,7 @@ final class PeerLink {
             echoSentAt = nil
             if silence == .zero { silenceFactor = max(1, silenceFactor / 2) }
             meter.addRoundTrip(nanoseconds: (.now() - asked).nanoseconds)
+            meter.heardMembers = PeerEcho.heardMembers(in: frame)
             return
         }
         if isEstablished, PeerCodec.isLagReport(frame) { return report(.lagReport(frame)) }
@@ -264,6 +265,7 @@ final class PeerLink {
         guard self.channel === channel else { return }
         self.channel = nil
         meter.recentMicroseconds = []
+        meter.heardMembers = nil
         meter.failures += 1
         if isEstablished {
             isEstablished = false

@@ -14,13 +14,17 @@ final class PeerListener {
         /// Returns the cluster's record of a member's data directory.
         var record: (MemberID) -> DirectoryRecord?
         /// Called with an accepted hello, before any other frame from its sender.
-        var helloAccepted: (PeerHello) -> Void
+        var helloAccepted: (PeerHello, _ usesTLS: Bool) -> Void
         /// Returns whether a member was permanently removed.
         var isRemoved: (MemberID) -> Bool
         /// Returns the response to a join request with these peer URLs, or nil to send none.
         var join: ([String]) -> PeerJoin.Response?
         var restore: (RestoreInquiry) -> RestoreRecord?
         var fence: (Fence) -> FenceResponse?
+        /// Called for a TLS handshake at a plaintext port.
+        var refusedTLS: () -> Void
+        /// Returns the members that this one hears, if it is the leader.
+        var heardMembers: () -> [MemberID]?
         var frame: (MemberID, [UInt8]) -> Void
         /// Returns the receiver for the frames of a snapshot connection, or nil to reject it.
         var snapshot: (Channel, MemberID) -> SnapshotReceiver?
@@ -131,7 +135,8 @@ final class PeerListener {
                     "closing a peer connection: \(reason)",
                     metadata: ["from": "\(channel.remoteAddress?.text ?? "?")"])
             },
-            inactive: { [weak self] channel in self?.closed(channel) })
+            inactive: { [weak self] channel in self?.closed(channel) },
+            refusedTLS: callbacks.refusedTLS)
     }
 
     private func opened(_ channel: Channel) {
@@ -163,7 +168,8 @@ final class PeerListener {
             receiver.received(frame)
         } else if let sender = connection.sender {
             if PeerEcho.isEcho(frame) {
-                channel.writeAndFlush(PeerFraming.frame(frame), promise: nil)
+                let response: [UInt8] = PeerEcho.response(heard: callbacks.heardMembers())
+                channel.writeAndFlush(PeerFraming.frame(response), promise: nil)
             } else {
                 callbacks.frame(sender, frame)
             }
@@ -230,7 +236,7 @@ final class PeerListener {
             }
             connections[key]!.receiver = receiver
         }
-        callbacks.helloAccepted(hello)
+        callbacks.helloAccepted(hello, (channel as? SocketChannel)?.isSecured == true)
         respond(
             .welcome(
                 version: PeerHello.version, incarnation: incarnation, profile: profile,

@@ -1,3 +1,6 @@
+import ByteCoding
+import RaftCore
+
 /// The traffic counters and round-trip times of the link to one peer.
 struct PeerMeter {
     /// Whether the link is established.
@@ -9,6 +12,8 @@ struct PeerMeter {
     var roundTrips = Histogram(from: 0.0001, doubled: 15)
     /// The most recent round-trip times on the current connection.
     var recentMicroseconds: [UInt64] = []
+    /// The members that the peer heard at its latest echo on this connection, if it was the leader.
+    var heardMembers: [MemberID]?
 
     private static let recentCount: ClosedRange<Int> = 3...8
 
@@ -25,7 +30,9 @@ struct PeerMeter {
     }
 }
 
-/// A ping that the peer's process sends back unchanged (`PeerFeatures.echoes`).
+/// A ping that the peer's process sends back (`PeerFeatures.echoes`). A leader appends the members
+/// that it hears (count u32, IDs × u64), so that any member can tell an operator. Releases up to
+/// 0.6.0 append nothing, and ignore the list.
 ///
 /// The kernel's own round-trip estimate is unsuitable: on a one-way connection it includes up to 40
 /// ms of delayed acknowledgement.
@@ -36,4 +43,20 @@ enum PeerEcho {
     static let frame: [UInt8] = [tag]
 
     static func isEcho(_ frame: [UInt8]) -> Bool { frame.first == tag }
+
+    static func response(heard members: [MemberID]?) -> [UInt8] {
+        guard let members else { return frame }
+        var bytes: [UInt8] = frame
+        bytes.append(littleEndian: UInt32(members.count))
+        for member in members { bytes.append(littleEndian: member) }
+        return bytes
+    }
+
+    static func heardMembers(in response: [UInt8]) -> [MemberID]? {
+        try? response.dropFirst().parsed { reader throws(MalformedBytes) in
+            try reader.list(elementBytes: 8) { reader throws(MalformedBytes) in
+                try reader.integer(MemberID.self)
+            }
+        }
+    }
 }

@@ -46,9 +46,15 @@ final class PeerNetwork {
     private var hasReportedRemoval = false
     /// Returns a member's recorded directory ID, and whether this member has a leader.
     var onRecord: (MemberID) -> (directoryID: [UInt8], hasLeader: Bool) = { _ in ([], false) }
-    /// Called when the peer at an endpoint rejects this member, or is rejected as part of another
-    /// cluster.
-    var wasRejected: (Endpoint) -> Void = { _ in }
+    /// Called when the peer at an endpoint rejects this member, or expects another member here. In
+    /// the second case, `caller` is the peer's cluster.
+    var wasRejected: (Endpoint, _ caller: UInt64?) -> Void = { _, _ in }
+    /// Called for a TLS handshake at a plaintext port.
+    var refusedTLS: () -> Void = {}
+    /// Called when a peer has accepted this member's certificate.
+    var handshakeSucceeded: (PeerCertificateCheck.Handshake) -> Void = { _ in }
+    /// Returns the members that this one hears, if it is the leader.
+    var heardMembers: () -> [MemberID]? = { nil }
     /// Set if the cluster began with a restore for several members.
     var restore: RestoreCoordinator?
     /// Handles a restored cluster's request to fence this member.
@@ -83,7 +89,10 @@ final class PeerNetwork {
             callbacks: PeerListener.Callbacks(
                 rejectionReason: { [weak self] hello in self?.rejectionReason(of: hello) },
                 record: { [weak self] member in self?.directoryRecord(member) },
-                helloAccepted: { [weak self] hello in
+                helloAccepted: { [weak self] hello, usesTLS in
+                    if usesTLS {
+                        self?.handshakeSucceeded(.init(peer: hello.sender, isInbound: true))
+                    }
                     if let record = hello.record { self?.deliver(.directoryRecord(record)) }
                     if let url = try? Endpoint(hello.url, flag: "a peer URL") {
                         self?.link(to: hello.sender)?.recordAnnouncedURL(url)
@@ -93,6 +102,8 @@ final class PeerNetwork {
                 join: { [weak self] urls in self?.joinResponse(for: urls) },
                 restore: { [weak self] inquiry in self?.restore?.respond(to: inquiry) },
                 fence: { [weak self] fence in self?.fence(fence) },
+                refusedTLS: { [weak self] in self?.refusedTLS() },
+                heardMembers: { [weak self] in self?.heardMembers() },
                 frame: { [weak self] peer, frame in self?.received(frame, from: peer) },
                 snapshot: { [weak self] channel, peer in self?.receiver(on: channel, from: peer) }
             ))
@@ -204,12 +215,15 @@ final class PeerNetwork {
             ) { [weak self] report in
                 switch report {
                 case .connected(let profile, let record):
+                    if self?.link(to: peer)?.endpoint.isSecure == true {
+                        self?.handshakeSucceeded(.init(peer: peer, isInbound: false))
+                    }
                     if let record { self?.deliver(.directoryRecord(record)) }
                     self?.deliver(.peerProfile(peer, profile))
                     self?.deliver(.peerConnected(peer))
                 case .disconnected: self?.deliver(.peerDisconnected(peer))
                 case .processGone: self?.deliver(.peerProcessGone(peer))
-                case .rejected: self?.wasRejected(self?.link(to: peer)?.endpoint ?? endpoint)
+                case .rejected: self?.wasRejected(self?.link(to: peer)?.endpoint ?? endpoint, nil)
                 case .removed: self?.reportRemoval()
                 case .lagReport(let frame): self?.received(frame, from: peer)
                 }
@@ -250,29 +264,8 @@ final class PeerNetwork {
         guard !members.isEmpty, isolationReason == nil, restore?.isActive ?? true else {
             return nil
         }
-        // Ignore case and scheme: operators type these URLs, and the cluster may be migrating to or
-        // from TLS.
-        func endpoints(_ urls: [String]) -> Set<String> {
-            Set(urls.compactMap { try? Endpoint($0.lowercased(), flag: "a peer URL").address })
-        }
-        let wanted = endpoints(urls)
-        guard
-            let member = members.first(where: { !endpoints($0.peerURLs).isDisjoint(with: wanted) })
-        else {
-            return .unknown(members: members.flatMap(\.peerURLs))
-        }
-        let record = onRecord(member.id)
-        guard record.directoryID.isEmpty else {
-            return .taken(
-                PeerJoin.Occupant(
-                    clusterID: identity.clusterID, memberID: member.id, name: member.name,
-                    directoryID: record.directoryID, hasLeader: record.hasLeader))
-        }
-        return .welcome(
-            clusterID: identity.clusterID, memberID: member.id,
-            membership: MembershipRecord(
-                members: members.map { .init(id: $0.id, peerURLs: $0.peerURLs, role: $0.role) },
-                removedIDs: []))
+        return PeerJoin(peerURLs: urls).response(
+            clusterID: identity.clusterID, members: members, onRecord: onRecord)
     }
 
     private func hello(_ kind: PeerHello.LinkKind, to peer: MemberID) -> PeerHello {
@@ -294,8 +287,12 @@ final class PeerNetwork {
                 \(hello.highestVersion), but this member uses \(PeerHello.version)
                 """
         }
+        if hello.clusterID != identity.clusterID || hello.receiver != identity.memberID,
+            let endpoint = try? Endpoint(hello.url, flag: "a peer URL")
+        {
+            wasRejected(endpoint, hello.clusterID)
+        }
         guard hello.clusterID == identity.clusterID else {
-            if let endpoint = try? Endpoint(hello.url, flag: "a peer URL") { wasRejected(endpoint) }
             return """
                 member \(sender) belongs to cluster \(String(hello.clusterID, radix: 16)), but \
                 this member belongs to \(String(identity.clusterID, radix: 16)); check \

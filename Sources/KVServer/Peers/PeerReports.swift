@@ -1,15 +1,21 @@
 import EtcdWire
+import KVCore
 import RaftCore
 import Replica
 
 extension MemberDetails {
-    /// Adds this member's zone and priority, and each peer's placement, round-trip time and lag.
+    /// Adds this member's zone and priority, and each peer's placement, round-trip time, lag and
+    /// contact with the leader.
     mutating func addPlacement(_ replica: ReplicaLoop, _ network: PeerNetwork) {
         let own: MemberPlacement = replica.placement
         let lags: [MemberID: ReplicationLag.Lag] = replica.peerLags
         zone = own.zone.isEmpty ? nil : own.zone
         leaderPriority = UInt64(own.leaderPriority)
         leaderHoldSeconds = replica.status.leaderHoldMicroseconds.map { ($0 + 999_999) / 1_000_000 }
+        let status: MemberStatus = replica.status
+        let heard: [MemberID]? =
+            replica.heardMembers
+            ?? network.meters.first { $0.peer == status.leader }?.meter.heardMembers
         peers = network.meters.map { id, meter in
             var peer: Peer = Peer(id: id)
             let placement: MemberPlacement? = replica.placement(of: id)
@@ -18,6 +24,8 @@ extension MemberDetails {
             peer.roundTripMicroseconds = meter.roundTripMicroseconds
             peer.lagEntries = lags[id]?.entries
             peer.lagMicroseconds = lags[id]?.microseconds
+            peer.isHeardByLeader = heard?.contains(id)
+            peer.isVoter = status.members.contains { $0.id == id && $0.role == .voter }
             return peer
         }
     }

@@ -46,6 +46,8 @@ final class RestoreCoordinator: @unchecked Sendable {
     /// Whether this member's restore is still active, as opposed to yielding to another.
     var isActive: Bool { session.arbiter.record.phase == .active }
 
+    var minorityWarning: String? { session.arbiter.minorityWarning(now: replica.now) }
+
     /// Starts the exchange. Call it before the replica gets its first request.
     func start() { poll() }
 
@@ -131,6 +133,7 @@ final class RestoreCoordinator: @unchecked Sendable {
         self.gate = gate
         let text = gate.notice ?? "the restored cluster accepts requests"
         logger.log(level: gate.isConflict ? .error : .notice, "\(text)")
+        if let minorityWarning { logger.warning("\(minorityWarning)") }
         ServiceManager.notify("STATUS=\(gate.notice ?? "serving")")
     }
 }

@@ -1,3 +1,4 @@
+import DataDirectory
 import DurableLog
 import Glibc
 import KVCore
@@ -98,14 +99,13 @@ final class Node: @unchecked Sendable {
             logger: logger)
         peers.fence = fenceReceiver.respond
         host.addClusterDetails = { [unowned self] details in
+            details.isDiskStalled = self.replica.status.isDiskStalled
+            details.duplicateBootstrap = duplicateBootstrapDetector?.notice
+            details.restoreMinority = peers.restore?.minorityWarning
             details.isBehind = self.replica.lagReason != nil
             details.addPlacement(self.replica, peers)
             details.unfencedMembers = fenceSender?.unconfirmed ?? []
-            let members: [ClusterMember] = self.replica.status.members
-            guard members.count > 1 else { return }
-            details.peerCertificateProblem = certificateCheck.problem(
-                listening: security.members?.material, dialing: security.dialer.material,
-                urls: members.first { $0.id == identity.memberID }?.peerURLs ?? [])
+            details.peerCertificateProblem = certificateProblem(security)
         }
         let replica = replica
         peers.deliver = { event in replica.submit(event) }
@@ -123,15 +123,30 @@ final class Node: @unchecked Sendable {
         peers.onRecord = { member in
             (replica.directoryID(of: member), replica.status.leader != nil)
         }
-        let detector = DuplicateBootstrapDetector(
-            identity: identity, dialer: security.dialer, members: { replica.status.members }
-        ) { [logger] error in
-            logger.critical("stopping: \(error)")
-            exit.set(error.exitStatus.rawValue)
+        peers.handshakeSucceeded = { [unowned self] handshake in
+            _ = certificateProblem(security)
+            certificateCheck.succeeded(handshake)
         }
-        duplicateBootstrapDetector = detector
-        peers.wasRejected = { endpoint in detector.inquire(endpoint) }
+        peers.heardMembers = { replica.heardMembers }
+        replica.foundStaleDirectory = { [unowned self] in
+            keepStopped(
+                .directory(
+                    "a peer has shown that the data directory is not this member's newest",
+                    remedy: """
+                        restore the newest directory, or replace the member with `kvctl member \
+                        replace NAME`. Keep this directory if clients wrote to it
+                        """))
+        }
         logWriter.completed = { completion in replica.submit(.diskCompleted(completion)) }
+    }
+
+    private func certificateProblem(_ security: ConnectionSecurity) -> String? {
+        let status: MemberStatus = replica.status
+        let others: [MemberID] = status.members.map(\.id).filter { $0 != status.id }
+        let problem: String? = certificateCheck.problem(
+            listening: security.members?.material, dialing: security.dialer.material,
+            urls: status.members.first { $0.id == status.id }?.peerURLs ?? [])
+        return certificateCheck.isRefuted(by: others) ? nil : problem
     }
 
     /// Starts coordinating with other members that may also have been restored. Call it before
@@ -150,11 +165,40 @@ final class Node: @unchecked Sendable {
     /// Resumes fencing from the state in the data directory. Call it before `start`.
     func resumeFencing(_ fence: Fence?, plan: FencingPlan?, dialer: PeerDialer) {
         if let fence { fenceReceiver.resume(fence) }
-        duplicateBootstrapDetector?.supersededClusterID = plan?.sourceClusterID
         fenceSender = plan.map {
             FenceSender(
                 $0, clusterID: replica.status.clusterID, directory: configuration.dataDirectory,
                 dialer: dialer, logger: logger)
+        }
+    }
+
+    /// Watches for a cluster that has another member at this address. Call it before `start`.
+    func detectDuplicateBootstrap(isRestored: Bool, plan: FencingPlan?, dialer: PeerDialer) {
+        let detector = DuplicateBootstrapDetector(
+            replica: replica,
+            isRestored: isRestored,
+            superseding: plan?.sourceClusterID,
+            dialer: dialer, logger: logger
+        ) { [unowned self] error in
+            keepStopped(error)
+            logger.critical("stopping: \(error)")
+            exit.set(error.exitStatus.rawValue)
+        }
+        duplicateBootstrapDetector = detector
+        peers.wasRejected = detector.inquire
+        peers.refusedTLS = detector.refusedTLS
+    }
+
+    /// See `SecondClusterMark`. Other members serve only through their peers, who check them again.
+    private func keepStopped(_ reason: StartupError) {
+        guard replica.isOnlyVoter else { return }
+        var disk = PosixDisk(directory: configuration.dataDirectory)
+        defer { disk.closeAll() }
+        do throws(LogError) {
+            let mark = try SecondClusterMark(reason, on: &disk)
+            try mark.save(to: &disk)
+        } catch {
+            logger.error("cannot record why this member stops, so do not restart it: \(error)")
         }
     }
 

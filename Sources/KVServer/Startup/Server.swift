@@ -50,6 +50,9 @@ enum Server {
         let (recovered, restore) = try recover(
             configuration, boot: boot, ports, probes, security, logger: logger)
         let (fence, fencingPlan) = try fencing(configuration, recovered.identity, restore)
+        // Releases up to 0.6.0 do not mark every restore.
+        let isRestored: Bool =
+            try hasRestoreMark(configuration, recovered.identity) || restore != nil || isUnused
         let exit = ExitCode(loop: loop)
         let node: Node
         do {
@@ -71,6 +74,8 @@ enum Server {
                     node.coordinate(restore, plan: fencingPlan, dialer: security.dialer)
                 }
                 node.resumeFencing(fence, plan: fencingPlan, dialer: security.dialer)
+                node.detectDuplicateBootstrap(
+                    isRestored: isRestored, plan: fencingPlan, dialer: security.dialer)
                 try node.start()
                 if !listensFirst { try node.serve() }
             }.wait()
@@ -122,6 +127,17 @@ enum Server {
             && (try? StartRecord.load(from: &disk))?.startIDs.isEmpty == true
     }
 
+    private static func hasRestoreMark(
+        _ configuration: ServerConfiguration, _ identity: DirectoryIdentity
+    ) throws(StartupError) -> Bool {
+        try reading(configuration) { () throws(LogError) in
+            var disk = PosixDisk(directory: configuration.dataDirectory)
+            defer { disk.closeAll() }
+            if try RestoreMark.marks(identity, on: &disk) { return true }
+            return try LoneRestore.marks(identity, on: &disk)
+        }
+    }
+
     private static func lock(_ directory: String) throws(StartupError) -> DirectoryLock {
         do throws(DirectoryLockError) {
             return try DirectoryLock(directory: directory)
@@ -168,7 +184,7 @@ enum Server {
         }
         if let known {
             let conflict: StartupError? = try reading(configuration) { () throws(LogError) in
-                try configuration.restoreConflict(known, restore, on: &disk)
+                try configuration.refusal(of: known, restore, on: &disk)
             }
             if let conflict { throw conflict }
             try ports.hold(configuration.listenPeers, logger: logger)

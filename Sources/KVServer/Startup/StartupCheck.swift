@@ -263,7 +263,7 @@ struct StartupCheck {
                     + "\(String(identity.clusterID, radix: 16)), \(recovered.entryCount) entries in its "
                     + "log\(freeSpace)")
             checkReplay(of: recovered, in: path)
-            if let error = try configuration.restoreConflict(identity, restore, on: &disk) {
+            if let error = try configuration.refusal(of: identity, restore, on: &disk) {
                 problems.append("\(error)")
             }
         } catch {

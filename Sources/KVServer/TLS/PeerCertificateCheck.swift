@@ -1,6 +1,7 @@
 import Certificates
 import IPAddresses
 import NIOCore
+import RaftCore
 import SecureTransport
 
 /// Verifies a member's own certificates as a peer with the same settings would. Open connections
@@ -10,6 +11,29 @@ struct PeerCertificateCheck {
     private static let cacheLifetime: TimeAmount = .seconds(1)
 
     private var cached: (inputs: [CertificateFacts], until: NIODeadline, problem: String?)?
+
+    /// The connections that were made although the cached problem was present.
+    private var counterexamples: Set<Handshake> = []
+
+    struct Handshake: Hashable {
+        var peer: MemberID
+        var isInbound: Bool
+    }
+
+    /// Records a TLS connection that has just been made. Call `problem` first.
+    mutating func succeeded(_ handshake: Handshake) {
+        if cached?.problem != nil { counterexamples.insert(handshake) }
+    }
+
+    /// Whether all peers have accepted these very certificates, in both directions. Their settings
+    /// then differ from this member's, as when each allowlist names only the other members.
+    func isRefuted(by peers: [MemberID]) -> Bool {
+        peers.allSatisfy { peer in
+            [true, false].allSatisfy {
+                counterexamples.contains(Handshake(peer: peer, isInbound: $0))
+            }
+        }
+    }
 
     /// - Parameter urls: The peer URLs at which the others dial this member.
     mutating func problem(listening: TLSMaterial?, dialing: TLSMaterial?, urls: [String]) -> String?
@@ -24,6 +48,7 @@ struct PeerCertificateCheck {
         let problem: String? = rejection.map {
             "peers with the same TLS settings will reject its next connection: \($0)"
         }
+        if cached?.inputs != inputs || cached?.problem != problem { counterexamples = [] }
         cached = (inputs, .now() + Self.cacheLifetime, problem)
         return problem
     }

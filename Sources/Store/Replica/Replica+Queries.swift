@@ -75,6 +75,29 @@ extension Replica {
         node.placements.announcements[peer]?.placement
     }
 
+    /// Whether the applied membership is the newest one in the log.
+    package var hasAppliedMembership: Bool {
+        node.core.configurationIndex <= node.store.appliedIndex
+    }
+
+    /// Whether this member can commit without any peer.
+    package var isOnlyVoter: Bool { Array(node.core.configuration.voters) == [node.id] }
+
+    /// False only if the whole log is applied, and has left no key, history, lease, user or role.
+    package var mayHaveClientData: Bool {
+        node.store.appliedIndex < node.core.lastIndex || node.store.revision > 1
+            || node.store.leaseCount > 0 || node.store.auth.revision > 1
+    }
+
+    /// On the leader: itself, and the peers that have responded within an election timeout.
+    package var heardMembers: [MemberID]? {
+        guard node.core.isLeader else { return nil }
+        let heard = node.core.peerStates.filter {
+            node.hears($0.member, lastContact: $0.lastContact)
+        }
+        return [node.id] + heard.map(\.member)
+    }
+
     /// Whether a lease exists in this member's applied state.
     package func hasLease(_ id: Int64) -> Bool { node.store.lease(id) != nil }
 

@@ -51,6 +51,7 @@ enum NewDirectory {
         do throws(LogError) {
             try record?.save(to: &disk)
             try fencing?.save(to: &disk)
+            try RestoreMark(identity).save(to: &disk)
             try lone?.save(to: &disk)
             try RecoveredReplica.initialize(&disk, identity: identity, state: state)
             do throws(DiskError) {

@@ -119,6 +119,13 @@ extension SnapshotCommand {
                     \(path.shellQuoted) and list them all in --initial-cluster.
                     """)
             }
+            if members.all.count > 1, !waitForMajority {
+                Output.note(
+                    """
+                    kvctl: warning: without --wait-for-majority, this member serves alone until it \
+                    reaches the others. Restored members that cannot reach each other each accept writes.
+                    """)
+            }
             guard members.all.count > 1, globals.writeOut != .json else { return }
             Output.note(
                 """

@@ -1,4 +1,5 @@
 import EtcdMessages
+import EtcdWire
 import KVClient
 
 /// One round of `endpoint health`.
@@ -74,15 +75,8 @@ struct HealthProbe: Sendable {
             let took: Duration = try await client.checkHealth(at: 0)
             if !ignoresAlarms { try await checkAlarms(client) }
             var health = EndpointHealth(endpoint: target.endpoint, result: .success(took))
-            // etcd shows its status only to root.
-            guard let status = try? await client.status(at: 0) else { return health }
-            // Reads need no disk, so they succeed on a member that cannot commit a write.
-            guard !status.report.isDiskStalled else {
-                throw KVClientError(
-                    .refused(.unavailable), endpoint: target.endpoint.description,
-                    cause: "the member's disk has stalled",
-                    remedy: "run kvctl doctor for the remedy")
-            }
+            guard let status = try await status(client) else { return health }
+            try Self.checkProblems(in: status, of: target)
             guard !isAlone else { return health }
             if let member = target.member {
                 try Self.check(status, is: member, at: target.endpoint)
@@ -91,6 +85,29 @@ struct HealthProbe: Sendable {
             return health
         } catch {
             return EndpointHealth(endpoint: target.endpoint, result: .failure(error))
+        }
+    }
+
+    /// Returns nil if the server refuses, as etcd does for every user but root.
+    private func status(_ client: KVClient) async throws(KVClientError) -> Etcd.StatusResponse? {
+        do throws(KVClientError) {
+            return try await client.status(at: 0)
+        } catch {
+            guard case .refused = error.kind else { throw error }
+            return nil
+        }
+    }
+
+    /// A read also succeeds on a member that cannot commit a write, or would not survive a restart.
+    private static func checkProblems(
+        in status: Etcd.StatusResponse, of target: Target
+    ) throws(KVClientError) {
+        for problem in status.report.problems {
+            // A script may wait for the first restored member before it starts the others.
+            if problem.kind == .restoreMinority, target.member == nil { continue }
+            throw KVClientError(
+                .refused(.unavailable), endpoint: target.endpoint.description, cause: problem.text,
+                remedy: "run kvctl doctor for the remedy")
         }
     }
 

@@ -1,5 +1,6 @@
 import ArgumentParser
 import ClientCommand
+import EtcdWire
 import KVClient
 import Settings
 
@@ -32,22 +33,28 @@ extension MemberCommand {
 
         @OptionGroup var globals: GlobalOptions
 
+        /// How long the cluster gets to notice that a member has just failed, or has just returned.
+        private static let failureDetectionTime: Duration = .seconds(5)
+
         func run() async throws {
             let client = try globals.makeClient()
             let list = try await list(client)
             var added = Etcd.MemberAddResponse()
             (added.header, added.members) = (list.header, list.members)
             let replacement: MemberReplacement
-            if var new = await newMember(in: list.members) {
+            let clusterID: UInt64 = list.header.clusterID
+            let contact = await LeaderContact(of: clusterID, asking: client)
+            if var new = await newMember(in: list.members, contact) {
                 Output.note("resuming: \(name) was already added as \(String(new.id, radix: 16))")
                 added.member = new
                 new.name = name
                 replacement = MemberReplacement(client: client, old: new, peerURLs: new.peerUrls)
             } else {
-                let old = try await oldMember(in: list.members)
+                let old = try await oldMember(in: list.members, contact)
                 let urls = peerURLs.map(SettingText.list) ?? old.peerUrls
                 try check(urls, others: list.members.filter { $0.id != old.id })
                 try await expectGone(old)
+                try await expectUnheard(old, in: clusterID, client)
                 replacement = MemberReplacement(client: client, old: old, peerURLs: urls)
                 added = try await replacement.run()
             }
@@ -57,7 +64,9 @@ extension MemberCommand {
                 Output.write(TerminalLines.bytes(["", words.joined(separator: " ")]))
             }
             Output.note(lines: JoinSettings(added, name: name).configurationFileAdvice)
-            try await NewMemberWait(name: name, member: added.member, globals: globals).run(client)
+            try await NewMemberWait(
+                name: name, member: added.member, clusterID: clusterID, globals: globals
+            ).run(client)
             Output.note(
                 added.member.isLearner
                     ? "\(name) has caught up" : "\(name) has caught up and is a voter")
@@ -65,7 +74,9 @@ extension MemberCommand {
 
         /// The member that an interrupted run added, if it does not vote yet. Until it starts, it
         /// has no name.
-        private func newMember(in members: [Etcd.Member]) async -> Etcd.Member? {
+        private func newMember(in members: [Etcd.Member], _ contact: LeaderContact) async -> Etcd
+            .Member?
+        {
             let isNamed = members.contains { $0.name == name }
             let urls = peerURLs.map { Set(SettingText.list($0)) }
             let found = members.filter {
@@ -73,15 +84,22 @@ extension MemberCommand {
             }
             guard found.count == 1, let member = found.first else { return nil }
             guard isNamed else { return member }
+            if let heard = contact.heard(member.id) {
+                return heard.isVoter || member.isLearner ? nil : member
+            }
             let isCatchingUp = await status(of: member)?.isLearner == true
             return isCatchingUp && !member.isLearner ? member : nil
         }
 
         /// The member to replace. Its id is 0 if an interrupted run has removed it.
-        private func oldMember(in members: [Etcd.Member]) async throws -> Etcd.Member {
+        private func oldMember(in members: [Etcd.Member], _ contact: LeaderContact) async throws
+            -> Etcd.Member
+        {
             var isRemoved = peerURLs != nil && !members.contains { $0.name == name }
             // While a lost member is still listed, an unknown name is more likely a typing error.
-            for member in members where isRemoved { isRemoved = await status(of: member) != nil }
+            for member in members where isRemoved && !contact.isRunning(member.id) {
+                isRemoved = await status(of: member) != nil
+            }
             guard isRemoved else {
                 return try MemberCommand.member(
                     named: name, in: members,
@@ -161,6 +179,36 @@ extension MemberCommand {
                     \(name) is still running at \(endpoint). Nothing was changed; to replace it anyway, \
                     stop it first
                     """)
+            }
+        }
+
+        /// Rejects a member that the leader still hears, although this machine does not reach it.
+        private func expectUnheard(_ old: Etcd.Member, in clusterID: UInt64, _ client: KVClient)
+            async throws
+        {
+            let deadline: ContinuousClock.Instant = .now + Self.failureDetectionTime
+            var lastDoubt: ContinuousClock.Instant = .now
+            while true {
+                let contact = await LeaderContact(of: clusterID, asking: client)
+                if contact.isKnown, !contact.isRunning(old.id) {
+                    if contact.isFirstHand || .now >= lastDoubt + Self.failureDetectionTime {
+                        return
+                    }
+                } else if .now < deadline {
+                    lastDoubt = .now
+                } else {
+                    throw CommandFailure(
+                        contact.isKnown
+                            ? """
+                            \(name) is still running: this machine cannot reach it, but the cluster \
+                            does. Nothing was changed; to replace it anyway, stop it first
+                            """
+                            : """
+                            cannot ask whether the leader hears \(name). Nothing was changed; find the \
+                            cause with: kvctl doctor
+                            """)
+                }
+                try await Task.sleep(for: .milliseconds(200))
             }
         }
 
@@ -289,84 +337,5 @@ struct MemberReplacement {
             "--initial-cluster", JoinSettings(added, name: old.name).initialCluster,
             "--initial-cluster-state", "existing",
         ]
-    }
-}
-
-/// Waits until an added member has caught up and become a voter.
-struct NewMemberWait {
-    let name: String
-    let member: Etcd.Member
-    let globals: GlobalOptions
-
-    private static let pause = Duration.milliseconds(200)
-    /// How long a started member may be unreachable from this machine.
-    private static let waitLimit = Duration.seconds(30)
-
-    /// Returns when the member is a voter or, for a learner, when it has caught up.
-    func run(_ client: KVClient) async throws {
-        Output.note(
-            "waiting for \(name) to start and catch up; it does so even if you stop this command")
-        var progress = ProgressLine()
-        defer { progress.finish() }
-        var newcomer: KVClient?
-        var lastSeen = ContinuousClock.now
-        while true {
-            if newcomer == nil {
-                newcomer = try await self.newcomer(client)
-                lastSeen = .now
-            }
-            // Check the ID: an advertised address such as localhost can lead to another member from
-            // here.
-            guard let newcomer, let status = try? await newcomer.status(at: 0),
-                status.header.memberID == member.id
-            else {
-                if let newcomer, ContinuousClock.now > lastSeen + Self.waitLimit {
-                    throw CommandFailure(
-                        """
-                        \(name) was replaced and has started, but \(newcomer.endpoints[0]) is unreachable \
-                        from here; on its machine, `kvctl endpoint status` shows IS LEARNER false once it \
-                        is a voter
-                        """)
-                }
-                progress.show(
-                    newcomer.map { "\(name) does not respond at \($0.endpoints[0])" }
-                        ?? "\(name) has not started")
-                try await Task.sleep(for: Self.pause)
-                continue
-            }
-            lastSeen = .now
-            let last = try? await lastIndex(client)
-            if member.isLearner {
-                if let last, status.raftAppliedIndex >= last { return }
-            } else if !status.isLearner, status.leader != 0 {
-                return
-            }
-            progress.show(
-                "\(name) has \(status.raftAppliedIndex) of \(last ?? status.raftIndex) entries")
-            try await Task.sleep(for: Self.pause)
-        }
-    }
-
-    /// A client for the new member; nil until it has published its client URLs.
-    private func newcomer(_ client: KVClient) async throws -> KVClient? {
-        guard let members = try? await client.memberList().members else { return nil }
-        guard let now = members.first(where: { $0.id == member.id }) else {
-            throw CommandFailure(
-                "\(name) (\(String(member.id, radix: 16))) was removed by another client; see kvctl member list"
-            )
-        }
-        let endpoints = now.clientUrls.compactMap { try? Endpoint($0) }
-        return endpoints.isEmpty ? nil : try globals.makeClient(endpoints: endpoints)
-    }
-
-    private func lastIndex(_ client: KVClient) async throws -> UInt64? {
-        var last: UInt64?
-        for endpoint in client.endpoints.indices {
-            guard let status = try? await client.status(at: endpoint),
-                status.header.memberID != member.id
-            else { continue }
-            last = max(last ?? 0, status.raftIndex)
-        }
-        return last
     }
 }

@@ -1,4 +1,5 @@
 import EtcdMessages
+import EtcdWire
 import Glibc
 import KVClient
 import NIOCore
@@ -55,8 +56,28 @@ struct ClusterExaminer: Sendable {
         if let own = clusters.first(where: { $0.id == examined?.id }) {
             state.examined = own
             state.relatedClusters = clusters.filter { $0.id != own.id && $0.overlaps(own) }
+            await addLeaderContact(to: &state.members, asking: own)
         }
         return state
+    }
+
+    /// Asks about the members that have not responded. The first responses are too old for that: the
+    /// leader may have lost a member while the request to that one timed out.
+    private func addLeaderContact(to members: inout [MemberState], asking cluster: ObservedCluster)
+        async
+    {
+        let absent: [Int] = members.indices.filter { members[$0].response == nil }
+        let serving = cluster.responders.filter { $0.response.readFailure == nil }
+        let leader = serving.first {
+            $0.response.status.leader == $0.response.status.header.memberID
+        }
+        guard !absent.isEmpty, let source = leader ?? serving.first else { return }
+        let client: KVClient = client(source.endpoint)
+        let contact: LeaderContact = await LeaderContact(of: cluster.id, asking: client)
+        await client.shutdown()
+        for index in absent {
+            members[index].leaderContact = contact.heard(members[index].member.id)
+        }
     }
 
     private static func address(_ endpoint: Endpoint) -> String {
@@ -269,6 +290,9 @@ struct ClusterExaminer: Sendable {
                         address($0.endpoint) == address(endpoint)
                     })
                 else { continue }
+                if given.contains(where: { address($0) == address(endpoint) }) {
+                    found.isGivenEndpoint = true
+                }
                 switch response.result {
                 case .failure(var port):
                     port.url = url

@@ -23,6 +23,10 @@ struct MemberState: Sendable {
     var closedClientURLs: [ClosedPort] = []
     /// Its peer URLs that do not accept connections from this machine.
     var closedPeerURLs: [ClosedPort] = []
+    /// Set if it does not respond to this machine, but the leader hears it.
+    var leaderContact: MemberDetails.Peer?
+    /// Whether one of its client URLs is in `--endpoints`, so that it should be reachable.
+    var isGivenEndpoint: Bool = false
 }
 
 /// An unreachable address.

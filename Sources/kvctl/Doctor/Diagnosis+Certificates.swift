@@ -6,31 +6,39 @@ extension Diagnosis {
 
     /// Certificates that expire soon, or that peers will reject. Empty for a cluster without certificates.
     var certificates: [Finding] {
-        func date(_ seconds: UInt64) -> String { TimeText.text(min(seconds, 1 << 40) * 1_000) }
         guard let first = responding.compactMap(\.response.report.certificateNotAfter).min() else {
-            return []
+            return healthProblems(.tls)
         }
-        let wrong = responding.compactMap { member, response -> Finding? in
-            let report = response.report
-            let now = report.wallClockMicroseconds.map { $0 / 1_000_000 } ?? TimeText.now / 1_000
-            var problem: String? = report.peerCertificateProblem
-            if let end = report.certificateNotAfter,
-                end < now + (problem == nil ? Self.renewalSeconds : 0)
-            {
-                problem =
-                    "its \(report.expiringCertificate ?? "certificate") "
-                    + "\(end < now ? "expired" : "expires") on \(date(end)); renew it"
+        var wrong: [Finding] = healthProblems(.tls)
+        for (member, response) in responding where response.report.describe(.peerCertificate) == nil
+        {
+            if let text = expiry(response, within: Self.renewalSeconds) {
+                wrong.append(badCertificate(of: member, text))
             }
-            guard let problem else { return nil }
-            return Finding(
-                check: .tls, verdict: .wrong, member: member.name, text: problem,
-                remedies: [
-                    Remedy("kvctl doctor", if: "after replacing the file; no restart is needed")
-                ])
         }
         let silent = responding.filter { $0.response.report.certificateNotAfter == nil }
         return summary(
             .tls, wrong, silent: silent.map(\.state),
-            "the first certificate expires on \(date(first))")
+            "the first certificate expires on \(Self.date(first))")
+    }
+
+    /// Describes the member's first certificate to expire, unless it lasts longer than that.
+    func expiry(_ response: MemberResponse, within seconds: UInt64) -> String? {
+        let report: MemberDetails = response.report
+        let now = report.wallClockMicroseconds.map { $0 / 1_000_000 } ?? TimeText.now / 1_000
+        guard let end = report.certificateNotAfter, end < now + seconds else { return nil }
+        return "its \(report.expiringCertificate ?? "certificate") "
+            + "\(end < now ? "expired" : "expires") on \(Self.date(end)); renew it"
+    }
+
+    func badCertificate(of member: MemberState, _ text: String) -> Finding {
+        Finding(
+            check: .tls, verdict: .wrong, member: member.name, text: text,
+            remedies: [Remedy("kvctl doctor", if: "after replacing the file; no restart is needed")]
+        )
+    }
+
+    private static func date(_ seconds: UInt64) -> String {
+        TimeText.text(min(seconds, 1 << 40) * 1_000)
     }
 }

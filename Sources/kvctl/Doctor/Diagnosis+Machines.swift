@@ -93,13 +93,10 @@ extension Diagnosis {
     // MARK: - Machines
 
     var disks: [Finding] {
-        var wrong: [Finding] = []
+        var wrong: [Finding] = healthProblems(.disks)
         for (member, response) in responding {
-            if response.report.isDataDirectoryMissing {
-                wrong.append(missingDirectory(of: member, response))
-            } else if response.report.isDiskStalled {
-                wrong.append(stalledDisk(of: member))
-            } else if let sync = response.report.syncMicroseconds, sync >= Self.slowSyncMicroseconds
+            if let sync = response.report.syncMicroseconds, sync >= Self.slowSyncMicroseconds,
+                !wrong.contains(where: { $0.member == member.name })
             {
                 wrong.append(slowDisk(of: member, sync))
             }
@@ -127,50 +124,6 @@ extension Diagnosis {
         return summary(
             .disks, wrong, silent: silent,
             "all have enough free space; " + (text ?? "no recent writes"))
-    }
-
-    /// The process may hold the only copy of the data, so it is saved before anything stops it.
-    private func missingDirectory(of member: MemberState, _ response: MemberResponse) -> Finding {
-        let intact: Int = responding.count {
-            !$0.state.member.isLearner && !$0.response.report.isDataDirectoryMissing
-        }
-        let hasMajority: Bool = 2 * intact > cluster.members.count { !$0.member.isLearner }
-        let path: String = response.report.dataDirectory.map { " \($0.shellQuoted)" } ?? ""
-        return Finding(
-            check: .disks, verdict: .wrong, member: member.name,
-            text: "its data directory\(path) was deleted or moved; its data is lost when it stops",
-            remedies: [
-                Remedy("kvctl snapshot save backup.snap", if: "first, while it still runs"),
-                hasMajority
-                    ? Remedy(
-                        "kvctl member replace \(member.name.shellQuoted)",
-                        if: "if the directory cannot be moved back; stop the member before")
-                    : Remedy(
-                        "kvctl snapshot restore --help",
-                        if:
-                            "if a majority of the directories is lost; writes after the backup are lost too"
-                    ),
-            ])
-    }
-
-    /// A leader with a stalled disk transfers leadership automatically, so no remedy does that.
-    private func stalledDisk(of member: MemberState) -> Finding {
-        var remedies: [Remedy] = [
-            Remedy(
-                "sudo dmesg --level=err,warn | tail -n 20", on: member.host,
-                if: "shows device and file system errors")
-        ]
-        // Only a majority without this member can replace it.
-        if member.member.isLearner || cluster.members.count(where: { !$0.member.isLearner }) > 2 {
-            remedies.append(
-                Remedy(
-                    "kvctl member replace \(member.name.shellQuoted)",
-                    if: "if the disk does not recover, and the member is stopped"))
-        }
-        return Finding(
-            check: .disks, verdict: .wrong, member: member.name,
-            text: "its disk has stalled: a log write has been outstanding for an election timeout",
-            remedies: remedies)
     }
 
     private func slowDisk(of member: MemberState, _ sync: UInt64) -> Finding {

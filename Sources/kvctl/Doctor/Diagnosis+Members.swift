@@ -111,6 +111,17 @@ extension Diagnosis {
             let id = String(member.member.id, radix: 16)
             finding.remedies.append(
                 Remedy("kvctl member remove \(id)", if: "if it was added by mistake"))
+        } else if let contact = member.leaderContact,
+            member.closedClientURLs.allSatisfy({ $0.obstacle <= .silence })
+        {
+            let isCatchingUp: Bool = !contact.isVoter && !member.member.isLearner
+            finding.verdict = member.isGivenEndpoint || isCatchingUp ? .wrong : .unknown
+            finding.text =
+                "is unreachable from here (\(causes)), but is in contact with the leader"
+                + (isCatchingUp ? ", and does not vote yet" : "")
+            let command: String =
+                "kvctl doctor --endpoints \(member.member.clientUrls[0].shellQuoted)"
+            finding.remedies = [Remedy(command, on: member.host, if: "examines it")]
         } else {
             let hint =
                 isPeerPortOpen
@@ -121,7 +132,9 @@ extension Diagnosis {
                 ?? "does not respond (\(causes))\(hint)"
             // Only a majority can replace a member, and only one that gives no sign of life.
             let lost: [ClosedPort.Obstacle] = [.noConnection, .silence, .starting, .otherMember]
-            if isServing, member.closedClientURLs.allSatisfy({ lost.contains($0.obstacle) }) {
+            if isServing, member.leaderContact == nil,
+                member.closedClientURLs.allSatisfy({ lost.contains($0.obstacle) })
+            {
                 finding.remedies.append(
                     Remedy(
                         "kvctl member replace \(member.name.shellQuoted)",

@@ -17,7 +17,8 @@ struct Diagnosis {
 
     private func findings(_ check: Finding.Check) -> [Finding] {
         switch check {
-        case .quorum: restore.isEmpty || isServing ? [quorum] + restore : restore
+        case .quorum:
+            (restore.isEmpty || isServing ? [quorum] : []) + restore + healthProblems(.quorum)
         case .members: members
         case .ports: ports
         case .progress: progress
@@ -41,9 +42,14 @@ struct Diagnosis {
         let voters = cluster.members.filter { !$0.member.isLearner }
         let needed = voters.count / 2 + 1
         let present = voters.filter { $0.response != nil }
-        let count = "\(present.count) of \(voters.count) voters respond"
+        let heard: Int = voters.count { $0.leaderContact?.isVoter == true }
+        let count: String =
+            "\(present.count) of \(voters.count) voters respond"
+            + (heard > 0
+                ? ", and \(heard) more \(heard == 1 ? "is" : "are") in contact with the leader"
+                : "")
         // A stalled member still confirms reads.
-        let storing: Int = present.count { $0.response?.report.isDiskStalled != true }
+        let storing: Int = heard + present.count { $0.response?.report.isDiskStalled != true }
         if present.count >= needed, storing < needed {
             return Finding(
                 check: .quorum, verdict: .wrong,
@@ -56,7 +62,7 @@ struct Diagnosis {
             let healthy: Int = present.count {
                 $0.response?.readFailure == nil && $0.response?.status.isLearner == false
             }
-            let spare = max(healthy - needed, 0)
+            let spare = max(healthy + heard - needed, 0)
             return Finding(
                 check: .quorum, verdict: .ok,
                 text:
@@ -85,6 +91,14 @@ struct Diagnosis {
     /// Whether any member serves linearizable reads.
     var isServing: Bool { responding.contains { $0.response.readFailure == nil } }
 
+    /// Whether this machine reaches the cluster only through a balancer or a forwarded port.
+    private var isBehindOneAddress: Bool {
+        cluster.members.contains { $0.leaderContact != nil }
+            && cluster.members.allSatisfy {
+                $0.closedClientURLs.count == $0.member.clientUrls.count
+            }
+    }
+
     /// Checks the ports of responding members. A member that is down is reported by `members`.
     private var ports: [Finding] {
         var found: [Finding] = cluster.strayEndpoints.map { port in
@@ -94,9 +108,18 @@ struct Diagnosis {
                 remedies: knownEndpoints.isEmpty
                     ? [] : [Remedy("kvctl doctor --endpoints \(knownEndpoints)")])
         }
+        if isBehindOneAddress {
+            found.append(
+                Finding(
+                    check: .ports, verdict: .unknown,
+                    text: """
+                        no advertised client URL is reachable from here; unless you connect through \
+                        a proxy, check advertise-client-urls
+                        """))
+        }
         for member in cluster.members {
             guard let response = member.response else { continue }
-            for port in member.closedClientURLs {
+            for port in member.closedClientURLs where !isBehindOneAddress {
                 found.append(
                     Finding(
                         check: .ports, verdict: .wrong, member: member.name,
@@ -147,22 +170,7 @@ struct Diagnosis {
 
     /// Each member's own verdict, by which it also sends its clients away.
     private var progress: [Finding] {
-        let behind: String = "is behind its cluster, and sends its clients elsewhere"
-        let wrong = responding.compactMap { member, response -> Finding? in
-            guard response.report.isBehind else { return nil }
-            // `disks` has the remedies for these, and a restart would lose a deleted directory.
-            guard !response.report.isDiskStalled, !response.report.isDataDirectoryMissing else {
-                return Finding(
-                    check: .progress, verdict: .wrong, member: member.name,
-                    text: "\(behind); see its disk")
-            }
-            return Finding(
-                check: .progress, verdict: .wrong, member: member.name, text: behind,
-                remedies: [
-                    Remedy("kvctl doctor --watch", if: "if it has just started and is catching up"),
-                    control(member).remedy(.restart, if: "if it does not catch up"),
-                ])
-        }
+        let wrong: [Finding] = healthProblems(.progress)
         // An older member, or one without a leader, gives no verdict. Its failed read is reported.
         let silent: [MemberState] = responding.filter { $0.response.readFailure != nil }.map(
             \.state)
@@ -181,6 +189,7 @@ struct Diagnosis {
         _ check: Finding.Check, _ problems: [Finding], silent: [MemberState], _ text: String
     ) -> [Finding] {
         if !problems.isEmpty { return problems }
+        let silent: [MemberState] = silent + cluster.members.filter { $0.leaderContact != nil }
         guard silent.isEmpty else {
             let names = silent.map(\.name).joined(separator: ", ")
             return [Finding(check: check, verdict: .unknown, text: "not reported by \(names)")]

@@ -619,6 +619,8 @@ extension MessageShape {
             FieldShape(1052, "leaderHoldSeconds", .uint64),
             FieldShape(1053, "peers", .message(.peerStatus), .list),
             FieldShape(1054, "unfencedMembers", .message(.unfencedMember), .list),
+            FieldShape(1055, "duplicateBootstrap", .string),
+            FieldShape(1056, "restoreMinority", .string),
             FieldShape(1060, "clients", .message(.clientUsage), .list),
         ]),
         MessageShape("etcdserverpb.DowngradeInfo", [
@@ -799,6 +801,8 @@ extension MessageShape {
             FieldShape(4, "roundTripMicroseconds", .uint64),
             FieldShape(5, "lagEntries", .uint64, .optional),
             FieldShape(6, "lagMicroseconds", .uint64, .optional),
+            FieldShape(7, "heardByLeader", .bool, .optional),
+            FieldShape(8, "voter", .bool),
         ]),
         MessageShape("etcdserverpb.UnfencedMember", [
             FieldShape(1, "name", .string),

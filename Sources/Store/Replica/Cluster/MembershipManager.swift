@@ -231,11 +231,9 @@ struct MembershipManager: ~Copyable {
     private func membershipView(
         for waiting: QuorumChange? = nil, _ node: borrowing NodeState
     ) -> MembershipView {
-        let silence = node.settings.raft.electionTimeoutMicroseconds
         let (round, index) = (waiting?.round ?? 0, waiting?.index ?? 0)
         let active = node.core.peerStates.filter {
-            node.connectedPeers.contains($0.member) && $0.lastContact + silence >= node.now
-                && $0.acknowledgedRound >= round
+            node.hears($0.member, lastContact: $0.lastContact) && $0.acknowledgedRound >= round
         }
         return MembershipView(
             members: node.store.members, removedIDs: node.store.removedMemberIDs,
@@ -266,6 +264,12 @@ struct MembershipManager: ~Copyable {
 }
 
 extension NodeState {
+    /// Whether the leader is in contact with a peer.
+    func hears(_ peer: MemberID, lastContact: Microseconds) -> Bool {
+        connectedPeers.contains(peer)
+            && lastContact + settings.raft.electionTimeoutMicroseconds >= now
+    }
+
     /// Responds to a client whose membership change has been applied.
     mutating func respondToMembershipChange(_ write: PendingWrite) {
         var message = header()

@@ -163,12 +163,10 @@ package struct RestoreArbiter: Sendable {
                 record.isEstablished ? .open : .rejectsClients, conflictNotice, isConflict: true)
         }
         if record.waitsForMajority, !record.isEstablished {
-            let missing = record.members.filter { $0.presence != .joined }
-                .map { "\($0.name) at \($0.urls.joined(separator: ","))" }
             return RestoreGate(
                 .rejectsClients,
                 """
-                \(RestoreGate.waitingForMajority); start \(missing.joined(separator: ", ")). If they \
+                \(RestoreGate.waitingForMajority); start \(missingMembers). If they \
                 are running, check those URLs, the firewall and their logs. Only if they are \
                 permanently gone, restore again without --wait-for-majority
                 """)
@@ -176,6 +174,21 @@ package struct RestoreArbiter: Sendable {
         guard isStarting(now: now) else { return RestoreGate() }
         return RestoreGate(
             .rejectsClients, "checking whether other initial members were restored too; retry")
+    }
+
+    /// Set while this side serves although the other initial members could form a side of their own.
+    package func minorityWarning(now: Microseconds) -> String? {
+        guard !record.isEstablished, gate(now: now).mode == .open else { return nil }
+        return """
+            this restored member serves with only \(record.joinedCount) of \(record.members.count) \
+            initial members; start \(missingMembers). If they are running, they may be separate \
+            clusters: check those URLs, the firewall and their logs
+            """
+    }
+
+    private var missingMembers: String {
+        record.members.filter { $0.presence != .joined }
+            .map { "\($0.name) at \($0.urls.joined(separator: ","))" }.joined(separator: ", ")
     }
 
     private var conflictNotice: String {

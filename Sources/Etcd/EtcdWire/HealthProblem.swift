@@ -1,0 +1,33 @@
+/// What makes a member unhealthy although it responds. This is the one definition behind `kvctl
+/// endpoint health`, `kvctl doctor` and the metric `martlet_health_problem`, whose label is the raw
+/// value.
+package enum HealthProblem: String, CaseIterable, Sendable {
+    case dataDirectoryMissing = "data_directory_missing"
+    case diskStalled = "disk_stalled"
+    case behind
+    case peerCertificate = "peer_certificate"
+    case duplicateBootstrap = "duplicate_bootstrap"
+    case restoreMinority = "restore_minority"
+}
+
+extension MemberDetails {
+    /// The member's problems, each with its description.
+    package var problems: [(kind: HealthProblem, text: String)] {
+        HealthProblem.allCases.compactMap { kind in describe(kind).map { (kind, $0) } }
+    }
+
+    /// Returns nil unless the member has this problem.
+    package func describe(_ problem: HealthProblem) -> String? {
+        switch problem {
+        case .dataDirectoryMissing:
+            isDataDirectoryMissing
+                ? "the member's data directory was deleted or moved, so a restart loses its data"
+                : nil
+        case .diskStalled: isDiskStalled ? "the member's disk has stalled" : nil
+        case .behind: isBehind ? "the member is behind its cluster" : nil
+        case .peerCertificate: peerCertificateProblem
+        case .duplicateBootstrap: duplicateBootstrap
+        case .restoreMinority: restoreMinority
+        }
+    }
+}

@@ -1,0 +1,86 @@
+import ClientCommand
+import EtcdWire
+import KVClient
+
+/// The problems that members report about themselves, with their remedies.
+extension Diagnosis {
+    /// Returns those that belong to a check.
+    func healthProblems(_ check: Finding.Check) -> [Finding] {
+        responding.flatMap { member, response in
+            response.report.problems.map { finding($0.kind, $0.text, of: member, response) }
+        }.filter { $0.check == check }
+    }
+
+    private func finding(
+        _ problem: HealthProblem, _ text: String, of member: MemberState, _ response: MemberResponse
+    ) -> Finding {
+        switch problem {
+        case .dataDirectoryMissing: missingDirectory(of: member, response)
+        case .diskStalled: stalledDisk(of: member)
+        case .behind: lag(of: member, response)
+        case .peerCertificate: badCertificate(of: member, expiry(response, within: 0) ?? text)
+        case .duplicateBootstrap, .restoreMinority:
+            Finding(check: .quorum, verdict: .wrong, member: member.name, text: text)
+        }
+    }
+
+    private func lag(of member: MemberState, _ response: MemberResponse) -> Finding {
+        let behind: String = "is behind its cluster, and sends its clients elsewhere"
+        // `disks` has the remedies for these, and a restart would lose a deleted directory.
+        guard !response.report.isDiskStalled, !response.report.isDataDirectoryMissing else {
+            return Finding(
+                check: .progress, verdict: .wrong, member: member.name,
+                text: "\(behind); see its disk")
+        }
+        return Finding(
+            check: .progress, verdict: .wrong, member: member.name, text: behind,
+            remedies: [
+                Remedy("kvctl doctor --watch", if: "if it has just started and is catching up"),
+                control(member).remedy(.restart, if: "if it does not catch up"),
+            ])
+    }
+
+    /// The process may hold the only copy of the data, so it is saved before anything stops it.
+    private func missingDirectory(of member: MemberState, _ response: MemberResponse) -> Finding {
+        let intact: Int = responding.count {
+            !$0.state.member.isLearner && !$0.response.report.isDataDirectoryMissing
+        }
+        let hasMajority: Bool = 2 * intact > cluster.members.count { !$0.member.isLearner }
+        let path: String = response.report.dataDirectory.map { " \($0.shellQuoted)" } ?? ""
+        return Finding(
+            check: .disks, verdict: .wrong, member: member.name,
+            text: "its data directory\(path) was deleted or moved; its data is lost when it stops",
+            remedies: [
+                Remedy("kvctl snapshot save backup.snap", if: "first, while it still runs"),
+                hasMajority
+                    ? Remedy(
+                        "kvctl member replace \(member.name.shellQuoted)",
+                        if: "if the directory cannot be moved back; stop the member before")
+                    : Remedy(
+                        "kvctl snapshot restore --help",
+                        if:
+                            "if a majority of the directories is lost; writes after the backup are lost too"
+                    ),
+            ])
+    }
+
+    /// A leader with a stalled disk transfers leadership automatically, so no remedy does that.
+    private func stalledDisk(of member: MemberState) -> Finding {
+        var remedies: [Remedy] = [
+            Remedy(
+                "sudo dmesg --level=err,warn | tail -n 20", on: member.host,
+                if: "shows device and file system errors")
+        ]
+        // Only a majority without this member can replace it.
+        if member.member.isLearner || cluster.members.count(where: { !$0.member.isLearner }) > 2 {
+            remedies.append(
+                Remedy(
+                    "kvctl member replace \(member.name.shellQuoted)",
+                    if: "if the disk does not recover, and the member is stopped"))
+        }
+        return Finding(
+            check: .disks, verdict: .wrong, member: member.name,
+            text: "its disk has stalled: a log write has been outstanding for an election timeout",
+            remedies: remedies)
+    }
+}
