@@ -93,10 +93,12 @@ extension Diagnosis {
     // MARK: - Machines
 
     var disks: [Finding] {
-        var wrong: [Finding] = healthProblems(.disks)
+        let problems: [Finding] = healthProblems(.disks)
+        var wrong: [Finding] = []
         for (member, response) in responding {
-            if let sync = response.report.syncMicroseconds, sync >= Self.slowSyncMicroseconds,
-                !wrong.contains(where: { $0.member == member.name })
+            if let worst = problems.first(where: { $0.member == member.name }) {
+                wrong.append(worst)
+            } else if let sync = response.report.syncMicroseconds, sync >= Self.slowSyncMicroseconds
             {
                 wrong.append(slowDisk(of: member, sync))
             }
