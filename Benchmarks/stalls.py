@@ -3,6 +3,7 @@
 import base64
 import contextlib
 import json
+import signal
 import socket
 import subprocess
 import sys
@@ -218,6 +219,7 @@ def on_new_member(programs: str, *groups: Callable[[Member], None]) -> None:
 
 
 if __name__ == "__main__":
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     print("| Operation | Duration | Longest concurrent read |\n|---|---|---|")
     on_new_member(sys.argv[1], keys_and_leases, watches, wills)
     on_new_member(sys.argv[1], overload)

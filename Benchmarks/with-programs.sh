@@ -10,7 +10,10 @@ bin="" package=()
 [ ! -d "$here/$measurement" ] || package=(env "PYTHONPATH=$here" python3 -BP -m "$measurement")
 while [ $# -gt 0 ]; do
     case $1 in
-    --bin) bin=$(cd "${2:?--bin needs a folder}" && pwd); shift 2 ;;
+    --bin=*) set -- --bin "${1#*=}" "${@:2}" ;;
+    --bin)
+        [ -d "${2-}" ] || { echo "$(basename "$script"): --bin needs an existing directory with the programs" >&2; exit 64; }
+        bin=$(cd "$2" && pwd); shift 2 ;;
     -h | --help)
         [ ${#package[@]} = 0 ] || exec "${package[@]}" --help
         sed -n '2,/^[^#]/s/^# \{0,1\}//p' "$script"; exit ;;

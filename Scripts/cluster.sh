@@ -293,8 +293,10 @@ http_get() (
     [[ $response == "HTTP/1.1 200 "* ]] && echo "$response"
 ) 2>/dev/null
 
+# Asks one member without the environment's login, so that it never prompts for a password.
 member_ctl() {
-    "$(bin)/kvctl" --endpoints "$(client_url "$1")" --dial-timeout 1s --command-timeout 2s "${@:2}" 2>/dev/null
+    env -u MARTLET_USER -u MARTLET_PASSWORD -u ETCDCTL_USER -u ETCDCTL_PASSWORD "$(bin)/kvctl" \
+        --endpoints "$(client_url "$1")" --dial-timeout 1s --command-timeout 2s "${@:2}" </dev/null 2>/dev/null
 }
 
 # Whether a linearizable read succeeds; `endpoint health` also fails while an alarm is active. The
@@ -363,14 +365,17 @@ node_list() { nodes | paste -sd ' ' | sed 's/ /, /g'; }
 # The catalog answers once the agent has read the services from the cluster.
 agent_serves() { http_get "$(agent_http_port)" /v1/catalog/services >/dev/null; }
 
-# The agent takes its login from the environment, as kvctl does, and would retry a denial for ever.
-# It may still start during an outage, from its cache.
-require_agent_login() {
+# With a login, the Consul API needs a token and a key prefix, which only its user can choose.
+# The agent may still start during an outage, from its cache.
+require_open_cluster() {
     local n
     for n in $(nodes); do
         if running_pid "$n" >/dev/null && member_serves "$n"; then
-            ctl get --prefix --count-only /services/ >/dev/null ||
-                die "the agent cannot read /services/; export MARTLET_USER and MARTLET_PASSWORD for a user who may"
+            member_ctl "$n" get --prefix --count-only /services/ --dial-timeout "${wait_seconds}s" \
+                --command-timeout "${wait_seconds}s" >/dev/null ||
+                die "the members are running, but this script's agent cannot log in." \
+                    "Disable authentication, or run kvagent yourself (docs/guides/consul.md):" \
+                    "then omit --agent, and delete $dir/agent/state if it exists"
             return
         fi
     done
@@ -380,7 +385,7 @@ start_agent() {
     if ! running_pid agent >/dev/null; then
         [ -x "$(bin)/kvagent" ] || die "$(bin)/kvagent is missing; build it, or omit --bin"
         require_agent_ports
-        require_agent_login
+        require_open_cluster
         mkdir -p "$dir"/agent/{state,config/{services,templates,ports}}
         spawn agent "$(bin)/kvagent" --endpoints "$(endpoints)" --node local --address 127.0.0.1 \
             --config "$dir/agent/config" --state "$dir/agent/state" --consul-api \
@@ -450,7 +455,9 @@ replace_node() {
     local n=$1 output="$dir/replace.out" replacing other others=0 all
     all=$(nodes | wc -l)
     for other in $(nodes); do
-        if [ "$other" != "$n" ] && running_pid "$other" >/dev/null; then others=$((others + 1)); fi
+        if [ "$other" != "$n" ] && running_pid "$other" >/dev/null && [ -n "$(member_state "$other")" ]; then
+            others=$((others + 1))
+        fi
     done
     [ $((2 * others)) -gt "$all" ] ||
         die "without n$n, only $others of $all members are running, which is no quorum; start the others before you delete its data"

@@ -89,6 +89,7 @@ def check_all(parts: list[Part], workspace: Workspace) -> int:
             failures += [f"MISSED {part.name}: {failure}" for failure in check(part, workspace)]
         except CannotRun as error:
             errors.append(f"NOT MEASURED {part.name}: {error}")
+            print(errors[-1], flush=True)
     outcome = "Failed" if failures or errors else "All figures were met"
     names = ", ".join(part.name for part in parts)
     print("", *failures, *errors, f"{outcome} ({names}; {time.monotonic() - began:.0f} s).", sep="\n")
@@ -110,7 +111,7 @@ def main() -> int:
         if options.check_arguments:
             return 0
         workspace = prepare(options.bin)
-        print(f"logs and results in {workspace.directory}")
+        print(f"programs: {options.bin}\nlogs and results in {workspace.directory}")
         return check_all(parts, workspace)
     except KeyboardInterrupt:
         return INTERRUPTED

@@ -27,7 +27,12 @@ class Part:
 
 
 def manual(page: str, heading: str) -> dict[str, float]:
-    return tables.numbers((ROOT / page).read_text(encoding="utf-8"), heading)
+    """Only a dash may stand for no figure, so that rewording a cell cannot end its check."""
+    text = (ROOT / page).read_text(encoding="utf-8")
+    for row, cell in tables.column(text, heading).items():
+        if tables.number(cell) is None and not cell.startswith("–"):
+            raise CannotRun(f"{page}: {heading!r} of {row!r} must start with a number or a dash")
+    return tables.numbers(text, heading)
 
 
 def drill(workspace: Workspace, *arguments: str) -> tuple[Any, list[str]]:

@@ -12,7 +12,7 @@ def column(text: str, heading: str) -> dict[str, str]:
     """The cells under a heading in all tables that have it, by the first cell of their row."""
     found: dict[str, str] = {}
     for is_table, lines in itertools.groupby(text.splitlines(), lambda line: line.startswith("|")):
-        rows = [[cell.strip().replace("`", "") for cell in line.split("|")[1:-1]] for line in lines]
+        rows = [[cell.strip().replace("`", "") for cell in line[1:].split("|")] for line in lines]
         if is_table and heading in rows[0]:
             found |= {row[0]: row[rows[0].index(heading)] for row in rows[2:]}
     if not found:

@@ -11,6 +11,7 @@ from .tables import CannotRun
 
 ROOT: Path = Path(__file__).resolve().parents[2]
 ETCD_PROGRAMS: Path = ROOT / ".build-compare/venv/bin"
+BUILD_VARIABLES: tuple[str, ...] = ("MARTLET_COMMIT", "MARTLET_COMPILER_WRAPPERS")
 
 
 @dataclass
@@ -23,7 +24,10 @@ class Workspace:
         """Returns the standard output. Only the exit codes in `codes` mean that the script has measured."""
         self.directory.mkdir(parents=True, exist_ok=True)
         # After `cluster.sh env`, or with a member's settings, the programs would use the user's cluster.
-        environment = {name: value for name, value in os.environ.items() if not name.startswith(("MARTLET_", "ETCD"))}
+        environment = {
+            name: value for name, value in os.environ.items()
+            if name in BUILD_VARIABLES or not name.startswith(("MARTLET_", "ETCD"))
+        }
         # The client drills include the etcdctl that they find.
         environment["PATH"] += f":{ETCD_PROGRAMS}"
         output = self.directory / "output.log"

@@ -23,6 +23,7 @@ finish() {
     if [ "$code" != 0 ]; then
         tail -n 6 logs/* || true
         echo "round $round failed at: ${failure-the time limit}"
+        echo "${unmet:+it timed out waiting for: $unmet; }the scripts are in Tests/ManualSupport/Scenarios"
     fi
 }
 trap finish EXIT
@@ -77,7 +78,7 @@ stop() {
 eventually() {
     local deadline=$((SECONDS + hang_seconds))
     until "$@" >logs/eventually 2>&1; do
-        ((SECONDS < deadline)) || return 1
+        ((SECONDS < deadline)) || { unmet=$*; return 1; }
         sleep 0.05
     done
 }

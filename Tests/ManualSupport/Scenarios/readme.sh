@@ -20,6 +20,10 @@ scenario() {
 }
 twice scenario
 
+code=0
+kvctl run /app/ -- sh -c 'exit 7' || code=$?
+[ "$code" = 7 ]
+
 # A service that dies cannot revoke its lease, so a leader must expire it: also the next one.
 is_unregistered() { [ "$(kvctl get --prefix --count-only /services/)" = 0 ]; }
 start service kvctl lease run --ttl 4s --put /services/web/2=address -- sleep infinity

@@ -34,7 +34,8 @@ with scratch_directory():
         rows = re.findall(r"^n\d +\d+ +(?:leader|follower) +(\d+) +2 +\d+ ", table, re.MULTILINE)
         assert len(rows) == 3 and all(int(term) > 1 for term in rows), table
 
-        assert "MARTLET_USER" in shell("cluster up --agent", code=1)
+        for login in "", "MARTLET_USER=root:secret":
+            assert "agent cannot log in" in shell(f"{login} cluster up --agent", code=1)
         assert "keeps its data" in shell("cluster replace 2", code=1)
         assert any(Path("n2").iterdir()) and "stopped" not in shell("cluster status")
     finally:
