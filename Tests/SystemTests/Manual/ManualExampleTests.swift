@@ -27,7 +27,7 @@ struct ManualExampleTests {
 @Suite("The manual's examples for applications", .serialized)
 struct ManualApplicationExampleTests {
     @Test func configuration() throws { try check(.configuration) }
-    @Test func reload() throws { try check(.reload) }
+    @Test(.needs(.python3)) func reload() throws { try check(.reload) }
     @Test func leases() throws { try check(.leases) }
     @Test(.needs(.curl)) func gateway() throws { try check(.gateway) }
     @Test(.needs(.curl, .dig, .nginx, .python3)) func agent() throws { try check(.agent) }
