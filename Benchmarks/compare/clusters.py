@@ -146,7 +146,11 @@ class Cluster:
                 return self.tools.status(member)
             except (OSError, subprocess.CalledProcessError):
                 if time.monotonic() > end:
-                    raise TimeoutError(f"{self.kind} {member.name} doesn't serve: {member.log}")
+                    # The logs may be in a temporary directory.
+                    logs = "".join(
+                        f"\n{each.log}:\n{each.log.read_text(errors='replace')[-1500:]}"
+                        for each in self.members if each.log.exists())
+                    raise TimeoutError(f"{self.kind} {member.name} doesn't serve{logs}")
                 time.sleep(0.005)
 
     def stop(self):
