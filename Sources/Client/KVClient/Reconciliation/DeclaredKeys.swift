@@ -30,6 +30,24 @@ struct DeclaredKeys {
         }
     }
 
+    /// What has happened to a key since this process last wrote it.
+    private enum Standing {
+        case ordinary
+        /// Left by the previous run, and not declared since.
+        case inherited
+        /// Another client has changed it, and it is not repaired yet.
+        case disturbed
+        /// Left to a newer copy.
+        case yielded
+    }
+
+    /// How this process knows what the store has.
+    private enum Evidence {
+        case reads
+        /// It may not read the key.
+        case ownWritesOnly
+    }
+
     private struct Slot {
         var wanted: KeyDeclaration?
         /// The declared key whose write deletes this one.
@@ -39,13 +57,8 @@ struct DeclaredKeys {
         var knownAt: Int64 = 0
         /// The revision of this process's last write. An older value has come back from a backup.
         var writtenAt: Int64 = 0
-        var isUnreadable: Bool = false
-        /// Left by the previous run, and not declared since.
-        var isInherited: Bool = false
-        var isQueued: Bool = false
-        var isYielded: Bool = false
-        /// Another client has changed it, and it is not repaired yet.
-        var isDisturbed: Bool = false
+        var evidence: Evidence = .reads
+        var standing: Standing = .ordinary
     }
 
     private static let maxReadsPerStep: Int = 64
@@ -64,6 +77,8 @@ struct DeclaredKeys {
     private var slots: [Key: Slot] = [:]
     private var unread: Set<Key> = []
     private var queue: ArraySlice<Key> = []
+    /// The keys in `queue`.
+    private var queued: Set<Key> = []
     /// The revision of the newest watch event of each key.
     private var suspects: [Key: Int64] = [:]
     private var repair: (after: ContinuousClock.Instant, backoff: Backoff)?
@@ -95,7 +110,7 @@ struct DeclaredKeys {
         if let earlier { slots[earlier]?.replacedBy = nil }
         track(key)
         slots[key]?.wanted = wanted
-        if wanted != nil, slots[key]?.isUnreadable == true { unread.insert(key) }
+        if wanted != nil, slots[key]?.evidence == .ownWritesOnly { unread.insert(key) }
         if let replaced = wanted?.replacedKey {
             track(replaced)
             slots[replaced]?.replacedBy = key
@@ -110,26 +125,31 @@ struct DeclaredKeys {
     /// Ends all declarations. A later one starts afresh, and so replaces another client's value.
     mutating func withdrawAll() {
         // The keys are read once more, because a restore may have left them on an earlier lease.
-        slots = slots.mapValues { Slot(isUnreadable: $0.isUnreadable) }
-        (queue, rejections) = ([], [:])
+        slots = slots.mapValues { Slot(evidence: $0.evidence) }
+        queue = []
+        queued = []
+        rejections = [:]
         compareAll()
     }
 
     /// Protects the keys that the previous run has left from deletion, and returns them.
     mutating func inherit() -> [Etcd.KeyValue] {
         for (key, slot) in slots where slot.wanted == nil && slot.replacedBy == nil {
-            slots[key]?.isInherited = true
+            slots[key]?.standing = .inherited
         }
         return slots.values.compactMap(\.stored).filter { $0.lease == lease }
     }
 
     mutating func dropInherited() {
-        for (key, slot) in slots where slot.isInherited { declare(key, nil) }
+        for (key, slot) in slots where slot.standing == .inherited { declare(key, nil) }
     }
 
     private mutating func track(_ key: Key) {
-        if slots[key] == nil { unread.insert(key) }
-        slots[key, default: Slot()].isInherited = false
+        if slots[key] == nil {
+            slots[key] = Slot()
+            unread.insert(key)
+        }
+        if slots[key]?.standing == .inherited { slots[key]?.standing = .ordinary }
     }
 
     // MARK: - Doubts
@@ -137,7 +157,9 @@ struct DeclaredKeys {
     mutating func use(lease id: Int64) {
         lease = id
         if id != 0 { leases = leases.suffix(Self.maxLeases - 1) + [id] }
-        for key in Array(slots.keys) { slots[key]?.isDisturbed = false }
+        for (key, slot) in slots where slot.standing == .disturbed {
+            slots[key]?.standing = .ordinary
+        }
         compareAll()
     }
 
@@ -148,7 +170,10 @@ struct DeclaredKeys {
     }
 
     mutating func compareAll() {
-        (unread, retries, suspects, isSettled) = (Set(slots.keys), [:], [:], false)
+        unread = Set(slots.keys)
+        retries = [:]
+        suspects = [:]
+        isSettled = false
     }
 
     /// Notes a key in the store, which may be one that this process no longer wants.
@@ -192,10 +217,12 @@ struct DeclaredKeys {
         }
         if unread.isEmpty {
             while let key = queue.popFirst() {
-                slots[key]?.isQueued = false
+                queued.remove(key)
                 if let write = plan(key) { return .write(write) }
             }
-            (queue, isSettled) = ([], true)
+            precondition(queued.isEmpty, "a key counts as queued, but would never be planned")
+            queue = []
+            isSettled = true
             // One at a time, so that retries hold up no other write.
             guard let key = retries.first(where: { $0.value <= now })?.key else { return nil }
             retries[key] = nil
@@ -209,16 +236,18 @@ struct DeclaredKeys {
     }
 
     private mutating func enqueue(_ key: Key) {
-        guard let slot = slots[key], !slot.isQueued else { return }
-        slots[key]?.isQueued = true
+        guard let slot = slots[key], queued.insert(key).inserted else { return }
         queue.insert(key, at: slot.wanted?.isAuxiliary == true ? queue.startIndex : queue.endIndex)
     }
 
     private mutating func plan(_ key: Key) -> Write? {
-        guard let slot = slots[key] else { return nil }
+        guard let slot = slots[key] else { preconditionFailure("a queued key has no slot") }
+        precondition(unread.isEmpty, "a write must not be planned from outdated reads")
+        precondition(
+            slot.standing != .inherited || slot.wanted == nil, "a declared key counts as inherited")
         let describesOthers: Bool = slot.wanted.map { $0.isAuxiliary && $0.isLeased } ?? false
         guard retries[key] == nil else {
-            guard describesOthers, !slot.isUnreadable, let stored = slot.stored,
+            guard describesOthers, slot.evidence == .reads, let stored = slot.stored,
                 leases.contains(stored.lease)
             else { return nil }
             return Write(
@@ -239,14 +268,14 @@ struct DeclaredKeys {
                 && !(describesOthers && $0.lease == 0)
         }
         if wanted.claim == nil, writtenAt > 0, !rivals.isEmpty {
-            if !slot.isYielded { events.append(.yielded(key)) }
-            slots[key]?.isYielded = true
+            if slot.standing != .yielded { events.append(.yielded(key)) }
+            slots[key]?.standing = .yielded
             rejections[key] = nil
             return nil
         }
         return Write(
             key: key, declaration: wanted, lease: wanted.isLeased ? lease : 0,
-            conditions: slot.isUnreadable
+            conditions: slot.evidence == .ownWritesOnly
                 ? []
                 : keys.map { .modRevision(of: $0, .equal, slots[$0]?.stored?.modRevision ?? 0) },
             rivals: found.isEmpty || !rivals.isEmpty ? rivals : nil)
@@ -258,7 +287,8 @@ struct DeclaredKeys {
             rejections[key] = nil
             return nil
         }
-        guard !slot.isInherited, slot.replacedBy.map({ retries[$0] != nil }) ?? true else {
+        guard slot.standing != .inherited, slot.replacedBy.map({ retries[$0] != nil }) ?? true
+        else {
             return nil
         }
         return Write(
@@ -272,9 +302,9 @@ struct DeclaredKeys {
     ) {
         let hadAgreed: Bool = agrees(on: key)
         record(pair, of: key, revision: revision)
-        slots[key]?.isUnreadable = false
+        slots[key]?.evidence = .reads
         if hadAgreed, !agrees(on: key) {
-            slots[key]?.isDisturbed = true
+            slots[key]?.standing = .disturbed
             paceRepairs(at: now)
         }
         enqueue(key)
@@ -297,20 +327,22 @@ struct DeclaredKeys {
         _ key: Key, _ denial: KVClientError?, at now: ContinuousClock.Instant
     ) {
         guard let slot = slots[key] else { return }
-        let wasRead: Bool = slot.stored != nil && !slot.isUnreadable
+        let wasRead: Bool = slot.stored != nil && slot.evidence == .reads
         if let denial, slot.wanted.map({ $0.claim != nil }) ?? wasRead {
             return reject(key, denial, at: now)
         }
         slots[key]?.stored = nil
-        slots[key]?.isUnreadable = true
+        slots[key]?.evidence = .ownWritesOnly
         enqueue(key)
     }
 
     mutating func didCommit(_ write: Write, revision: Int64) {
         let pair: Etcd.KeyValue? = write.declaration?.value.map { value in
             var pair = Etcd.KeyValue()
-            (pair.key, pair.value) = (write.key.kvBytes, value.kvBytes)
-            (pair.lease, pair.modRevision) = (write.lease, revision)
+            pair.key = write.key.kvBytes
+            pair.value = value.kvBytes
+            pair.lease = write.lease
+            pair.modRevision = revision
             return pair
         }
         record(pair, of: write.key, revision: revision)
@@ -319,11 +351,12 @@ struct DeclaredKeys {
         }
         guard var slot = slots[write.key], retries[write.key] == nil else { return }
         let wasRejected: Bool = rejections.removeValue(forKey: write.key) != nil
-        if pair != nil, slot.isDisturbed || slot.isYielded || wasRejected {
+        precondition(slot.standing != .inherited, "an inherited key was written")
+        if pair != nil, slot.standing != .ordinary || wasRejected {
             events.append(.repaired(write.key))
         }
         if pair != nil { slot.writtenAt = revision }
-        (slot.isDisturbed, slot.isYielded) = (false, false)
+        slot.standing = .ordinary
         slots[write.key] = slot
         enqueue(write.key)
     }
@@ -332,7 +365,7 @@ struct DeclaredKeys {
         _ write: Write, _ error: KVClientError, at now: ContinuousClock.Instant
     ) {
         // A newer declaration gets its own attempt at once.
-        guard slots[write.key]?.isQueued == false else { return }
+        guard slots[write.key] != nil, !queued.contains(write.key) else { return }
         reject(write.key, error, at: now)
         if let declaration = write.declaration { enqueue(declaration.replacedKey ?? write.key) }
     }
