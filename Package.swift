@@ -17,7 +17,7 @@ let externalModules: [String: [String]] = [
     "swift-nio-http2": ["NIOHPACK"],
     "swift-nio-ssl": ["NIOSSL"],
     "swift-protobuf": ["SwiftProtobuf"],
-    "swift-service-lifecycle": ["ServiceLifecycle"],
+    "swift-service-lifecycle": ["ServiceLifecycle", "UnixSignals"],
     "swift-subprocess": ["Subprocess"],
     "swift-system": ["SystemPackage"],
 ]
@@ -161,7 +161,7 @@ let package = Package(
             "Sources/Client/KVClient",
             [
                 "Crypto", "EtcdMessages", "EtcdWire", "HTTP2", "IPAddresses", "Logging", "NIOCore",
-                "NIOPosix", "SecureTransport", "Settings", "SwiftProtobuf",
+                "NIOPosix", "SecureTransport", "ServiceLifecycle", "Settings", "SwiftProtobuf",
             ]),
         library(
             "Sources/Client/KVConfiguration",
@@ -173,7 +173,7 @@ let package = Package(
             "Sources/Client/KVDiscovery",
             [
                 "FileAccess", "HashTreeCollections", "IPAddresses", "JSONCoding", "KVClient",
-                "Settings", "TextDecoding",
+                "Logging", "ServiceLifecycle", "Settings", "TextDecoding",
             ]),
         library("Sources/Client/ConsulRecords", ["JSONCoding", "KVClient", "TextDecoding"]),
         library(
@@ -249,6 +249,16 @@ let package = Package(
                 "ArgumentParser", "CAllocations", "DurableLog", "EtcdWire", "HTTP2", "KVCore",
                 "NIOCore", "RaftCore", "Replica", "TestSupport",
             ], exclude: ["thresholds.txt"]),
+
+        application(
+            "Examples/greeter", isProgram: true,
+            [
+                "Configuration", "KVClient", "KVConfiguration", "KVDiscovery", "KVRollouts",
+                "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle", "UnixSignals",
+            ]),
+        application(
+            "Tests/ClientGuide", isProgram: false,
+            ["Configuration", "KVClient", "KVConfiguration", "KVDiscovery", "ServiceLifecycle"]),
 
         library("Tests/TestSupport", ["DurableLog"]),
         library("Tests/CTestProcess"),
@@ -355,12 +365,13 @@ let package = Package(
         tests(
             "Tests/SystemTests",
             [
-                "CWebUI", "Certificates", "Configuration", "ConfigurationTesting", "DataDirectory",
+                "CWebUI", "Certificates", "ClientGuide", "Configuration", "ConfigurationTesting",
+                "DataDirectory",
                 "DurableLog", "EtcdMessages", "EtcdWire", "HTTP2", "IPAddresses", "InMemoryLogging",
                 "KVClient", "KVConfiguration", "KVCore", "KVDiscovery", "KVRollouts", "KVServer",
                 "Logging", "ManualSupport", "NIOCore", "NIOHTTP1", "NIOPosix", "ProcessSupport",
                 "RaftCore", "Replica", "ServiceLifecycle", "ServiceProcess", "SocketTransport",
-                "SwiftProtobuf", "TestSupport", "kvagent", "kvctl",
+                "SwiftProtobuf", "TestSupport", "greeter", "kvagent", "kvctl",
             ], exclude: ["Python", "Released"]),
         tests(
             "Tests/kvctlTests",
@@ -383,8 +394,8 @@ func scriptSettings(_ module: String) -> [SwiftSetting] {
     guard Context.environment["MARTLET_SCRIPT_BUILD"] != nil else { return [] }
     // Optimization triples the time to compile, and the speed of these modules does not matter.
     let unoptimized: Set<String> = [
-        "ClientCommand", "KVConfiguration", "KVRollouts", "ManualSupport", "ProcessSupport",
-        "kvagent", "kvctl",
+        "ClientCommand", "ClientGuide", "KVConfiguration", "KVRollouts", "ManualSupport",
+        "ProcessSupport", "greeter", "kvagent", "kvctl",
     ]
     if unoptimized.contains(module) || module.hasSuffix("Tests") {
         return [.unsafeFlags(["-enable-testing", "-Onone"])]
@@ -410,6 +421,19 @@ func tests(_ path: String, _ imports: [String], exclude: [String] = []) -> Targe
     .testTarget(
         name: basename(path), dependencies: imports.map(dependency), path: path, exclude: exclude,
         swiftSettings: scriptSettings(basename(path)))
+}
+
+/// A target that sees the libraries as another package does, with the strictest import rules.
+func application(_ path: String, isProgram: Bool, _ imports: [String]) -> Target {
+    let name = basename(path)
+    let settings = scriptSettings(name) + [.enableUpcomingFeature("MemberImportVisibility")]
+    return isProgram
+        ? .executableTarget(
+            name: name, dependencies: imports.map(dependency), path: path, packageAccess: false,
+            swiftSettings: settings)
+        : .target(
+            name: name, dependencies: imports.map(dependency), path: path, packageAccess: false,
+            swiftSettings: settings)
 }
 
 func basename(_ path: String) -> String { String(path.split(separator: "/").last!) }

@@ -19,7 +19,7 @@ identify() { find -L "$@" -type f -printf '%p %s %C@\n' 2>/dev/null | LC_ALL=C s
 inputs() {
     Scripts/commit.sh
     echo "$PWD ${CC-} ${MARTLET_COMPILER_WRAPPERS-}"
-    identify Package.swift Sources Benchmarks/{CAllocations,Load,Micro} Tests/TestSupport \
+    identify Package.swift Sources Benchmarks/{CAllocations,Load,Micro} Examples/greeter Tests/TestSupport \
         Scripts/{swiftpm.sh,compilers} "$(Scripts/toolchain.sh)/bin/swift-frontend"
 }
 stamp() {

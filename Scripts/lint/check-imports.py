@@ -24,7 +24,7 @@ LINUX_ONLY: re.Pattern[str] = re.compile(
 PORTABLE_C_TARGETS: set[str] = {"CPathValidation", "CYAML", "CZlib"}
 # Dependencies that are run or linked, but not imported.
 NOT_IMPORTED: dict[str, set[str]] = {
-    "SystemTests": {"KVServer", "kvagent", "kvctl"},
+    "SystemTests": {"KVServer", "greeter", "kvagent", "kvctl"},
     "SmokeTests": {"KVServer", "kvctl"},
     "ProcessSupport": {"CTestProcess"},
     "ClusterPrograms": {"KVServer", "kvctl"},

@@ -9,7 +9,7 @@ extension ConnectionPool {
     ///   - timeout: the limit for the whole request.
     ///   - waitLimit: the limit for connecting.
     ///   - requiresLeader: whether a member without a leader rejects the request.
-    nonisolated func exchange(
+    func exchange(
         _ method: RPCMethod, _ message: [UInt8], token: String? = nil, effect: CallEffect,
         at index: Int, timeout: Duration, waitLimit: Duration, requiresLeader: Bool = false
     ) async throws(FailedAttempt) -> [UInt8] {
@@ -34,7 +34,7 @@ extension ConnectionPool {
         do {
             return try await connection.unary(request, message)
         } catch {
-            await discard(connection, index, after: error)
+            discard(connection, index, after: error)
             let failed = FailedAttempt(
                 error, effect: effect, endpoint: endpoints[index].description)
             if Task.isCancelled, case .retryable = failed { throw .permanent(.cancelledByCaller) }

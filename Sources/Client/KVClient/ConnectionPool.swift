@@ -12,11 +12,29 @@ import Synchronization
 #endif
 
 /// Holds one connection per endpoint, opened on demand.
-actor ConnectionPool {
+///
+/// It is no actor, because a renewal would queue behind callers that wait for a cooperative thread.
+final class ConnectionPool: Sendable {
     private enum Slot {
         case empty
         case dialing(Task<GRPCClientConnection, any Error>)
         case open(GRPCClientConnection, since: ContinuousClock.Instant = .now)
+    }
+
+    private struct State {
+        var slots: [Slot]
+        /// The version of the TLS files with which each endpoint was last dialed.
+        var tlsVersions: [Int: Int] = [:]
+        var lastRenewal: ContinuousClock.Instant?
+        var preferred: Int = 0
+        /// The endpoint of the last logged switch.
+        var announced: Int = 0
+
+        /// The slot, which is empty if its connection has closed.
+        func usableSlot(_ index: Int) -> Slot {
+            guard case .open(let connection, _) = slots[index] else { return slots[index] }
+            return connection.channel.isActive ? slots[index] : .empty
+        }
     }
 
     /// The largest response accepted: half the limit of etcd's own clients.
@@ -28,25 +46,19 @@ actor ConnectionPool {
     /// How often an endpoint that responds with UNAVAILABLE is dialed at most.
     private static let redialInterval: Duration = .seconds(1)
 
-    nonisolated let endpoints: [Endpoint]
+    let endpoints: [Endpoint]
     /// The reason sent with every write, encoded as a header value.
-    nonisolated let reason: String?
+    let reason: String?
     private let logger: Logger?
     private let dialTimeout: Duration
     private let userAgent: String
-    nonisolated let credentials: CredentialSource
-    /// Created when the first TLS endpoint is dialed.
-    private var tls: (settings: KVClientTLS, source: TLSSource)?
-    /// The endpoints that were last dialed before the TLS files changed.
-    private var outdated: Set<Int> = []
-    private var lastRenewal: ContinuousClock.Instant?
+    let credentials: CredentialSource
+    private let tlsFiles: Mutex<ClientTLSFiles> = Mutex(ClientTLSFiles())
     private let eventLoops: any EventLoopGroup
-    private var slots: [Slot]
-    private var isShutDown = false
-    /// The endpoint that requests try first.
-    private(set) var preferred = 0
-    /// The endpoint of the last logged switch.
-    private var announced: Int = 0
+    private let channels: OpenChannels = .init()
+    /// Opens when the client is shut down.
+    let shutDown: Latch = .init()
+    private let state: Mutex<State>
 
     init(_ configuration: KVClientConfiguration, eventLoops: any EventLoopGroup) {
         endpoints = configuration.endpoints
@@ -56,8 +68,11 @@ actor ConnectionPool {
         userAgent = configuration.userAgent
         credentials = CredentialSource(configuration)
         self.eventLoops = eventLoops
-        slots = Array(repeating: .empty, count: configuration.endpoints.count)
+        state = Mutex(State(slots: Array(repeating: .empty, count: configuration.endpoints.count)))
     }
+
+    /// The endpoint that requests try first.
+    var preferred: Int { state.withLock { $0.preferred } }
 
     /// Returns the open connection to an endpoint, or dials a new one.
     ///
@@ -65,111 +80,123 @@ actor ConnectionPool {
     func connection(
         _ index: Int, waitLimit: Duration? = nil
     ) async throws(KVClientError) -> GRPCClientConnection {
-        guard !isShutDown else {
-            throw KVClientError(.cancelled, cause: "the client is shut down")
-        }
+        guard !shutDown.isOpen else { throw .clientShutDown }
         let task: Task<GRPCClientConnection, any Error>
-        switch slots[index] {
-        case .open(let connection, _) where connection.channel.isActive: return connection
+        switch try occupiedSlot(index) {
+        case .open(let connection, _): return connection
         case .dialing(let running): task = running
-        case .open, .empty:
-            let endpoint = endpoints[index]
-            let material = try material(endpoint)
-            outdated.remove(index)
-            var configuration = configuration(endpoint, isSecure: material != nil)
-            let timeout = TimeAmount(dialTimeout)
-            let eventLoops = self.eventLoops
-            configuration.findsOtherServer = { [configuration] in
-                let probe: GRPCClientConnection? = try? await Self.dial(
-                    endpoint, material, configuration, timeout, on: eventLoops)
-                await probe?.close()
-                return probe != nil
-            }
-            task = Task { [configuration] in
-                try await Self.dial(endpoint, material, configuration, timeout, on: eventLoops)
-            }
-            slots[index] = .dialing(task)
-            // Observe the result here, because all waiters may have given up before the dial fails.
-            Task {
-                switch await task.result {
-                case .success: logger?.debug("connected", metadata: ["endpoint": "\(endpoint)"])
-                case .failure(let error):
-                    logger?.warning(
-                        "cannot connect",
-                        metadata: [
-                            "endpoint": "\(endpoint)",
-                            "error": "\(dialError(error, endpoint).cause)",
-                        ])
-                    forget(task, index)
-                }
-            }
+        case .empty: preconditionFailure("an empty slot must have been dialed")
         }
         let waitLimit = min(waitLimit ?? dialTimeout, dialTimeout)
         do {
-            let connection = try await SharedTaskWait.value(of: task, timeout: waitLimit)
-            if case .dialing(task) = slots[index] { slots[index] = .open(connection) }
-            if isShutDown { await connection.close() }
-            return connection
+            return try await SharedTaskWait.value(of: task, timeout: waitLimit)
         } catch is CancellationError {
             throw .cancelledByCaller
         } catch is SharedTaskWait.Expired {
             throw dialError(ChannelError.connectTimeout(TimeAmount(waitLimit)), endpoints[index])
         } catch {
-            forget(task, index)
-            throw dialError(error, endpoints[index])
+            throw shutDown.isOpen ? .clientShutDown : dialError(error, endpoints[index])
         }
     }
 
-    private func forget(_ task: Task<GRPCClientConnection, any Error>, _ index: Int) {
-        if case .dialing(task) = slots[index] { slots[index] = .empty }
+    /// Starts dialing if the slot is empty.
+    private func occupiedSlot(_ index: Int) throws(KVClientError) -> Slot {
+        let slot = state.withLock { $0.usableSlot(index) }
+        guard case .empty = slot else { return slot }
+        // Reading files must not hold up the requests to other endpoints.
+        let tls = try currentTLS(endpoints[index])
+        return state.withLock { state in
+            guard case .empty = state.usableSlot(index) else { return state.slots[index] }
+            state.tlsVersions[index] = tls?.number
+            state.slots[index] = .dialing(
+                Task(executorPreference: DedicatedExecutor.requests) {
+                    try await self.fillSlot(index, tls?.material)
+                })
+            return state.slots[index]
+        }
+    }
+
+    /// Records the result itself, because all waiters may have given up before the dial ends.
+    private func fillSlot(_ index: Int, _ material: TLSMaterial?) async throws
+        -> GRPCClientConnection
+    {
+        let endpoint = endpoints[index]
+        let timeout = TimeAmount(dialTimeout)
+        var configuration = configuration(endpoint, isSecure: material != nil)
+        configuration.findsOtherServer = { [configuration, eventLoops, channels] in
+            let probe = try? await Self.dial(
+                endpoint, material, configuration, timeout, on: eventLoops, channels)
+            await probe?.close()
+            return probe != nil
+        }
+        do {
+            let connection = try await Self.dial(
+                endpoint, material, configuration, timeout, on: eventLoops, channels)
+            state.withLock { $0.slots[index] = .open(connection) }
+            logger?.debug("connected", metadata: ["endpoint": "\(endpoint)"])
+            return connection
+        } catch {
+            state.withLock { $0.slots[index] = .empty }
+            guard !shutDown.isOpen else { throw error }
+            let cause = dialError(error, endpoint).cause
+            logger?.warning(
+                "cannot connect", metadata: ["endpoint": "\(endpoint)", "error": "\(cause)"])
+            throw error
+        }
     }
 
     /// Removes a connection whose server did not respond, and may be frozen, or cannot serve now.
     /// A new one shows whether it responds, and may reach another member through a load balancer.
     /// Pending requests are allowed to finish.
     func discard(_ connection: GRPCClientConnection, _ index: Int, after error: GRPCCallError) {
-        guard [.unavailable, .deadlineExceeded].contains(error.status.code),
-            case .open(let current, let since) = slots[index], current === connection
-        else { return }
-        let isUnavailable: Bool = error.status.code == .unavailable
-        guard error.reach != .answered || isUnavailable && .now - since >= Self.redialInterval
-        else { return }
+        guard [.unavailable, .deadlineExceeded].contains(error.status.code) else { return }
+        let isRemoved = state.withLock { state in
+            guard case .open(let current, let since) = state.slots[index], current === connection
+            else { return false }
+            let mayRedial = error.status.code == .unavailable && .now - since >= Self.redialInterval
+            guard error.reach != .answered || mayRedial else { return false }
+            state.slots[index] = .empty
+            return true
+        }
+        guard isRemoved else { return }
         logger?.debug("connection dropped", metadata: ["endpoint": "\(endpoints[index])"])
-        slots[index] = .empty
         connection.drain()
     }
 
     /// Removes a connection that was made with earlier TLS files, whose certificate may name an
     /// earlier user. Returns whether the next request uses a newer connection than it did at `time`.
     func renewCertificate(_ index: Int, usedAt time: ContinuousClock.Instant) -> Bool {
-        guard (try? material(endpoints[index])) != nil else { return false }
-        if outdated.contains(index), case .open(let connection, _) = slots[index] {
-            (slots[index], lastRenewal) = (.empty, .now)
-            connection.drain()
+        guard let tls = try? currentTLS(endpoints[index]) else { return false }
+        return state.withLock { state in
+            let isOutdated = state.tlsVersions[index, default: 0] < tls.number
+            if isOutdated, case .open(let connection, _) = state.slots[index] {
+                state.slots[index] = .empty
+                state.lastRenewal = .now
+                connection.drain()
+            }
+            return state.lastRenewal.map { $0 >= time } ?? false
         }
-        return lastRenewal.map { $0 >= time } ?? false
     }
 
     /// Makes requests try this endpoint first.
     func prefer(_ index: Int) {
+        let announced = state.withLock { state in
+            state.preferred = index
+            return Swift.exchange(&state.announced, with: index)
+        }
         if index != announced {
             logger?.info("switched endpoint", metadata: ["endpoint": "\(endpoints[index])"])
         }
-        (preferred, announced) = (index, index)
     }
 
     /// Makes requests and watches try another endpoint first, after a failure at this one.
     func avoid(_ index: Int) {
-        if index == preferred { preferred = (index + 1) % endpoints.count }
+        state.withLock { if index == $0.preferred { $0.preferred = (index + 1) % endpoints.count } }
     }
 
     func shutdown() async {
-        isShutDown = true
-        for index in slots.indices {
-            guard case .open(let connection, _) = slots[index] else { continue }
-            slots[index] = .empty
-            await connection.close()
-        }
+        shutDown.open()
+        await channels.closeAll()
     }
 
     private func configuration(
@@ -187,32 +214,24 @@ actor ConnectionPool {
     }
 
     /// The TLS material for an endpoint; nil for plaintext.
-    private func material(_ endpoint: Endpoint) throws(KVClientError) -> TLSMaterial? {
+    private func currentTLS(_ endpoint: Endpoint) throws(KVClientError) -> ClientTLSFiles.Version? {
         let settings: KVClientTLS = credentials.reload().tls
         guard endpoint.isSecure ?? settings.isConfigured else { return nil }
-        var hasChanged: Bool = false
-        defer { if hasChanged { outdated = Set(endpoints.indices) } }
-        if settings != tls?.settings {
-            do throws(TLSFileError) {
-                tls = (settings, try TLSSource(settings.options(), isServer: false))
-                hasChanged = true
-            } catch {
-                guard tls != nil else {
-                    throw KVClientError(
-                        .unreachable, endpoint: endpoint.description, cause: error.cause,
-                        remedy: error.remedy)
-                }
+        do throws(TLSFileError) {
+            return try tlsFiles.withLock { (files) throws(TLSFileError) in try files.read(settings)
             }
+        } catch {
+            throw KVClientError(
+                .unreachable, endpoint: endpoint.description, cause: error.cause,
+                remedy: error.remedy)
         }
-        tls?.source.changed = { if case .reloaded = $0 { hasChanged = true } }
-        return tls?.source.current
     }
 
     /// Connects and waits for the server's first frame. A request sent to a frozen server would be
     /// executed whenever that server resumes.
     private static func dial(
         _ endpoint: Endpoint, _ material: TLSMaterial?, _ configuration: GRPCClientConfiguration,
-        _ timeout: TimeAmount, on eventLoops: any EventLoopGroup
+        _ timeout: TimeAmount, on eventLoops: any EventLoopGroup, _ channels: OpenChannels
     ) async throws -> GRPCClientConnection {
         let failure = LastFailure()
         let deadline = NIODeadline.now() + timeout
@@ -221,6 +240,7 @@ actor ConnectionPool {
             .channelOption(.tcpOption(.tcp_nodelay), value: 1)
             .connect(host: endpoint.host, port: endpoint.port) { channel in
                 channel.eventLoop.makeCompletedFuture {
+                    try channels.add(channel)
                     if let material {
                         try addTLSClient(
                             material, host: endpoint.host, to: channel, limit: timeout

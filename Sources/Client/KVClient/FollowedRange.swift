@@ -4,6 +4,7 @@ public enum RangeUpdate: Equatable, Sendable {
     /// are unavailable because the history was compacted or the cluster was rebuilt.
     case state([Etcd.KeyValue], revision: Int64)
     /// The changes since the last update, in order. A revision is never split across updates.
+    /// With them, the consumer has the contents of the range at `revision`.
     case changes([Etcd.Event], revision: Int64)
     /// The member has failed, so the known state may be stale. The client keeps retrying.
     case interrupted(KVClientError)
@@ -57,7 +58,7 @@ public struct FollowedRange: AsyncSequence, Sendable {
     }
 
     /// One consumer's position in the sequence.
-    public struct Iterator: AsyncIteratorProtocol {
+    public struct Iterator: AsyncIteratorProtocol, Sendable {
         private let followed: FollowedRange
         /// Nil while the state must be read.
         private var watch: Watch?
@@ -81,7 +82,7 @@ public struct FollowedRange: AsyncSequence, Sendable {
                         isInterrupted = true
                         return .interrupted(error)
                     }
-                    try? await Task.sleep(for: backoff.next())
+                    try? await DedicatedExecutor.sleep(for: backoff.next())
                 }
             }
             return nil
@@ -98,7 +99,11 @@ public struct FollowedRange: AsyncSequence, Sendable {
                 return .state(state.pairs, revision: state.revision)
             }
             switch try await watch.next() {
-            case .events(let events, let revision): return .changes(events, revision: revision)
+            case .events(let events, let serverRevision):
+                // etcd sends a backlog in parts, each with its newest revision. Only a consumer
+                // without a state, which prints responses as etcdctl does, wants that one.
+                let reached = followed.startsWithState ? events.last?.kv.modRevision : nil
+                return .changes(events, revision: reached ?? serverRevision)
             case .interrupted(let error):
                 isInterrupted = true
                 return .interrupted(error)

@@ -20,7 +20,7 @@ extension KVClient {
         var backoff = Backoff()
         var earlierFailure: KVClientError?
         while true {
-            let first = await pool.preferred
+            let first = pool.preferred
             let order =
                 endpoint.map { [$0] }
                 ?? pool.endpoints.indices.map { (first + $0) % pool.endpoints.count }
@@ -41,11 +41,11 @@ extension KVClient {
                         method, message, effect: effect, at: index, timeout: share,
                         waitLimit: remaining / (order.count - position),
                         requiresLeader: requiresLeader)
-                    if endpoint == nil, index != first { await pool.prefer(index) }
+                    if endpoint == nil, index != first { pool.prefer(index) }
                     return try decode(response, from: index)
                 } catch {
                     if endpoint == nil, error.cause.blamesEndpoint, !Task.isCancelled {
-                        await pool.avoid(index)
+                        pool.avoid(index)
                     }
                     switch error {
                     case .retryable(let cause) where endpoint != nil && cause.isMemberBehind:
@@ -72,7 +72,7 @@ extension KVClient {
                 throw failure
             }
             onRetry(failure)
-            try? await Task.sleep(for: pause)
+            try? await DedicatedExecutor.sleep(for: pause)
         }
     }
 

@@ -25,7 +25,7 @@ extension KVClient {
     /// - Parameters:
     ///   - request: the range to read. `limit` is the page size and must not be 0.
     ///   - page: receives each page.
-    public func pages(
+    nonisolated(nonsending) public func pages(
         _ request: Etcd.RangeRequest, _ page: (Etcd.RangeResponse) async throws -> Void
     ) async throws {
         var scan = RangeScan(self, request, mayStream: false)
@@ -42,7 +42,7 @@ extension KVClient {
     ///   - revision: 0 for the latest.
     ///   - take: receives the next pairs.
     @discardableResult
-    public func scan(
+    nonisolated(nonsending) public func scan(
         _ range: KeyRange, revision: Int64 = 0, _ take: ([Etcd.KeyValue]) async throws -> Void
     ) async throws -> Int64 {
         var scan = RangeScan(self, range, revision: revision)

@@ -26,6 +26,21 @@ extension KVClient {
         return try await call(.leaseRevoke, request, effect: .writes)
     }
 
+    /// Revokes a lease unless it has ended, even if the task is cancelled. The command timeout
+    /// bounds it.
+    func release(lease id: Int64) async throws(KVClientError) {
+        let revocation = Task(executorPreference: DedicatedExecutor.requests) {
+            () -> KVClientError? in
+            do throws(KVClientError) {
+                _ = try await self.leaseRevoke(id)
+                return nil
+            } catch {
+                return error
+            }
+        }
+        if let error = await revocation.value, error.kind != .refused(.notFound) { throw error }
+    }
+
     /// Renews a lease once. Renewals are idempotent, so this fails over like a read.
     ///
     /// - Returns: the response, whose TTL is 0 if the lease does not exist.

@@ -49,9 +49,15 @@ public struct LockLostError: Error, Equatable, Sendable, CustomStringConvertible
 }
 
 /// Another client still held the lock when the time to wait for it was over.
-package struct LockTimeoutError: Error, Sendable {
+public struct LockTimeoutError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The holder's key.
-    package let holder: [UInt8]
+    public let holder: [UInt8]
+
+    /// A one-line message.
+    public var description: String {
+        "the lock is still held by \"\(String(decoding: holder, as: UTF8.self))\"; "
+            + "try again later, or raise the timeout"
+    }
 }
 
 extension KVClient {
@@ -61,57 +67,58 @@ extension KVClient {
     /// lock is released when `body` returns, or within `ttlSeconds` if the process dies. If the
     /// lock is lost, this cancels `body` and throws `LockLostError`.
     ///
+    /// Cancelling the task cancels `body`, which keeps the lock until it has returned.
+    ///
     /// - Parameters:
     ///   - name: the lock's name, which is the prefix of its keys.
     ///   - value: the value of the lock's key, which other clients can read.
     ///   - ttlSeconds: how long the lock outlives a holder that has crashed.
     ///   - body: the work that the lock protects.
-    public func withLock<Value: Sendable>(
+    nonisolated(nonsending) public func withLock<Value: Sendable>(
         _ name: [UInt8], value: [UInt8] = [], ttlSeconds: Int64 = 10,
-        _ body: @escaping @Sendable (LockHandle) async throws -> Value
+        _ body: (LockHandle) async throws -> Value
     ) async throws -> Value {
-        try await withLock(
-            name, value: value, ttlSeconds: ttlSeconds, timeout: nil, onInterruption: { _ in }, body
-        )
+        try await withLock(name, value: value, ttlSeconds: ttlSeconds, timeout: nil, body)
     }
 
-    /// Throws `LockTimeoutError` if another client holds the lock after `timeout`. A free lock is
-    /// acquired even with a timeout of zero. `onInterruption` learns that no member lets it wait.
-    package func withLock<Value: Sendable>(
-        _ name: [UInt8], value: [UInt8], ttlSeconds: Int64, timeout: Duration?,
-        onInterruption: @escaping @Sendable (KVClientError) -> Void,
-        _ body: @escaping @Sendable (LockHandle) async throws -> Value
+    /// Runs `body` while holding a lock, or throws `LockTimeoutError` if another client still holds
+    /// it after `timeout`. A free lock is acquired even with a timeout of zero, and nil waits for
+    /// ever. The timeout does not limit `body`.
+    nonisolated(nonsending) public func withLock<Value: Sendable>(
+        _ name: some KVBytes, value: some KVBytes = "", ttlSeconds: Int64 = 10, timeout: Duration?,
+        _ body: (LockHandle) async throws -> Value
     ) async throws -> Value {
-        let requestedAt = ContinuousClock.now
-        let lease = try await leaseGrant(ttlSeconds: ttlSeconds)
-        // Revoke in a new task, so that waiters do not have to wait for the lease to expire even if
-        // this task is cancelled.
-        func release() async { await Task { _ = try? await leaseRevoke(lease.id) }.value }
-        do {
-            let value = try await Self.run {
-                let lock = try await self.acquire(name, lease: lease.id, timeout: timeout) {
-                    try await self.campaign(for: name, value, lease: lease.id, onInterruption)
-                }
-                return try await Self.run {
-                    try await body(lock)
-                } unless: {
-                    try await self.waitUntilDeleted(lock)
-                }
-            } unless: {
-                try await self.renewUntilLost(lease.id, lease.ttl, since: requestedAt, name)
-            }
-            await release()
-            return value
-        } catch {
-            await release()
-            throw error
+        let name = Array(name.kvBytes)
+        let value = Array(value.kvBytes)
+        return try await LentClosure.lend(body) { body in
+            try await self.withLock(
+                name, value: value, ttlSeconds: ttlSeconds, timeout: timeout,
+                onInterruption: { _ in }, { try await body.call($0) })
         }
     }
 
-    /// Campaigns in an election, and runs `body` as the leader. Behaves like `withLock`.
-    public func withLeadership<Value: Sendable>(
-        of election: [UInt8], value: [UInt8], ttlSeconds: Int64 = 10,
+    /// `onInterruption` learns that no member lets it wait. `onRenewal` receives each renewal's
+    /// error, or nil for a success.
+    package func withLock<Value: Sendable>(
+        _ name: [UInt8], value: [UInt8], ttlSeconds: Int64, timeout: Duration?,
+        onRenewal: @escaping @Sendable (KVClientError?) -> Void = { _ in },
+        onInterruption: @escaping @Sendable (KVClientError) -> Void,
         _ body: @escaping @Sendable (LockHandle) async throws -> Value
+    ) async throws -> Value {
+        let keeper = try await LockKeeper(
+            self, name: name, ttlSeconds: ttlSeconds, onRenewal: onRenewal)
+        return try await keeper.hold(
+            acquire: { lease in
+                try await self.acquire(name, lease: lease, timeout: timeout) {
+                    try await self.campaign(for: name, value, lease: lease, onInterruption)
+                }
+            }, body: body)
+    }
+
+    /// Campaigns in an election, and runs `body` as the leader. Behaves like `withLock`.
+    nonisolated(nonsending) public func withLeadership<Value: Sendable>(
+        of election: [UInt8], value: [UInt8], ttlSeconds: Int64 = 10,
+        _ body: (LockHandle) async throws -> Value
     ) async throws -> Value {
         try await withLock(election, value: value, ttlSeconds: ttlSeconds, body)
     }
@@ -134,13 +141,13 @@ extension KVClient {
 
     /// Calls the closure with the current leader, and again whenever the leader or its value
     /// changes. Nil means that there is no leader. Runs until the task is cancelled.
-    public func followLeader(
+    nonisolated(nonsending) public func followLeader(
         of election: [UInt8], _ tell: (Etcd.KeyValue?) async throws -> Void
     ) async throws {
         try await followLeader(of: election, onInterruption: { _ in }, tell)
     }
 
-    package func followLeader(
+    nonisolated(nonsending) package func followLeader(
         of election: [UInt8], onInterruption: (KVClientError) -> Void,
         _ tell: (Etcd.KeyValue?) async throws -> Void
     ) async throws {
@@ -194,24 +201,6 @@ extension KVClient {
         }
     }
 
-    /// Detects a revocation before the next renewal would, and a deletion of the key, which no
-    /// renewal detects. Throws if the task is cancelled.
-    private func waitUntilDeleted(_ lock: LockHandle) async throws -> LockLostError {
-        // Most locks are released sooner, and need no watch.
-        try await Task.sleep(for: .milliseconds(100))
-        // While the server rejects the watch, the renewals still detect the end of the lease.
-        for await update in follow(.key(lock.key)).retryingRejections() {
-            let isDeleted: Bool =
-                switch update {
-                case .state(let pairs, _): pairs.first?.createRevision != lock.fencingToken
-                case .changes(let events, _): events.contains { $0.type == .delete }
-                case .interrupted, .resumed: false
-                }
-            if isDeleted { return LockLostError(name: lock.name, cause: nil) }
-        }
-        throw CancellationError()
-    }
-
     private func campaign(
         for name: [UInt8], _ value: [UInt8], lease: Int64,
         _ onInterruption: (KVClientError) -> Void
@@ -249,37 +238,4 @@ extension KVClient {
     }
 
     private static let longWait = Duration.seconds(365 * 86_400)
-
-    /// Renews a lease until it is lost or may be lost, and returns the reason. Throws if the task
-    /// is cancelled.
-    private func renewUntilLost(
-        _ lease: Int64, _ grantedSeconds: Int64, since granted: ContinuousClock.Instant,
-        _ name: [UInt8]
-    ) async throws -> LockLostError {
-        let life = Duration.seconds(grantedSeconds)
-        var end = granted + life
-        var lastError: KVClientError?
-        var pause = life / 3
-        while true {
-            try await Task.sleep(for: min(pause, max(end - .now, .zero)))
-            let requestedAt = ContinuousClock.now
-            // The client's TTL starts before the server's, so the client stops working before the
-            // server grants the lock to the next waiter.
-            guard requestedAt < end else { return LockLostError(name: name, cause: lastError) }
-            do throws(KVClientError) {
-                let response = try await leaseKeepAlive(lease, timeout: end - requestedAt)
-                guard response.ttl > 0 else { return LockLostError(name: name, cause: nil) }
-                end = requestedAt + life
-                pause = life / 3
-            } catch {
-                guard !Task.isCancelled else { throw error }
-                // A password or a role may be repaired before the lease ends.
-                guard error.isRetryable || error.isDenial || error.isLoginFailure else {
-                    return LockLostError(name: name, cause: error)
-                }
-                lastError = error
-                pause = life / 10
-            }
-        }
-    }
 }

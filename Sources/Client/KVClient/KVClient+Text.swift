@@ -8,6 +8,10 @@ extension KeyRange {
     /// One key.
     public static func key(_ key: String) -> KeyRange { .key(Array(key.utf8)) }
 
+    /// One key, such as that of a pair that was read.
+    @_disfavoredOverload
+    public static func key(_ key: Data) -> KeyRange { .key([UInt8](key)) }
+
     /// All keys with this prefix.
     public static func prefix(_ prefix: String) -> KeyRange { .prefix(Array(prefix.utf8)) }
 
@@ -29,6 +33,20 @@ extension KVClient {
         try await put(Array(key.utf8), Array(value.utf8), lease: lease)
     }
 
+    /// Reads one key of any type, such as that of a pair that was read.
+    @_disfavoredOverload
+    public func get(_ key: some KVBytes) async throws(KVClientError) -> Etcd.KeyValue? {
+        try await get([UInt8](key.kvBytes))
+    }
+
+    /// Writes one key. The key and the value can each be a string, bytes or `Data`.
+    @_disfavoredOverload @discardableResult
+    public func put(
+        _ key: some KVBytes, _ value: some KVBytes, lease: Int64 = 0
+    ) async throws(KVClientError) -> Etcd.PutResponse {
+        try await put([UInt8](key.kvBytes), [UInt8](value.kvBytes), lease: lease)
+    }
+
     /// Reads a key's revision history, back to the last compaction.
     public func history(of key: String) async throws(KVClientError) -> KeyHistory {
         try await history(of: Array(key.utf8))
@@ -44,17 +62,17 @@ extension KVClient {
     }
 
     /// Runs `body` while holding a lock whose name and value are strings.
-    public func withLock<Value: Sendable>(
+    nonisolated(nonsending) public func withLock<Value: Sendable>(
         _ name: String, value: String = "", ttlSeconds: Int64 = 10,
-        _ body: @escaping @Sendable (LockHandle) async throws -> Value
+        _ body: (LockHandle) async throws -> Value
     ) async throws -> Value {
         try await withLock(Array(name.utf8), value: Array(value.utf8), ttlSeconds: ttlSeconds, body)
     }
 
     /// Runs `body` as the leader of an election whose name and value are strings.
-    public func withLeadership<Value: Sendable>(
+    nonisolated(nonsending) public func withLeadership<Value: Sendable>(
         of election: String, value: String, ttlSeconds: Int64 = 10,
-        _ body: @escaping @Sendable (LockHandle) async throws -> Value
+        _ body: (LockHandle) async throws -> Value
     ) async throws -> Value {
         try await withLock(election, value: value, ttlSeconds: ttlSeconds, body)
     }

@@ -113,13 +113,14 @@ public struct KVClientConfiguration: Sendable {
     public var user: KVClientUser?
     /// Supplies the credentials before each login and each new connection, so that they can be
     /// rotated without a restart. If it throws, names unreadable files or gives a password that the
-    /// cluster rejects, the client keeps the previous ones.
+    /// cluster rejects, the client keeps the previous ones. Lease renewals wait for it, so it must
+    /// return quickly.
     public var reloadCredentials: (@Sendable () throws -> KVClientCredentials)?
     /// The reason recorded with each write, of at most 256 bytes. Any reason, even an empty one,
     /// marks the writes as manual changes, which the change history retains after compaction.
     public var reason: String?
     /// Receives connection attempts, failovers and retries. Keys, values and credentials are never
-    /// logged. Nil logs nothing.
+    /// logged. With nil, only services such as `Leadership` log, under the label `KVClient`.
     public var logger: Logger?
 
     /// Creates a configuration with etcd's default timeouts.
@@ -160,6 +161,13 @@ public final class KVClient: Sendable {
         pool = ConnectionPool(configuration, eventLoops: eventLoops)
         let mayLogIn: Bool = configuration.user != nil || configuration.reloadCredentials != nil
         login = mayLogIn ? Login(pool, timeout: configuration.commandTimeout) : nil
+    }
+
+    /// A service hides the errors that it retries, so it logs even if the client does not.
+    package func serviceLogger(about kind: String, _ name: String) -> Logger {
+        var logger = configuration.logger ?? Logger(label: "KVClient")
+        logger[metadataKey: kind] = "\(name)"
+        return logger
     }
 
     /// Closes all connections. Pending and later requests fail.

@@ -66,6 +66,8 @@ public struct KVClientError: Error, Equatable, Sendable, CustomStringConvertible
     }
 
     static let cancelledByCaller = KVClientError(.cancelled, cause: "the request was cancelled")
+    package static let clientShutDown: KVClientError = .init(
+        .cancelled, cause: "the client is shut down")
 }
 
 /// Whether a request can modify the store.

@@ -37,7 +37,7 @@ public struct LeaderChanges: AsyncSequence, Sendable {
         }
 
         /// Like `next`, but a failed read or a cancellation throws.
-        mutating func nextChange(
+        nonisolated(nonsending) mutating func nextChange(
             onInterruption: (KVClientError) -> Void = { _ in }
         ) async throws(KVClientError) -> Etcd.KeyValue? {
             while true {

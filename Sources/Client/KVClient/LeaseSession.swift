@@ -3,6 +3,9 @@
 /// `start` grants the lease and registers the keys, `run` renews it until its task is cancelled,
 /// and `end` revokes it. If the lease expires during an outage or is revoked, `run` grants a new
 /// one and registers again.
+///
+/// It does not notice if its keys are deleted or overwritten, and a denial ends it. To register a
+/// service instance, use `ServiceRegistration` of `KVDiscovery`.
 public actor LeaseSession {
     /// The state of a session.
     public enum State: Equatable, Sendable {
@@ -25,15 +28,16 @@ public actor LeaseSession {
     public typealias Registration =
         @Sendable (_ client: KVClient, _ leaseID: Int64) async throws(KVClientError) -> Void
 
-    /// Renewals per TTL. The lease survives two failed renewals.
-    private static let renewalsPerTTL: Int64 = 3
-
     private let client: KVClient
     private let ttlSeconds: Int64
     private let register: Registration
     private let observe: @Sendable (State) -> Void
     private var leaseID: Int64 = 0
     private var grantedSeconds: Int64 = 0
+    /// From the call of `end`, even if that fails, until the next start.
+    private var isEnding: Bool = false
+    /// The work of `run`, which `end` cancels.
+    private var runs: Set<Task<KVClientError?, Never>> = []
     /// The current state.
     public private(set) var state = State.idle
 
@@ -78,110 +82,127 @@ public actor LeaseSession {
 
     /// Grants the lease and registers.
     public func start() async throws(KVClientError) {
-        let granted = try await client.leaseGrant(ttlSeconds: ttlSeconds)
-        leaseID = granted.id
-        grantedSeconds = granted.ttl
-        try await register(client, granted.id)
-        change(.active(id: granted.id, ttlSeconds: granted.ttl))
+        isEnding = false
+        try await establish()
     }
 
     /// Resumes an existing lease, for example after a restart, so that its keys are preserved.
     /// Grants a new lease if that one has expired, and registers in both cases.
     public func resume(_ id: Int64) async throws(KVClientError) {
+        isEnding = false
+        var remainingSeconds: Int64 = 0
         do throws(KVClientError) {
-            let response = try await client.leaseKeepAlive(id)
-            guard response.ttl > 0 else { return try await start() }
-            leaseID = id
-            grantedSeconds = response.ttl
+            remainingSeconds = try await client.leaseKeepAlive(id).ttl
         } catch {
-            guard case .refused(.notFound) = error.kind else { throw error }
-            return try await start()
+            guard error.kind == .refused(.notFound) else { throw error }
         }
-        try await register(client, id)
-        change(.active(id: id, ttlSeconds: grantedSeconds))
+        guard remainingSeconds > 0 else { return try await establish() }
+        try await activate(id, ttlSeconds: remainingSeconds)
     }
 
-    /// Renews the lease until the task is cancelled. Throws only errors that a retry cannot fix,
-    /// such as a rejected registration.
+    /// Renews the lease until the task is cancelled or `end` is called, and first starts a session
+    /// that has no lease. Throws only errors that a retry cannot fix, such as a rejected
+    /// registration.
     public func run() async throws(KVClientError) {
-        precondition(leaseID != 0, "a session must be started before it runs")
-        var backoff = Backoff()
-        var pause = renewalInterval
-        while true {
-            do {
-                try await Task.sleep(for: pause)
-            } catch {
-                return
-            }
-            do throws(KVClientError) {
-                try await renew()
-                backoff = Backoff()
-                pause = renewalInterval
-            } catch {
-                guard !Task.isCancelled else { return }
-                guard error.isRetryable else { throw error }
-                pause = min(backoff.next(), renewalInterval)
-            }
+        guard !isEnding, !Task.isCancelled else { return }
+        let work = Task { await maintain() }
+        runs.insert(work)
+        defer { runs.remove(work) }
+        let failure = await withTaskCancellationHandler {
+            await work.value
+        } onCancel: {
+            work.cancel()
         }
+        if let failure, !work.isCancelled { throw failure }
     }
 
-    /// Revokes the lease, which deletes its keys.
+    /// Ends `run` and revokes the lease, which deletes its keys. It works in a cancelled task too.
     public func end() async throws(KVClientError) {
+        isEnding = true
+        for work in runs { work.cancel() }
         guard leaseID != 0, state != .ended else { return }
-        _ = try await client.leaseRevoke(leaseID)
-        change(.ended)
-    }
-
-    private var renewalInterval: Duration {
-        .milliseconds(max(grantedSeconds, 1) * 1_000 / Self.renewalsPerTTL)
-    }
-
-    private func renew() async throws(KVClientError) {
-        switch state {
-        case .lost, .reestablishing: return try await reestablish()
-        case .idle, .active, .unsure, .ended: break
-        }
-        do throws(KVClientError) {
-            let response = try await client.leaseKeepAlive(leaseID, timeout: renewalInterval)
-            guard response.ttl > 0 else {
-                change(.lost(id: leaseID))
-                return try await reestablish()
-            }
-            change(.active(id: leaseID, ttlSeconds: response.ttl))
-        } catch {
-            if case .refused(.notFound) = error.kind {
-                change(.lost(id: leaseID))
-                return try await reestablish()
-            }
-            if !Task.isCancelled, state.isActiveOrUnsure { change(.unsure(id: leaseID, error)) }
-            throw error
-        }
+        try await client.release(lease: leaseID)
+        if isEnding { change(.ended) }
     }
 
     /// This is safe to retry after an unknown outcome: an orphaned lease expires, and the
     /// registration is idempotent.
-    private func reestablish() async throws(KVClientError) {
-        do throws(KVClientError) {
-            try await start()
-        } catch {
-            if !Task.isCancelled { change(.reestablishing(error)) }
-            throw error
+    private func establish() async throws(KVClientError) {
+        let granted = try await client.leaseGrant(ttlSeconds: ttlSeconds)
+        try await activate(granted.id, ttlSeconds: granted.ttl)
+    }
+
+    private func activate(_ id: Int64, ttlSeconds: Int64) async throws(KVClientError) {
+        guard !isEnding else {
+            // `end` did not know this lease.
+            try await client.release(lease: id)
+            throw .cancelledByCaller
+        }
+        leaseID = id
+        grantedSeconds = ttlSeconds
+        try await register(client, id)
+        guard !isEnding else { throw .cancelledByCaller }
+        change(.active(id: id, ttlSeconds: ttlSeconds))
+    }
+
+    private var needsLease: Bool {
+        switch state {
+        case .lost, .reestablishing: true
+        case .idle, .active, .unsure, .ended: leaseID == 0
         }
     }
+
+    /// Returns the error that a retry cannot fix; nil if the task is cancelled.
+    private func maintain() async -> KVClientError? {
+        var backoff = Backoff()
+        while !Task.isCancelled {
+            do throws(KVClientError) {
+                if needsLease { try await establish() }
+                backoff = Backoff()
+                try await renewUntilLost(leaseID)
+            } catch {
+                guard !Task.isCancelled else { break }
+                change(needsLease ? .reestablishing(error) : .unsure(id: leaseID, error))
+                guard error.isRetryable else { return error }
+                try? await Task.sleep(for: backoff.next())
+            }
+        }
+        return nil
+    }
+
+    private func renewUntilLost(_ id: Int64) async throws(KVClientError) {
+        var renewal = LeaseRenewal(client, lease: id, ttlSeconds: grantedSeconds)
+        renewal.shouldRetry = { $0.isRetryable }
+        // The renewals wait neither for this actor nor for `onChange`.
+        let (attempts, observer) = AsyncStream<LeaseRenewal.Attempt>.makeStream(
+            bufferingPolicy: .bufferingNewest(1))
+        let renewing = Task(executorPreference: DedicatedExecutor.requests) { @Sendable [renewal] in
+            defer { observer.finish() }
+            return await renewal.run { observer.yield($0) }
+        }
+        for await attempt in attempts {
+            guard isMaintained(id) else { break }
+            switch attempt {
+            case .answered(let response, _):
+                if response.ttl > 0 { change(.active(id: id, ttlSeconds: response.ttl)) }
+            case .failed(let error): change(.unsure(id: id, error))
+            }
+        }
+        renewing.cancel()
+        switch await renewing.value {
+        case .leaseEnded: if isMaintained(id) { change(.lost(id: id)) }
+        case .stopped: break
+        case .failed(let error): throw error
+        }
+    }
+
+    /// Another call of `start` may have replaced the lease.
+    private func isMaintained(_ id: Int64) -> Bool { id == leaseID && !Task.isCancelled }
 
     private func change(_ next: State) {
         guard next != state else { return }
         state = next
         observe(next)
-    }
-}
-
-extension LeaseSession.State {
-    fileprivate var isActiveOrUnsure: Bool {
-        switch self {
-        case .active, .unsure: true
-        case .idle, .lost, .reestablishing, .ended: false
-        }
     }
 }
 

@@ -1,10 +1,11 @@
 import EtcdMessages
 import EtcdWire
 import Settings
+import Synchronization
 
 /// Obtains authentication tokens: one before the first request, and a new one whenever a server
-/// rejects the current one.
-actor Login {
+/// rejects the current one. Like `ConnectionPool`, it is no actor.
+final class Login: Sendable {
     /// The result of one login.
     struct Token: Equatable, Sendable {
         fileprivate let number: Int
@@ -14,15 +15,25 @@ actor Login {
         let text: String?
     }
 
-    /// The credentials of the last successful login.
-    private var accepted: KVClientUser?
+    private struct State {
+        /// The credentials of the last successful login.
+        var accepted: KVClientUser?
+        /// The most recently issued token.
+        var newest: Token?
+        /// The logins in progress, by endpoint. Concurrent requests share one.
+        var running: [Int: Task<Token, any Error>] = [:]
+    }
+
+    private enum TokenSourceResult {
+        case issued(Token)
+        case pending(Task<Token, any Error>)
+    }
+
     private let pool: ConnectionPool
     private let timeout: Duration
-    /// The most recently issued token.
-    private var newest: Token?
-    private var count = 0
-    /// The logins in progress, by endpoint. Concurrent requests share one.
-    private var running: [Int: Task<Token, any Error>] = [:]
+    private let state: Mutex<State> = Mutex(State())
+
+    private var accepted: KVClientUser? { state.withLock { $0.accepted } }
 
     init(_ pool: ConnectionPool, timeout: Duration) {
         self.pool = pool
@@ -37,10 +48,12 @@ actor Login {
     func token(
         at endpoint: Int, insteadOf void: Token? = nil, waitLimit: Duration
     ) async throws(FailedAttempt) -> Token {
-        if let newest, newest != void { return newest }
-        let task = running[endpoint] ?? begin(at: endpoint)
         do {
-            return try await SharedTaskWait.value(of: task, timeout: waitLimit)
+            switch tokenSource(at: endpoint, insteadOf: void) {
+            case .issued(let token): return token
+            case .pending(let task):
+                return try await SharedTaskWait.value(of: task, timeout: waitLimit)
+            }
         } catch let failure as FailedAttempt {
             throw failure
         } catch is CancellationError {
@@ -55,18 +68,27 @@ actor Login {
         }
     }
 
-    private func begin(at endpoint: Int) -> Task<Token, any Error> {
-        let task = Task {
-            defer { running[endpoint] = nil }
-            let user: KVClientUser? = pool.credentials.reload().user
-            let text: String? = try await logIn(asNewest: user, preferring: endpoint)
-            count += 1
-            let token = Token(number: count, user: user, text: text)
-            newest = token
+    private func tokenSource(at endpoint: Int, insteadOf void: Token?) -> TokenSourceResult {
+        state.withLock { state in
+            if let newest = state.newest, newest != void { return .issued(newest) }
+            if let task = state.running[endpoint] { return .pending(task) }
+            let task = Task(executorPreference: DedicatedExecutor.requests) {
+                try await self.obtainToken(at: endpoint)
+            }
+            state.running[endpoint] = task
+            return .pending(task)
+        }
+    }
+
+    private func obtainToken(at endpoint: Int) async throws -> Token {
+        defer { state.withLock { $0.running[endpoint] = nil } }
+        let user = pool.credentials.reload().user
+        let text = try await logIn(asNewest: user, preferring: endpoint)
+        return state.withLock { state in
+            let token = Token(number: (state.newest?.number ?? 0) + 1, user: user, text: text)
+            state.newest = token
             return token
         }
-        running[endpoint] = task
-        return task
     }
 
     /// A new password can reach the client before the cluster has it.
@@ -76,7 +98,7 @@ actor Login {
         guard let user else { return nil }
         do throws(FailedAttempt) {
             let text: String? = try await logIn(as: user, preferring: endpoint)
-            accepted = user
+            state.withLock { $0.accepted = user }
             return text
         } catch {
             guard let accepted, accepted != user, error.cause.isLoginFailure else { throw error }
@@ -164,9 +186,8 @@ extension KVClient {
                     timeout: deadline - .now, waitLimit: waitLimit, requiresLeader: requiresLeader)
             } catch {
                 guard !isRenewed, error.cause.isDenial else { throw error }
-                isRenewed = await pool.renewCertificate(index, usedAt: start)
-                if let login, let used = token, await login.mayHelp(after: error.cause, with: used)
-                {
+                isRenewed = pool.renewCertificate(index, usedAt: start)
+                if let login, let used = token, login.mayHelp(after: error.cause, with: used) {
                     isRenewed = true
                     token = try await login.token(
                         at: index, insteadOf: used, waitLimit: deadline - .now)

@@ -13,7 +13,7 @@ import HTTP2
 /// The first part is a page of `Range`. That is all that a small range needs, and it fixes the
 /// revision, which `RangeStream` would reveal only at its end. The rest is streamed. If the stream
 /// fails for any reason, as on a server without it, pages continue after the last key.
-package struct RangeScan {
+package struct RangeScan: Sendable {
     /// The first page is small, because values may be large.
     private static let firstPairs: Int64 = 32
     private static let maxPairs: Int64 = 5_000
@@ -96,7 +96,7 @@ package struct RangeScan {
         mayStream = false
         var rest: Etcd.RangeRequest = request
         rest.limit = 0
-        let index: Int = await client.pool.preferred
+        let index: Int = client.pool.preferred
         guard let connection = try? await client.pool.connection(index),
             let metadata = try? await client.streamMetadata(at: index, reading: Array(rest.key))
         else { return }

@@ -1,5 +1,5 @@
 /// A followed range that also survives rejections, because a missing permission may be granted
-/// later. It ends only when its task is cancelled.
+/// later. It ends only when its task is cancelled or the client is shut down.
 ///
 /// A rejection arrives once, as an interruption whose error is not retryable. A new state ends it.
 package struct RetriedRange<Base: AsyncSequence & Sendable>: AsyncSequence, Sendable
@@ -24,7 +24,9 @@ where Base.Element == RangeUpdate, Base.Failure == KVClientError {
             let isReported: Bool = updates == nil
             while true {
                 if updates == nil {
-                    guard (try? await Task.sleep(for: backoff.next())) != nil else { return nil }
+                    guard (try? await DedicatedExecutor.sleep(for: backoff.next())) != nil else {
+                        return nil
+                    }
                     updates = range.base.makeAsyncIterator()
                 }
                 do throws(KVClientError) {
@@ -34,6 +36,7 @@ where Base.Element == RangeUpdate, Base.Failure == KVClientError {
                     return update
                 } catch {
                     updates = nil
+                    guard error.kind != .cancelled else { return nil }
                     guard !isReported, !Task.isCancelled else { continue }
                     range.onRejection(error)
                     return .interrupted(error)

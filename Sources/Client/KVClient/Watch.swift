@@ -29,7 +29,8 @@ public struct WatchOptions: Equatable, Sendable {
 public enum WatchUpdate: Equatable, Sendable {
     /// The watch was created on a server, initially or after an interruption.
     case established(endpoint: Endpoint, revision: Int64)
-    /// Changes, in order. A revision is never split across updates.
+    /// Changes, in order. A revision is never split across updates. `revision` is the server's,
+    /// which can be ahead of changes that are still to come.
     case events([Etcd.Event], revision: Int64)
     /// All changes up to this revision have been delivered.
     case progress(revision: Int64)
@@ -37,7 +38,7 @@ public enum WatchUpdate: Equatable, Sendable {
     case interrupted(KVClientError)
     /// The next changes are unavailable: the history before this revision was compacted, or the
     /// cluster was rebuilt and its revisions restarted (see `Watch.rebuilt`). Read the current
-    /// state, then call `restart` with the revision of that read plus one.
+    /// state, then call `restart` with the revision of that read plus one. Until then, `next` throws.
     case compacted(revision: Int64)
 }
 
@@ -56,6 +57,12 @@ public actor Watch {
     private var needsPause = false
     /// Once for each time that the watch was established.
     private var mayRenewCredentials: Bool = false
+    /// What `next` throws until a restart, after a cancellation or a compaction.
+    private var end: KVClientError?
+    /// Rises with each `restart` and `cancel`, which outdate what a suspended `next` waits for.
+    private var generation: Int = 0
+    /// Opens when the task that is reading has its update.
+    private var turn: Latch?
     /// Set if the last `compacted` update was caused by a rebuilt cluster. All cached keys are then
     /// invalid, even if the revisions look plausible.
     public private(set) var rebuilt: KVClientError?
@@ -68,47 +75,70 @@ public actor Watch {
 
     /// Returns the next update. Throws if the server rejects the watch or the task is cancelled.
     public func next() async throws(KVClientError) -> WatchUpdate {
-        while true {
+        while let turn {
+            await turn.wait()
             if Task.isCancelled { throw .cancelledByCaller }
+        }
+        turn = Latch()
+        defer { turn.take()?.open() }
+        while !Task.isCancelled {
+            if let end { throw end }
+            let started = generation
             do throws(KVClientError) {
-                guard let stream else {
-                    try await open()
-                    continue
-                }
-                let response = try await receive(stream)
-                if response.created, isInterrupted { await client.pool.prefer(endpointIndex) }
-                if let update = try await takeRebuilt(response) { return update }
-                if let update = try take(response) { return update }
+                if let update = try await advance() { return update }
             } catch {
-                if Task.isCancelled { throw .cancelledByCaller }
-                // The credentials may have been rotated. Opening the watch again renews them.
-                if error.isDenial, mayRenewCredentials {
-                    mayRenewCredentials = false
-                    cancel()
-                    _ = await client.pool.renewCertificate(endpointIndex, usedAt: .now)
-                    continue
-                }
-                let hasUser: Bool = client.pool.credentials.current.user != nil
-                guard error.isRetryable || hasUser && error.requiresLogin else {
-                    throw client.explain(
-                        error, needs: RequiredPermissions.describe("read", options.range))
-                }
-                stream?.cancel()
-                stream = nil
-                await client.pool.avoid(endpointIndex)
-                if !isInterrupted {
-                    isInterrupted = true
-                    return .interrupted(error)
-                }
-                needsPause = true
+                closeStream()
+                guard started == generation, !Task.isCancelled else { continue }
+                if let update = try recover(from: error) { return update }
             }
         }
+        closeStream()
+        throw .cancelledByCaller
+    }
+
+    /// Opens the stream, or handles one response.
+    private func advance() async throws(KVClientError) -> WatchUpdate? {
+        let started = generation
+        guard let stream else {
+            let opened = try await open()
+            if started == generation { self.stream = opened } else { opened.cancel() }
+            return nil
+        }
+        let response = try await receive(stream)
+        let newest = try await newestHeader(ifInDoubtOf: response)
+        guard started == generation else { return nil }
+        if response.created, isInterrupted { client.pool.prefer(endpointIndex) }
+        if let newest, let update = takeRebuilt(newest) { return update }
+        resumption.seen.add(newest ?? response.header)
+        return try take(response)
+    }
+
+    /// Prepares the next attempt, and returns the interruption if it is news.
+    private func recover(from error: KVClientError) throws(KVClientError) -> WatchUpdate? {
+        // The credentials may have been rotated. Opening the watch again renews them.
+        if error.isDenial, mayRenewCredentials {
+            mayRenewCredentials = false
+            _ = client.pool.renewCertificate(endpointIndex, usedAt: .now)
+            return nil
+        }
+        let hasUser: Bool = client.pool.credentials.current.user != nil
+        guard error.isRetryable || hasUser && error.requiresLogin else {
+            throw client.explain(error, needs: RequiredPermissions.describe("read", options.range))
+        }
+        client.pool.avoid(endpointIndex)
+        guard isInterrupted else {
+            isInterrupted = true
+            return .interrupted(error)
+        }
+        needsPause = true
+        return nil
     }
 
     /// Restarts the watch at a revision, after the caller has read the state again.
     public func restart(from revision: Int64) {
-        stream?.cancel()
-        stream = nil
+        closeStream()
+        generation += 1
+        end = nil
         let seen = rebuilt == nil ? resumption.seen : SeenCluster()
         resumption = WatchResumption(startRevision: revision)
         resumption.seen = seen
@@ -125,17 +155,19 @@ public actor Watch {
 
     /// Ends the watch; a pending `next` throws.
     public func cancel() {
-        stream?.cancel()
-        stream = nil
+        closeStream()
+        generation += 1
+        end = .cancelledByCaller
     }
 
-    private func open() async throws(KVClientError) {
+    private func closeStream() { stream.take()?.cancel() }
+
+    private func open() async throws(KVClientError) -> GRPCClientStream {
         if needsPause {
             needsPause = false
-            try? await Task.sleep(for: backoff.next())
-            if Task.isCancelled { throw .cancelledByCaller }
+            try await DedicatedExecutor.sleep(for: backoff.next())
         }
-        endpointIndex = await client.pool.preferred
+        endpointIndex = client.pool.preferred
         let user = try await client.streamMetadata(at: endpointIndex, reading: options.range.start)
         let connection = try await client.pool.connection(endpointIndex)
         self.connection = connection
@@ -154,9 +186,9 @@ public actor Watch {
         do throws(GRPCCallError) {
             try await opened.send(KVClient.encode(request))
         } catch {
-            throw await failure(error)
+            throw failure(error)
         }
-        stream = opened
+        return opened
     }
 
     private func receive(
@@ -166,7 +198,7 @@ public actor Watch {
         do throws(GRPCCallError) {
             message = try await stream.receive()
         } catch {
-            throw await failure(error)
+            throw failure(error)
         }
         guard let message else {
             throw KVClientError(
@@ -177,20 +209,18 @@ public actor Watch {
 
     /// Detects a rebuilt cluster, on which a watch of future revisions would wait silently. A
     /// lagging member looks the same at first, so a linearizable read decides.
-    private func takeRebuilt(
-        _ response: Etcdserverpb_WatchResponse
-    ) async throws(KVClientError) -> WatchUpdate? {
+    private func newestHeader(
+        ifInDoubtOf response: Etcdserverpb_WatchResponse
+    ) async throws(KVClientError) -> Etcd.ResponseHeader? {
         guard response.created, !response.canceled, !resumption.seen.admits(response.header) else {
-            resumption.seen.add(response.header)
             return nil
         }
-        let newest = try await client.range(.keys(.key(options.range.start))).header
-        guard let reason = resumption.seen.contradiction(newest) else {
-            resumption.seen.add(newest)
-            return nil
-        }
-        stream?.cancel()
-        stream = nil
+        return try await client.range(.keys(.key(options.range.start))).header
+    }
+
+    private func takeRebuilt(_ newest: Etcd.ResponseHeader) -> WatchUpdate? {
+        guard let reason = resumption.seen.contradiction(newest) else { return nil }
+        endUntilRestart()
         isInterrupted = false
         rebuilt = KVClientError(
             .refused(.outOfRange), endpoint: endpoint.description,
@@ -198,23 +228,30 @@ public actor Watch {
         return .compacted(revision: newest.revision + 1)
     }
 
+    /// Asking for the same revision again would get the same answer, without a pause.
+    private func endUntilRestart() {
+        closeStream()
+        end = KVClientError(
+            .refused(.outOfRange), endpoint: endpoint.description,
+            cause: EtcdError.compacted.message,
+            remedy: "read the current state and call restart(from:), or use follow")
+    }
+
     /// Returns the update for a response, if there is one.
     private func take(_ response: Etcdserverpb_WatchResponse) throws(KVClientError) -> WatchUpdate?
     {
         switch resumption.take(response) {
         case .established(let revision):
-            (isInterrupted, mayRenewCredentials) = (false, true)
+            isInterrupted = false
+            mayRenewCredentials = true
             backoff = Backoff()
             return .established(endpoint: endpoint, revision: revision)
         case .deliver(let update): return update
         case .nothing: return nil
         case .ended(let update):
-            stream?.cancel()
-            stream = nil
+            endUntilRestart()
             return update
         case .refused(let reason):
-            stream?.cancel()
-            stream = nil
             let error = EtcdError(watchReason: reason)
             throw KVClientError(
                 .refused(error?.code ?? .canceled), endpoint: endpoint.description,
@@ -224,8 +261,8 @@ public actor Watch {
 
     private var endpoint: Endpoint { client.endpoints[endpointIndex] }
 
-    private func failure(_ error: GRPCCallError) async -> KVClientError {
-        if let connection { await client.pool.discard(connection, endpointIndex, after: error) }
+    private func failure(_ error: GRPCCallError) -> KVClientError {
+        if let connection { client.pool.discard(connection, endpointIndex, after: error) }
         return FailedAttempt(error, effect: .reads, endpoint: endpoint.description).cause
     }
 }

@@ -1,13 +1,17 @@
 import KVClient
+import KVRollouts
 import Logging
 import ServiceLifecycle
 
 extension KVConfigurationProvider: Service {
-    /// Applies changes from the store until the service group shuts down or the task is cancelled.
+    /// Applies changes from the store until the service group shuts down or the task is cancelled,
+    /// and then removes the subscriber's status. It also returns if the client is shut down.
     ///
     /// It never fails: if the store is unavailable, the program keeps the last known configuration.
     public func run() async throws {
+        await reports?.setRetired(false)
         await cancelWhenGracefulShutdown { await self.follow() }
+        await reports?.setRetired(true)
     }
 
     /// Follows the store until the task is cancelled.
@@ -18,15 +22,20 @@ extension KVConfigurationProvider: Service {
         }
     }
 
-    /// Reports the applied revision to the cluster. A failure, such as a missing permission, is
-    /// only logged.
+    /// Tells the cluster whether the revision was applied. An error, such as a missing permission,
+    /// is only logged.
     private func report(_ update: RangeUpdate) async {
         guard let reports else { return }
         switch update {
         case .state(_, let revision), .changes(_, let revision):
             do throws(KVClientError) {
-                try await reports.reportApplied(revision: revision)
+                if let invalid = current.errors.first {
+                    try await reports.reportFailure(invalid.description, at: revision)
+                } else {
+                    try await reports.reportApplied(revision: revision)
+                }
             } catch {
+                guard !Task.isCancelled else { return }
                 options.logger.warning(
                     "cannot report the applied revision to the cluster",
                     metadata: ["error": "\(error)"])
@@ -43,12 +52,12 @@ extension KVConfigurationProvider: Service {
         case .changes(let events, _):
             if update({ $0.apply(events) }) { writeCache() }
         case .interrupted(let error) where !error.isRetryable:
-            setInterrupted(true)
+            setFailure(error)
             options.logger.error(
                 "the server rejected the watch; using the last known configuration",
                 metadata: ["prefix": "\(prefix)", "error": "\(error)"])
         case .interrupted(let error):
-            setInterrupted(true)
+            setFailure(error)
             options.logger.warning(
                 "the connection is interrupted; using the last known configuration",
                 metadata: ["error": "\(error)"])
@@ -57,7 +66,7 @@ extension KVConfigurationProvider: Service {
     }
 
     private func noteConnection() {
-        guard setInterrupted(false) else { return }
+        guard setFailure(nil) != nil else { return }
         options.logger.notice("the connection is restored; the configuration is up to date")
     }
 }

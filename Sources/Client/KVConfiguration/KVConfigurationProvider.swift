@@ -8,7 +8,7 @@
 // the cache file supplies them. If a document becomes invalid, its last valid version stays in use.
 //
 // Limits. Without `run`, the configuration stays as it was at startup. Only the names listed in
-// `Options.secrets` are hidden from logs and from the cache file.
+// `Options.secrets`, and their copies, are hidden from logs and from the cache file.
 
 import ConfigDocuments
 import Configuration
@@ -23,7 +23,8 @@ public final class KVConfigurationProvider: Sendable {
     /// The settings of a provider.
     public struct Options: Sendable {
         /// The names of secret values, such as `db.password`. A name also covers everything below
-        /// it, and the empty name covers all values.
+        /// it, and the empty name covers all values. Case and punctuation do not matter. YAML
+        /// aliases of a secret, and `.env` variables that refer to one, are secret too.
         public var secrets: [String] = []
         /// A file that caches the last known configuration, for startup while no endpoint is
         /// reachable.
@@ -70,8 +71,7 @@ public final class KVConfigurationProvider: Sendable {
 
     private struct State {
         var configuration: StoredConfiguration
-        /// Whether the watch is interrupted, so that the configuration may be stale.
-        var isInterrupted = false
+        var failure: KVClientError?
         var watchers = 0
         var valueWatchers: [Int: ValueWatcher] = [:]
         var snapshotWatchers: [Int: AsyncStream<any ConfigSnapshot>.Continuation] = [:]
@@ -183,7 +183,7 @@ public final class KVConfigurationProvider: Sendable {
     }
 
     private func startWithout(_ error: KVClientError) throws(KVClientError) {
-        setInterrupted(true)
+        setFailure(error)
         if let path = options.cachePath, let pairs = ConfigurationCache(path: path).read() {
             update { $0.replace(with: pairs) }
             options.logger.warning(
@@ -211,17 +211,17 @@ public final class KVConfigurationProvider: Sendable {
             if taken.hasChanges { state.notifyWatchers() }
             return taken
         }
-        for error in taken.documentErrors { options.logger.warning("\(error)") }
+        for error in taken.documentErrors + taken.warnings { options.logger.warning("\(error)") }
         return taken.hasChanges
     }
 
-    /// Records whether the watch is interrupted, and returns the previous value.
+    /// Why the configuration may be outdated; nil while it is being watched.
+    public var failure: KVClientError? { state.withLock { $0.failure } }
+
+    /// Returns the previous failure.
     @discardableResult
-    func setInterrupted(_ isCutOff: Bool) -> Bool {
-        state.withLock { state in
-            defer { state.isInterrupted = isCutOff }
-            return state.isInterrupted
-        }
+    func setFailure(_ failure: KVClientError?) -> KVClientError? {
+        state.withLock { exchange(&$0.failure, with: failure) }
     }
 
     /// Writes the cache file, if one is configured. A failure is only logged.
@@ -251,9 +251,8 @@ extension KVConfigurationProvider: ConfigProvider {
     public func fetchValue(
         forKey key: AbsoluteConfigKey, type: ConfigType
     ) async throws -> LookupResult {
-        var configuration = StoredConfiguration(
-            providerName: providerName, prefix: prefix, secrets: SecretNames(options.secrets),
-            expansion: options.expansion)
+        // The copy supplies the last valid version of a document that is invalid now.
+        var configuration = current
         guard !options.expandsDocuments else {
             // Any configuration file under the prefix may define the setting, so read all keys.
             let pairs =

@@ -12,8 +12,8 @@ extension SecretNames {
     {
         let documents: [DocumentNode] = sections.map { section in
             section.removingLeaves { name, node in
-                covers(name, node, in: directory)
-                    || format == .env && cover(variable: name, in: directory)
+                format == .env
+                    ? cover(variable: name, in: directory) : covers(name, node, in: directory)
             }
         }
         switch format {
@@ -33,10 +33,7 @@ extension SecretNames {
 
     /// A list of maps is treated as secret. No configuration type can represent it anyway.
     private func covers(_ name: String, _ leaf: DocumentNode, in directory: String) -> Bool {
-        // `hosts[0]` belongs to `hosts`.
-        let path: String = name.replacing("[", with: ".").replacing("]", with: "")
-        return cover("\(directory).\(name)") || cover("\(directory).\(path)")
-            || StoredDocument(leaf) == .mixedList
+        reachBelow("\(directory).\(name)") || StoredDocument(leaf) == .mixedList
     }
 
     private static func json(_ node: DocumentNode) -> JSON {

@@ -15,26 +15,38 @@ struct StoredConfiguration: Sendable {
     private struct Directory: Sendable {
         let layers: [(file: String, document: StoredDocument)]
         let resolved: [DocumentLayer]
+        /// The versions that were resolved, by their path.
+        let files: [String: StoredValue]
     }
 
     /// The result of an update.
     struct UpdateResult {
         var hasChanges = false
-        /// The errors of documents that were valid before this update.
+        /// The errors that are new with this update.
         var documentErrors: [KVConfigurationError] = []
+        /// Changes that were applied, but may be mistakes.
+        var warnings: [KVConfigurationError] = []
     }
 
     let providerName: String
     let prefix: String
-    let secrets: SecretNames
+    private let declaredSecrets: SecretNames
+    /// Includes the copies of the declared secrets.
+    private var secrets: SecretNames
+    /// Why the stored values are not all in effect. kvctl rejects the same files.
+    private(set) var errors: [KVConfigurationError] = []
     /// Indexed by key, without the prefix.
     private(set) var entries: [ExactText: StoredValue] = [:]
 
     private let expansion: Expansion?
     /// By their path, which is empty or ends in a slash.
     private var directories: [String: Result<Directory, KVConfigurationError>] = [:]
-    /// The errors of directories that keep their previous settings.
-    private var directoryErrors: [KVConfigurationError] = []
+    /// The directories that keep their previous settings.
+    private var outdatedDirectories: Set<String> = []
+    /// The errors of the files that apply.
+    private var fileErrors: [KVConfigurationError] = []
+    /// The errors of the documents that are no files, by key.
+    private var valueErrors: [ExactText: KVConfigurationError] = [:]
     /// The directory that each file's settings belong to. For Rails, it is not the file's own.
     private var scopes: [String: String] = [:]
     private var needsResolving: Bool = false
@@ -50,6 +62,7 @@ struct StoredConfiguration: Sendable {
         self.providerName = providerName
         self.prefix = prefix
         self.secrets = secrets
+        declaredSecrets = secrets
     }
 
     // MARK: - Updates
@@ -57,14 +70,16 @@ struct StoredConfiguration: Sendable {
     /// Replaces all entries.
     mutating func replace(with pairs: [(key: String, value: [UInt8])]) -> UpdateResult {
         let before = entries
-        (entries, needsResolving) = ([:], true)
+        entries = [:]
+        valueErrors = [:]
+        needsResolving = true
         var taken = UpdateResult()
         for (key, value) in pairs {
             guard let name = name(of: key) else { continue }
             put(value, under: name, replacing: before[name.exact], &taken)
         }
         taken.hasChanges = entries != before
-        resolveFiles(&taken)
+        finish(&taken)
         return taken
     }
 
@@ -80,11 +95,12 @@ struct StoredConfiguration: Sendable {
             if event.type == .put {
                 put(Array(event.kv.value), under: name, replacing: entries[name.exact], &taken)
             } else if let removed = entries.removeValue(forKey: name.exact) {
+                valueErrors[name.exact] = nil
                 noteChange(of: name, removed)
                 taken.hasChanges = true
             }
         }
-        resolveFiles(&taken)
+        finish(&taken)
         return taken
     }
 
@@ -93,15 +109,33 @@ struct StoredConfiguration: Sendable {
         _ taken: inout UpdateResult
     ) {
         let entry = StoredValue(
-            value, fileName: Self.fileName(of: name), expansion: expansion, replacing: before)
+            value, fileName: Self.fileName(of: name), expansion: expansion,
+            tracesCopies: !declaredSecrets.isEmpty, replacing: before)
         noteChange(of: name, entry)
         entries[name.exact] = entry
-        guard entry != before else { return }
-        taken.hasChanges = true
-        guard let error = entry.parseError else { return }
-        taken.documentErrors.append(
+        if entry.format == nil { valueErrors[name.exact] = parseError(of: name) }
+        if entry != before { taken.hasChanges = true }
+        guard before?.reading.holdsSettings == true, !entry.reading.holdsSettings else { return }
+        taken.warnings.append(
             KVConfigurationError(
-                place: prefix + name, cause: "\(error); the previous version stays in use"))
+                place: prefix + name,
+                cause: "the value no longer holds named settings; if it should, write `name: value`"
+            ))
+    }
+
+    private func parseError(of name: String) -> KVConfigurationError? {
+        entries[name.exact]?.parseError.map {
+            KVConfigurationError(
+                place: prefix + name, cause: "\($0); the previous version stays in use")
+        }
+    }
+
+    private mutating func finish(_ taken: inout UpdateResult) {
+        resolveFiles()
+        traceSecrets()
+        let known = errors
+        errors = fileErrors + valueErrors.sorted { $0.key < $1.key }.map(\.value)
+        taken.documentErrors = errors.filter { !known.contains($0) }
     }
 
     private mutating func noteChange(of name: String, _ entry: StoredValue) {
@@ -112,41 +146,75 @@ struct StoredConfiguration: Sendable {
 
     /// Files that do not fit together are treated like an invalid document: the previous settings
     /// of their directory stay in use.
-    private mutating func resolveFiles(_ taken: inout UpdateResult) {
+    private mutating func resolveFiles() {
         guard needsResolving, let selection = expansion?.selection else { return }
         let resolved: DocumentLayers<KVConfigurationError> = layers(selection)
-        let (before, reported) = (directories, directoryErrors)
-        (directories, directoryErrors, needsResolving) = ([:], [], false)
+        let before = directories
+        directories = [:]
+        outdatedDirectories = []
+        needsResolving = false
         hasDotenv = entries.values.contains { $0.format == .env }
         unknownProfiles = selection.profiles.filter { !resolved.knownProfiles.contains($0) }
         let verdicts: [DocumentLayers<KVConfigurationError>.Verdict] = resolved.verdicts
         scopes = Dictionary(verdicts.map { ($0.file.path, String($0.directory.dropLast())) }) { $1 }
         ambiguousFiles = verdicts.filter(\.isAmbiguous).map { prefix + $0.file.path }
+        fileErrors = verdicts.filter(\.isApplied).compactMap { parseError(of: $0.file.path) }
         for (path, result) in resolved.directories.sorted(by: { $0.key < $1.key }) {
-            if case .failure(let error) = result, case .success(let previous)? = before[path],
-                !previous.layers.isEmpty
-            {
-                directoryErrors.append(error)
-                directories[path] = before[path]
-                continue
-            }
-            directories[path] = result.map { layers in
-                Directory(
-                    layers: layers.compactMap { layer in
-                        StoredDocument(layer.settings).map { (layer.file.path, $0) }
-                    },
-                    resolved: layers)
+            switch result {
+            case .success(let layers):
+                directories[path] = .success(directory(layers))
+                if let conflict = LayerConflict(in: layers) {
+                    let place = "\(conflict.setting) in \(prefix)\(conflict.firstFile)"
+                    fileErrors.append(disagreement(at: place, with: conflict.secondFile))
+                }
+            case .failure(let error):
+                fileErrors.append(error)
+                if case .success(let previous)? = before[path], !previous.layers.isEmpty {
+                    outdatedDirectories.insert(path)
+                    directories[path] = .success(previous)
+                } else {
+                    directories[path] = .failure(error)
+                }
             }
         }
-        taken.documentErrors += directoryErrors.filter { !reported.contains($0) }
+    }
+
+    private func directory(_ layers: [DocumentLayer]) -> Directory {
+        var files: [String: StoredValue] = [:]
+        for layer in layers { files[layer.file.path] = entries[layer.file.path.exact] }
+        return Directory(
+            layers: layers.compactMap { layer in
+                StoredDocument(layer.settings).map { (layer.file.path, $0) }
+            },
+            resolved: layers, files: files)
+    }
+
+    /// Finds the settings whose values are derived from secrets.
+    private mutating func traceSecrets() {
+        guard !declaredSecrets.isEmpty else { return }
+        // An outdated directory still serves what its earlier files have copied.
+        if outdatedDirectories.isEmpty { secrets = declaredSecrets }
+        var holders: [String] = []
+        var copies: [ValueCopy] = []
+        for (name, entry) in entries {
+            // A reference can name a whole key.
+            if hasDotenv, entry.format == nil, declaredSecrets.reachBelow(name.text) {
+                holders.append(name.text)
+            }
+            guard let document = entry.lastValid else { continue }
+            let scope = scope(of: entry, name.text)
+            copies += document.copies.map { $0.within(scope) }
+            if entry.format == .env, declaredSecrets.cover(name.text),
+                case .file(let sections) = document.reading
+            {
+                holders += sections.flatMap { $0.content.settings() }.map { "\(scope).\($0.name)" }
+            }
+        }
+        secrets.spread(from: holders, along: copies)
     }
 
     private func layers(_ selection: LayerSelection) -> DocumentLayers<KVConfigurationError> {
-        // A reference would copy a secret key into a setting that is logged and cached.
-        let keys: [(key: String, value: StoredValue)] = sortedEntries.filter {
-            $0.value.reading == .plain
-                && (!secrets.cover($0.key) || ProfileChoice.list(named: $0.key) != nil)
-        }
+        let keys = sortedEntries.filter { $0.value.format == nil }
         return DocumentLayers(
             files: entries.filter { $0.value.format != nil }.map {
                 DocumentFile(path: $0.key.text)
@@ -209,10 +277,7 @@ struct StoredConfiguration: Sendable {
         {
             guard let found = find(name, from: count, in: document, of: file) else { continue }
             if let first, first.document != found.document {
-                throw KVConfigurationError(
-                    place: first.place,
-                    cause: "\(prefix)\(file) sets a different value; remove one of them, or "
-                        + "order them with Options.layers")
+                throw disagreement(at: first.place, with: file)
             }
             first = first ?? found
         }
@@ -244,9 +309,16 @@ struct StoredConfiguration: Sendable {
                 variable: StoredDocument.variable(rest), in: Self.directory(of: entryName))
         return FoundValue(
             place: "\(rest.joined(separator: ".")) in \(prefix)\(entryName)",
-            isSecret: secrets.cover(name.joined(separator: ".")) || isSecretVariable
+            isSecret: secrets.reachBelow(name.joined(separator: ".")) || isSecretVariable
                 || secrets.cover(entryName),
             bytes: nil, document: part)
+    }
+
+    private func disagreement(at place: String, with file: String) -> KVConfigurationError {
+        KVConfigurationError(
+            place: place,
+            cause: "\(prefix)\(file) sets a different value; remove one of them, or "
+                + "order them with Options.layers")
     }
 
     private func invalidDocument(_ name: String, _ reason: String) -> KVConfigurationError {
@@ -254,9 +326,7 @@ struct StoredConfiguration: Sendable {
     }
 
     private func found(_ entry: StoredValue, _ name: String) -> FoundValue {
-        let isSecret =
-            secrets.cover(name)
-            || entry.reading != .plain && secrets.reachBelow(scope(of: entry, name))
+        let isSecret = secrets.cover(name) || secrets.reachBelow(scope(of: entry, name))
         var document: StoredDocument?
         if case .document(let read) = entry.reading { document = read }
         return FoundValue(
@@ -273,16 +343,17 @@ struct StoredConfiguration: Sendable {
     /// All pairs, sorted by key. Without `withSecrets`, secret keys and the secret parts of
     /// documents are omitted. An invalid document is replaced by its last valid version.
     func pairs(withSecrets: Bool) -> [(key: String, value: [UInt8])] {
-        sortedEntries.compactMap { name, entry in
+        sortedEntries.compactMap { name, stored in
+            guard let entry = versionInUse(of: name, stored) else { return nil }
             let value = entry.lastValid?.value ?? entry.value
             guard !withSecrets else { return (prefix + name, value) }
             guard !secrets.cover(name) else { return nil }
             let scope = scope(of: entry, name)
-            guard secrets.reachBelow(scope), entry.reading != .plain else {
+            guard secrets.reachBelow(scope) else {
                 return (prefix + name, value)
             }
             // Without a valid version the secret parts cannot be identified, so omit the whole
-            // document.
+            // value. A plain one may be a document with a typo.
             let text: String? =
                 switch entry.lastValid?.reading {
                 case .document(let document): document.json(without: secrets, at: scope)?.text
@@ -298,6 +369,14 @@ struct StoredConfiguration: Sendable {
 }
 
 extension StoredConfiguration {
+    /// Nil for a file that an outdated directory does not use.
+    fileprivate func versionInUse(of name: String, _ stored: StoredValue) -> StoredValue? {
+        guard let scope = scopes[name] else { return stored }
+        let path = scope.isEmpty ? "" : scope + "/"
+        guard outdatedDirectories.contains(path) else { return stored }
+        return try? directories[path]?.get().files[name]
+    }
+
     /// What the cache must keep of a file. The references of a `.env` file are replaced, because
     /// they may lead to a secret that the cache omits.
     fileprivate func documents(

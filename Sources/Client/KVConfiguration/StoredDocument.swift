@@ -67,14 +67,23 @@ indirect enum StoredDocument: Equatable, Sendable {
         var reader = YAMLTreeReader(value, maxDepth: maxDepth)
         let root: YAMLNode
         do throws(YAMLError) {
-            guard let node = try reader.nextDocument(), node.text == nil else { return nil }
+            guard let node = try reader.nextDocument() else { return nil }
             try reader.expectEndOfText()
+            guard node.text == nil else { return nil }
             root = node
         } catch {
-            guard reader.hasSeenCollection || replacesMap else { return nil }
+            guard reader.hasSeenCollection || replacesMap || hasMapAfterFirstLine(value) else {
+                return nil
+            }
             throw Fault(reason: reason(for: error))
         }
         return try convert(root)
+    }
+
+    private static func hasMapAfterFirstLine(_ value: [UInt8]) -> Bool {
+        var reader = YAMLTreeReader(Array(value.drop { $0 != 0x0a }), maxDepth: maxDepth)
+        guard case .mapping? = try? reader.nextDocument()?.content else { return false }
+        return true
     }
 
     private static func reason(for error: YAMLError) -> String {
@@ -115,6 +124,7 @@ indirect enum StoredDocument: Equatable, Sendable {
     func json(without secrets: SecretNames, at name: String) -> JSON? {
         guard !secrets.cover(name) else { return nil }
         switch self {
+        case .text where secrets.reachBelow(name), .list where secrets.reachBelow(name): return nil
         case .text(let text): return .string(text)
         case .list(let texts): return .array(texts.map(JSON.string))
         case .mixedList: return nil

@@ -1,16 +1,21 @@
 import KVClient
+import Logging
+import ServiceLifecycle
 import Synchronization
 import TextDecoding
 
 /// A client-side load balancer that retries a failed request on another instance.
-public final class ServiceBalancer: Sendable {
+public final class ServiceBalancer: Service {
     /// The balancer has no instance to send a request to.
     public struct NoInstanceAvailableError: Error, Sendable, CustomStringConvertible {
         /// The service's name.
         public let service: String
+        /// Why the instances cannot be read; nil if they can.
+        public let cause: KVClientError?
         /// A one-line message.
         public var description: String {
-            "no instance of \(service) is available; check that it is registered and that ServiceBalancer.run() is running"
+            let remedy = "check that it is registered and that ServiceBalancer.run() is running"
+            return "no instance of \(service) is available; \(cause?.description ?? remedy)"
         }
     }
 
@@ -26,7 +31,14 @@ public final class ServiceBalancer: Sendable {
     }
 
     private let service: String
-    private let instances: ServiceInstances
+    private let client: KVClient
+    private let keys: InstanceKeys
+    private let cache: InstanceCache?
+    private let logger: Logger
+    /// Opens with the first list, or with the first failure to get one.
+    private let firstResult: Latch = .init()
+    private let hasList: Atomic<Bool> = Atomic(false)
+    private let watchFailure: Mutex<KVClientError?> = Mutex(nil)
     private let pool: Mutex<ServicePool>
     private let retries: Retries
 
@@ -37,7 +49,10 @@ public final class ServiceBalancer: Sendable {
     ) {
         self.service = service
         self.retries = retries
-        instances = client.instances(of: service, keys: keys, cachePath: cachePath)
+        self.client = client
+        self.keys = keys
+        cache = cachePath.map { InstanceCache(path: $0, keys: keys) }
+        logger = client.serviceLogger(about: "service", service)
         pool = Mutex(ServicePool(strategy))
     }
 
@@ -52,18 +67,57 @@ public final class ServiceBalancer: Sendable {
         pool.withLock { $0.zonePreference = preference }
     }
 
-    /// Watches the service's instances until the task is cancelled.
+    /// Why the instances may be outdated; nil while they are being watched.
+    public var failure: KVClientError? { watchFailure.withLock { $0 } }
+
+    /// Watches the service's instances until a graceful shutdown or cancellation. The last list
+    /// stays in use during a failure, and afterwards.
+    ///
+    /// Throws only if the cluster rejects the first read, or if the client is shut down.
     public func run() async throws {
-        for try await instances in instances { pool.withLock { $0.update(instances) } }
+        defer { firstResult.open() }
+        try await cancelWhenGracefulShutdown { try await self.follow() }
+    }
+
+    private func follow() async throws(KVClientError) {
+        var backoff = Backoff.afterRejection
+        while !Task.isCancelled {
+            let follower = ServiceFollower(
+                client, service: service, keys: keys, cache: cache,
+                onConnection: { self.record($0) }, report: { self.use($0) })
+            guard let error = await follower.run(), !Task.isCancelled else { return }
+            if failure == nil { backoff = .afterRejection }
+            record(error)
+            guard hasList.load(ordering: .relaxed), error.kind != .cancelled else { throw error }
+            try? await Task.sleep(for: backoff.next())
+        }
+    }
+
+    private func use(_ instances: [ServiceInstance]) {
+        pool.withLock { $0.update(instances) }
+        hasList.store(true, ordering: .relaxed)
+        firstResult.open()
+    }
+
+    private func record(_ failure: KVClientError?) {
+        let previous = watchFailure.withLock { exchange(&$0, with: failure) }
+        guard failure?.kind != previous?.kind else { return }
+        guard let failure else { return logger.notice("the instances are up to date again") }
+        firstResult.open()
+        logger.warning(
+            "cannot watch the instances; using the last known ones",
+            metadata: ["error": "\(failure)"])
     }
 
     /// Calls `body` with an instance, and with the next one whenever it throws. After the last
-    /// pass, rethrows the last error.
+    /// pass, rethrows the last error. A cancelled call is not retried.
+    ///
+    /// An early call waits for the first list, for at most the client's command timeout.
     ///
     /// - Parameters:
     ///   - key: the hash key for `consistentHash`.
     ///   - body: sends the request to the chosen instance.
-    public func withInstance<Value: Sendable>(
+    nonisolated(nonsending) public func withInstance<Value: Sendable>(
         key: String = "", _ body: (ServiceInstance) async throws -> Value
     ) async throws -> Value {
         try await withInstance(key: key, retryIf: { _ in true }, body)
@@ -71,10 +125,13 @@ public final class ServiceBalancer: Sendable {
 
     /// Like `withInstance(key:_:)`, but retries only the errors that `isRetryable` accepts. Any
     /// other error is thrown at once, and the instance's circuit breaker records a success.
-    public func withInstance<Value: Sendable>(
+    nonisolated(nonsending) public func withInstance<Value: Sendable>(
         key: String = "", retryIf isRetryable: (any Error) -> Bool,
         _ body: (ServiceInstance) async throws -> Value
     ) async throws -> Value {
+        if !firstResult.isOpen {
+            await firstResult.wait(atMost: client.configuration.commandTimeout)
+        }
         var pause = retries.initialBackoff
         for round in 1... {
             var tried: Set<ExactText> = []
@@ -88,6 +145,8 @@ public final class ServiceBalancer: Sendable {
                 } catch is CancellationError {
                     throw CancellationError()
                 } catch {
+                    // Most clients report a cancellation with an error of their own.
+                    if Task.isCancelled { throw error }
                     guard isRetryable(error) else {
                         pool.withLock { $0.succeed(instance.id) }
                         throw error
@@ -98,12 +157,12 @@ public final class ServiceBalancer: Sendable {
                 }
             }
             guard round < retries.rounds else {
-                throw lastError ?? NoInstanceAvailableError(service: service)
+                throw lastError ?? NoInstanceAvailableError(service: service, cause: failure)
             }
             // Add jitter, so that many callers do not retry at the same time.
             try await Task.sleep(for: pause * Double.random(in: 0.75...1.25))
             pause *= 2
         }
-        throw NoInstanceAvailableError(service: service)
+        throw NoInstanceAvailableError(service: service, cause: failure)
     }
 }

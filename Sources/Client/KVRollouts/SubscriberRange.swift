@@ -3,13 +3,13 @@ import KVClient
 
 /// Like `FollowedRange`, but with the staged values of the rollouts that target a subscriber.
 public struct SubscriberRange: AsyncSequence, Sendable {
-    fileprivate let client: KVClient
-    fileprivate let range: KeyRange
-    fileprivate let subscriber: Subscriber
+    let client: KVClient
+    let range: KeyRange
+    let subscriber: Subscriber
     /// Records which rollouts supplied the delivered values.
-    fileprivate let reports: SubscriberStatusReporter?
+    let reports: SubscriberStatusReporter?
     /// Called if the client has no permission to read rollouts, and so sees only stable values.
-    fileprivate let rolloutsDenied: @Sendable (KVClientError) -> Void
+    let rolloutsDenied: @Sendable (KVClientError) -> Void
 
     /// Starts following the range.
     public func makeAsyncIterator() -> Iterator { Iterator(self) }
@@ -17,23 +17,20 @@ public struct SubscriberRange: AsyncSequence, Sendable {
     /// One consumer's position in the sequence.
     public struct Iterator: AsyncIteratorProtocol {
         private let followed: SubscriberRange
-        private let sources: Sources
-        private var updates: AsyncStream<Sources.Update>.Iterator
+        private let watches: SubscriberWatches
         private var view: SubscriberView
         private var hasStable = false
         private var hasRollouts = false
         private var hasDeliveredState = false
         /// Whether the stable values must be read again before the next update.
         private var needsReading = false
-        private var interrupted: Set<Sources.Origin> = []
+        private var interrupted: Set<SubscriberWatches.Origin> = []
         /// Whether the consumer has been told of an interruption, and not yet of its end.
         private var isInterrupted: Bool = false
 
         fileprivate init(_ followed: SubscriberRange) {
             self.followed = followed
-            let (stream, sources) = Sources.follow(followed)
-            self.sources = sources
-            updates = stream.makeAsyncIterator()
+            watches = SubscriberWatches(followed)
             view = SubscriberView(followed.subscriber, followed.range)
         }
 
@@ -49,7 +46,7 @@ public struct SubscriberRange: AsyncSequence, Sendable {
                 if needsReading {
                     failure = try await readStable()
                 } else {
-                    guard let update = await updates.next() else { return nil }
+                    guard let update = await watches.next() else { return nil }
                     failure = try take(update)
                 }
                 if let failure, !isInterrupted {
@@ -63,7 +60,8 @@ public struct SubscriberRange: AsyncSequence, Sendable {
         }
 
         /// Applies an update from one of the two watches. Returns the cause of an interruption.
-        private mutating func take(_ update: Sources.Update) throws(KVClientError) -> KVClientError?
+        private mutating func take(_ update: SubscriberWatches.Update) throws(KVClientError)
+            -> KVClientError?
         {
             interrupted.remove(update.origin)
             switch (update.origin, update.content) {
@@ -75,8 +73,7 @@ public struct SubscriberRange: AsyncSequence, Sendable {
             case (.stable, .state(let pairs, let revision)):
                 view.replaceStable(with: pairs, revision: revision)
                 hasStable = true
-            case (.stable, .changes(let events, let revision)):
-                view.applyStable(events, revision: revision)
+            case (.stable, .changes(let events, _)): view.applyStable(events)
             case (.rollouts, .state(let pairs, _)):
                 // A known rollout may have ended before this state was read.
                 needsReading = needsReading || view.hasRollouts
@@ -113,86 +110,13 @@ public struct SubscriberRange: AsyncSequence, Sendable {
                 let state = try await followed.client.state(of: followed.range)
                 view.replaceStable(with: state.pairs, revision: state.revision)
             } catch {
+                guard !Task.isCancelled else { return nil }
                 guard error.isRetryable else { throw error }
                 try? await Task.sleep(for: .seconds(1))
                 return error
             }
             needsReading = false
             return nil
-        }
-    }
-}
-
-/// Runs the watches of the stable values and of the rollouts, until the last iterator is released.
-private final class Sources: Sendable {
-    enum Origin {
-        case stable
-        case rollouts
-    }
-    struct Update: Sendable {
-        var origin: Origin
-        var content: RangeUpdate
-    }
-
-    private let tasks: [Task<Void, Never>]
-
-    private init(_ tasks: [Task<Void, Never>]) { self.tasks = tasks }
-
-    deinit { for task in tasks { task.cancel() } }
-
-    static func follow(_ followed: SubscriberRange) -> (AsyncStream<Update>, Sources) {
-        let (stream, notices) = AsyncStream<Update>.makeStream()
-        let stable: Task<Void, Never> = Task {
-            for await update in updates(of: followed.range, followed) {
-                notices.yield(Update(origin: .stable, content: update))
-            }
-        }
-        let rollouts: Task<Void, Never> = Task {
-            var withFailures: Bool = false
-            while !Task.isCancelled {
-                await followRollouts(followed, withFailures: withFailures) {
-                    notices.yield(Update(origin: .rollouts, content: $0))
-                }
-                withFailures.toggle()
-            }
-        }
-        return (stream, Sources([stable, rollouts]))
-    }
-
-    private static func updates(
-        of range: KeyRange, _ followed: SubscriberRange
-    ) -> RetriedRange<FollowedRange> {
-        followed.client.follow(range).retryingRejections(backoff: .afterUsualRejection)
-    }
-
-    /// Follows the rollouts for as long as `withFailures` is what the subscriber needs. Failure
-    /// reports sort first, so one range serves either way, and no revision arrives in parts.
-    private static func followRollouts(
-        _ followed: SubscriberRange, withFailures: Bool, _ deliver: (RangeUpdate) -> Void
-    ) async {
-        let range: KeyRange = .range(
-            withFailures ? ReservedKeys.rollouts : ReservedKeys.rolloutRecords,
-            KeyRange.prefixEnd(ReservedKeys.rollouts))
-        var view: SubscriberView = SubscriberView(followed.subscriber, followed.range)
-        for await update in updates(of: range, followed) {
-            switch update {
-            case .state(let pairs, _): view.replaceRollouts(with: pairs)
-            case .changes(let events, _): _ = view.applyRollouts(events)
-            case .interrupted(let error) where error.kind == .refused(.permissionDenied):
-                followed.rolloutsDenied(error)
-                deliver(.state([], revision: 0))
-                continue
-            case .interrupted, .resumed:
-                deliver(update)
-                continue
-            }
-            _ = view.takeChanges()
-            guard view.dependsOnFailures == withFailures else {
-                // Without its failure reports, a stopped rollout would seem to run.
-                if withFailures { deliver(update) }
-                return
-            }
-            deliver(update)
         }
     }
 }

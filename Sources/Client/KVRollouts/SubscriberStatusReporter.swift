@@ -9,6 +9,7 @@ public actor SubscriberStatusReporter {
     private var report: SubscriberStatus
     /// Nil until the first report.
     private var publisher: (keys: KeyReconciler, task: Task<Void, Never>)?
+    private var isRetired: Bool = false
     /// A revision that was delivered to the subscriber, and the rollouts that contributed to it.
     private struct Delivery {
         var revision: Int64
@@ -145,7 +146,14 @@ public actor SubscriberStatusReporter {
         try? await keys.end()
     }
 
+    /// Like `end`, but a late report does not bring the status back.
+    package func setRetired(_ isRetired: Bool) async {
+        self.isRetired = isRetired
+        if isRetired { await end() }
+    }
+
     private func publish() async throws(KVClientError) {
+        guard !isRetired else { return }
         let keys: KeyReconciler =
             publisher?.keys ?? KeyReconciler(client, ttlSeconds: Self.ttlSeconds, isManaged: nil)
         if publisher == nil { publisher = (keys, Task { await keys.run() }) }

@@ -47,13 +47,13 @@ struct SubscriberView {
     }
 
     /// Applies changes of stable values, and skips those that the last read already included.
-    mutating func applyStable(_ events: [Etcd.Event], revision: Int64) {
+    mutating func applyStable(_ events: [Etcd.Event]) {
         for event in events
-        where event.kv.modRevision > self.revision && !Self.isReport(event.kv.key) {
+        where event.kv.modRevision > revision && !Self.isReport(event.kv.key) {
             stable[event.kv.key] = event.type == .put ? event.kv : nil
             touched.insert(event.kv.key)
         }
-        self.revision = max(self.revision, revision)
+        revision = max(revision, events.last?.kv.modRevision ?? 0)
     }
 
     /// Status reports are not configuration. Otherwise a subscriber of all keys would respond to

@@ -22,6 +22,8 @@ package struct YAMLNode: Sendable {
     package let line: Int
     /// The 1-based column, in characters. It is known only for YAML.
     package var column: Int = 1
+    /// Identifies a node within a YAML text. An alias has the number of its anchor.
+    package var serialNumber: Int = 0
 
     /// The text of a scalar.
     package var text: String? {

@@ -38,6 +38,7 @@ package struct YAMLTreeReader {
     private let mode: Mode
     private var anchors: [String: Subtree] = [:]
     private var aliasedNodes: Int = 0
+    private var lastSerialNumber: Int = 0
     /// Whether a sequence or mapping has begun. After an error, this distinguishes a broken
     /// document from a text that was never meant as one.
     package private(set) var hasSeenCollection: Bool = false
@@ -95,8 +96,11 @@ package struct YAMLTreeReader {
                 content = .mapping(try entries(depth: depth + 1, &extent))
             }
         }
+        lastSerialNumber += 1
         let result = Subtree(
-            node: YAMLNode(content: content, line: line, column: column), extent: extent)
+            node: YAMLNode(
+                content: content, line: line, column: column, serialNumber: lastSerialNumber),
+            extent: extent)
         // Defining the anchor only now rules out cycles.
         if let anchor { anchors[anchor] = result }
         return result
@@ -115,7 +119,9 @@ package struct YAMLTreeReader {
             throw failure(.tooDeep(limit: maxDepth))
         }
         return Subtree(
-            node: YAMLNode(content: target.node.content, line: parser.line, column: parser.column),
+            node: YAMLNode(
+                content: target.node.content, line: parser.line, column: parser.column,
+                serialNumber: target.node.serialNumber),
             extent: target.extent)
     }
 

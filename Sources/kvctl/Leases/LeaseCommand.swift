@@ -1,6 +1,7 @@
 import ArgumentParser
 import ClientCommand
 import KVClient
+import Synchronization
 
 /// `kvctl lease …`.
 struct LeaseCommand: AsyncParsableCommand {
@@ -62,26 +63,37 @@ struct LeaseCommand: AsyncParsableCommand {
 
         @OptionGroup var globals: GlobalOptions
 
-        private static let pauseAfterFailure = Duration.milliseconds(500)
-
         func run() async throws {
             let client = try globals.makeClient()
-            var hasRenewed: Bool = false
-            while true {
-                var ttlSeconds: Int64?
-                do throws(KVClientError) {
-                    let response = try await client.leaseKeepAlive(id.id)
+            guard once else { return try await renewUntilEnded(client) }
+            let response = try await client.leaseKeepAlive(id.id)
+            Output.write(globals.printer.leaseKeepAlive(response))
+            if response.ttl == 0 { throw CommandFailure("") }
+        }
+
+        private func renewUntilEnded(_ client: KVClient) async throws {
+            let printedTTL = Mutex<Int64?>(nil)
+            var renewal = LeaseRenewal(client, lease: id.id, ttlSeconds: nil)
+            renewal.timeout = { _ in client.configuration.commandTimeout }
+            renewal.shouldRetry = { error in
+                let hasRenewed = printedTTL.withLock { $0 != nil }
+                return error.isRetryable || hasRenewed
+            }
+            let result = await renewal.run { attempt in
+                switch attempt {
+                case .answered(let response, _):
+                    printedTTL.withLock { $0 = response.ttl }
                     Output.write(globals.printer.leaseKeepAlive(response))
-                    (ttlSeconds, hasRenewed) = (response.ttl, true)
-                } catch {
-                    let mayPass: Bool = hasRenewed && error.kind != .refused(.notFound)
-                    guard error.isRetryable || mayPass, !once else { throw error }
-                    Output.printError("\(error); retrying")
+                case .failed(let error): Output.printError("\(error); retrying")
                 }
-                if ttlSeconds == 0 { throw CommandFailure("") }
-                if once { return }
-                try await Task.sleep(
-                    for: ttlSeconds.map { .milliseconds($0 * 1_000 / 3) } ?? Self.pauseAfterFailure)
+            }
+            switch result {
+            case .leaseEnded:
+                let isPrinted = printedTTL.withLock { $0 == 0 }
+                throw CommandFailure(
+                    isPrinted ? "" : "lease \(id) has expired or was revoked; grant a new one")
+            case .failed(let error): throw error
+            case .stopped: throw CancellationError()
             }
         }
     }

@@ -51,7 +51,7 @@ struct FrozenServerTests {
         let secret = [UInt8](repeating: 1, count: 10_000)
         #expect(try await client.put([1], secret).header.revision == 7)
         #expect(frozen.receivedBytes < secret.count)
-        #expect(await client.pool.preferred == 1)
+        #expect(client.pool.preferred == 1)
         #expect(try await client.put([1], secret).header.revision == 7)
         await client.shutdown()
         try await healthy.stop()

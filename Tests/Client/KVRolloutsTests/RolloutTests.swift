@@ -133,7 +133,7 @@ struct InstanceViewTests {
         var view = try view()
         view.replaceRollouts(with: [pair("martlet/rollouts/values/c/a", "2", 5)])
         _ = view.applyRollouts([put(record, rollout(.labels(["region": "us"])), 6)])
-        view.applyStable([put("c/b", "2", 7)], revision: 7)
+        view.applyStable([put("c/b", "2", 7)])
         _ = view.takeChanges()
         #expect(view.newestRevision == 7)
         _ = view.applyRollouts([put(record, rollout(.share(100)), 8)])
@@ -189,9 +189,9 @@ struct InstanceViewTests {
         view.replaceStable(with: [pair("c/a", "2", 7), pair("c/b", "1", 3)], revision: 7)
         #expect(view.takeChanges().isEmpty)
         // A watch event from before the read is skipped.
-        view.applyStable([put("c/a", "1.5", 6)], revision: 6)
+        view.applyStable([put("c/a", "1.5", 6)])
         #expect(view.takeChanges().isEmpty)
-        view.applyStable([put("c/a", "3", 8)], revision: 8)
+        view.applyStable([put("c/a", "3", 8)])
         #expect(view.takeChanges().map(\.kv.modRevision) == [8])
     }
 

@@ -3,6 +3,8 @@ import KVClient
 import ProcessSupport
 import Testing
 
+@testable import ClientGuide
+
 @Suite("An agent with a zone", .serialized)
 struct AgentZoneTests {
     @Test(

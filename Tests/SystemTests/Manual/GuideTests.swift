@@ -6,6 +6,8 @@ import ProcessSupport
 import TestSupport
 import Testing
 
+@testable import ClientGuide
+
 @Suite("The client guide's examples", .serialized, .failsOnHang)
 struct GuideTests {
     /// The code between `// [name]` and `// [end]`, without its indentation.
@@ -28,8 +30,10 @@ struct GuideTests {
 
     @Test("the guide quotes all compiled examples and no others")
     func agreement() throws {
-        let source = Repository.url("Tests/SystemTests/Manual/GuideExamples.swift")
-        let compiled = Self.examples(try String(contentsOf: source, encoding: .utf8))
+        let sources = ["Examples/greeter/Greeter.swift", "Tests/ClientGuide/GuideExamples.swift"]
+        let compiled = try sources.flatMap {
+            Self.examples(try String(contentsOf: Repository.url($0), encoding: .utf8))
+        }
         let quoted = try MarkdownPage("docs/guides/client.md").blocks
             .filter { $0.language == "swift" && $0.marker == nil }
             .map { block in
@@ -91,16 +95,28 @@ struct GuideTests {
                 try await guide.discover(client) { guide.print($0.count, "instances") }
             }
             defer { discovering.cancel() }
-            try await guide.register(client) {
-                do {
-                    try await guide.waitFor("1 instances")
-                    try await guide.balance(client) { "GET \($0)" }
-                } catch {
-                    Issue.record(error)
-                }
-            }
+            let registration = try guide.register(client)
+            let registering = Task { try await registration.run() }
+            try await guide.waitFor("1 instances")
+            try await guide.balance(client) { "GET \($0)" }
+            registering.cancel()
+            try await registering.value
             #expect(guide.transcript.lines.contains("GET http://10.0.0.1:80/"))
-            #expect(try await client.get("/services/web/1") == nil)
+            #expect(try await client.get("/services/web/web-1") == nil)
+        }
+    }
+
+    @Test("closures run on their actor, and keys and values can have any type")
+    func actors() async throws {
+        try await twice { _, client, _ in
+            try await client.put("/services/web/1", "127.0.0.1:80")
+            let web = ServiceBalancer("web", client)
+            async let _: Void = web.run()
+            #expect(try await Tally().useClosures(client, web) == 6)
+            let pair = try #require(try await client.get("/services/web/1"))
+            try await Tally().move(pair, client)
+            #expect(try await client.get("moved")?.value == pair.value)
+            #expect(try await client.get(pair.key) == nil)
         }
     }
 

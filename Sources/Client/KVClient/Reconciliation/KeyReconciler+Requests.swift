@@ -1,9 +1,6 @@
 import EtcdWire
 
 extension KeyReconciler {
-    /// The lease survives two failed renewals.
-    private static let renewalsPerTTL: Int = 3
-
     /// Sends the requests, until the task is cancelled or the client is shut down. Call it once.
     ///
     /// - Parameter inherit: receives the keys of the saved lease, before the first write. They stay
@@ -48,11 +45,8 @@ extension KeyReconciler {
     package func end() async throws(KVClientError) {
         release()
         guard let id = update({ $0.releasedLease }) else { return }
-        do {
-            try await Task { try await revoke(id) }.value
-        } catch {
-            throw error as? KVClientError ?? .cancelledByCaller
-        }
+        try await client.release(lease: id)
+        update { if $0.releasedLease == id { $0.releasedLease = nil } }
     }
 
     // MARK: - The lease
@@ -77,24 +71,26 @@ extension KeyReconciler {
             $0.check(lease.header)
         }
         renewal?.cancel()
-        renewal = Task {
-            await renew(lease.id, every: .seconds(max(lease.ttl, 1)) / Self.renewalsPerTTL)
+        renewal = Task(executorPreference: DedicatedExecutor.requests) {
+            await self.renew(lease.id, ttlSeconds: lease.ttl)
         }
     }
 
-    private func renew(_ id: Int64, every interval: Duration) async {
-        var (backoff, pause): (Backoff, Duration) = (Backoff(), interval)
-        while (try? await Task.sleep(for: pause)) != nil, status.lease == id {
-            let start: ContinuousClock.Instant = .now
-            do throws(KVClientError) {
-                let response = try await client.leaseKeepAlive(id, timeout: interval)
-                updateAndWake { $0.renew(id, response, requestedAt: start) }
-                (backoff, pause) = (Backoff(), interval)
-            } catch {
-                guard !Task.isCancelled, error.kind != .cancelled else { return }
-                updateAndWake { $0.failRenewal(id, error, at: .now) }
-                pause = min(backoff.next(), interval)
+    private func renew(_ id: Int64, ttlSeconds: Int64) async {
+        var renewal = LeaseRenewal(client, lease: id, ttlSeconds: ttlSeconds)
+        renewal.isWanted = { self.status.lease == id }
+        let result = await renewal.run { attempt in
+            switch attempt {
+            case .answered(let response, let requestedAt):
+                updateAndWake { $0.renew(id, response, requestedAt: requestedAt) }
+            case .failed(let error): updateAndWake { $0.failRenewal(id, error, at: .now) }
             }
+        }
+        switch result {
+        case .leaseEnded: noteLoss(ofLease: id)
+        case .stopped: break
+        // Only the client's shutdown is not retried. It ends `run` too.
+        case .failed: wakeups.continuation.finish()
         }
     }
 

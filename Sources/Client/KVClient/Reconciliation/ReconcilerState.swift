@@ -98,7 +98,7 @@ struct ReconcilerState {
 
     mutating func failRenewal(_ id: Int64, _ error: KVClientError, at now: ContinuousClock.Instant)
     {
-        guard id == keys.lease, error.kind != .refused(.notFound) else { return lose(id) }
+        guard id == keys.lease else { return }
         if renewalFailure?.kind != error.kind { keys.events.append(.renewalFailed(error)) }
         renewalFailure = error
         guard let end = expiry, end <= now else { return }

@@ -163,18 +163,13 @@ struct GuideExamples: Sendable {
         // [end]
     }
 
-    func register(_ client: KVClient, _ serve: () async -> Void) async throws {
+    func register(_ client: KVClient) throws -> ServiceRegistration {
         // [register]
-        let session = LeaseSession(client, ttlSeconds: 10, onChange: { print($0) }) {
-            client, lease in
-            try await client.put("/services/web/1", "10.0.0.1:80", lease: lease)
-        }
-        try await session.start()
-        let renewal = Task { try await session.run() }
-        await serve()
-        renewal.cancel()
-        try await session.end()
+        var instance = ServiceInstance(service: "web", id: "web-1", host: "10.0.0.1", port: 80)
+        instance.tags = ["v2"]
+        let registration = try ServiceRegistration(instance, client, ttlSeconds: 10)
         // [end]
+        return registration
     }
 
     func discover(_ client: KVClient, _ use: ([ServiceInstance]) -> Void) async throws {
@@ -190,8 +185,9 @@ struct GuideExamples: Sendable {
     ) async throws {
         // [balance]
         let web = ServiceBalancer("web", client, strategy: .leastConnections)
-        let following = Task { try await web.run() }
-        defer { following.cancel() }
+        // [end]
+        async let _: Void = web.run()
+        // [call]
         let response = try await web.withInstance(retryIf: { !($0 is BadRequest) }) { instance in
             try await send("http://\(instance.address)/")
         }
@@ -212,7 +208,7 @@ struct GuideExamples: Sendable {
         async throws
     {
         // [lock]
-        try await client.withLock("locks/report") { hold in
+        try await client.withLock("locks/report", timeout: .seconds(30)) { hold in
             let write = KVTransaction(
                 if: [.held(hold)], then: [.put("report/latest", await report())])
             if try await !client.commit(write).succeeded { print("the lock was lost") }

@@ -1,0 +1,152 @@
+import EtcdMessages
+import Synchronization
+
+/// Renews the lease of a lock's waiter or holder, and cancels its work if the lock may be lost.
+/// Neither depends on the caller's task or on the cooperative thread pool.
+final class LockKeeper: Sendable {
+    private struct State {
+        /// The client's TTL starts before the server's, so the work is cancelled before the server
+        /// grants the lock to the next waiter.
+        var expiry: ContinuousClock.Instant
+        var renewalFailure: KVClientError?
+        var lock: LockHandle?
+    }
+
+    /// Most locks are released sooner, and need no watch.
+    private static let watchDelay: Duration = .milliseconds(100)
+
+    private let client: KVClient
+    private let name: [UInt8]
+    private let lease: Etcd.LeaseGrantResponse
+    private let requestedAt: ContinuousClock.Instant
+    private let onRenewal: @Sendable (KVClientError?) -> Void
+    private let acquired: Latch = .init()
+    private let state: Mutex<State>
+
+    /// Grants the lease. `onRenewal` receives each renewal's error, or nil for a success.
+    init(
+        _ client: KVClient, name: [UInt8], ttlSeconds: Int64,
+        onRenewal: @escaping @Sendable (KVClientError?) -> Void
+    ) async throws(KVClientError) {
+        let requestedAt = ContinuousClock.now
+        let lease = try await client.leaseGrant(ttlSeconds: ttlSeconds)
+        self.client = client
+        self.name = name
+        self.lease = lease
+        self.requestedAt = requestedAt
+        self.onRenewal = onRenewal
+        state = Mutex(State(expiry: requestedAt + .seconds(lease.ttl)))
+    }
+
+    /// Acquires the lock with the lease, runs `body`, and revokes the lease once that has returned.
+    func hold<Value: Sendable>(
+        acquire: @escaping @Sendable (_ lease: Int64) async throws -> LockHandle,
+        body: @escaping @Sendable (LockHandle) async throws -> Value
+    ) async throws -> Value {
+        // As child tasks, both would be cancelled with the caller, and only the caller's task
+        // could cancel the work, for which it may get no thread.
+        let work = Task {
+            let lock = try await acquire(lease.id)
+            guard !Task.isCancelled else { throw KVClientError.cancelledByCaller }
+            guard remaining > .zero else { throw overdue }
+            state.withLock { $0.lock = lock }
+            acquired.open()
+            return try await body(lock)
+        }
+        let keeping = Task(executorPreference: DedicatedExecutor.deadlines) {
+            await self.keep(onLoss: { work.cancel() })
+        }
+        let result = await withTaskCancellationHandler {
+            await work.result
+        } onCancel: {
+            work.cancel()
+        }
+        keeping.cancel()
+        let loss = await keeping.value
+        // If this fails, the next waiter follows when the lease expires.
+        try? await client.release(lease: lease.id)
+        if let loss { throw loss }
+        return try result.get()
+    }
+
+    private var remaining: Duration { state.withLock { $0.expiry } - .now }
+
+    private var overdue: LockLostError {
+        let silence = KVClientError(
+            .timedOut, cause: "no renewal was answered within the TTL",
+            remedy: "check the cluster and this process for pauses, or raise the TTL")
+        return LockLostError(name: name, cause: state.withLock { $0.renewalFailure } ?? silence)
+    }
+
+    /// Like the three methods below, returns nil if the task is cancelled.
+    private func keep(onLoss: @Sendable () -> Void) async -> LockLostError? {
+        await withTaskGroup(of: LockLostError?.self) { group in
+            group.addTask { await self.waitUntilOverdue() }
+            group.addTask { await self.renewUntilLost() }
+            group.addTask(executorPreference: DedicatedExecutor.requests) {
+                await self.waitUntilDeleted()
+            }
+            defer { group.cancelAll() }
+            guard case let loss?? = await group.next() else { return nil }
+            onLoss()
+            return loss
+        }
+    }
+
+    private func waitUntilOverdue() async -> LockLostError? {
+        while (try? await DedicatedExecutor.sleep(for: remaining)) != nil {
+            if remaining <= .zero { return overdue }
+        }
+        return nil
+    }
+
+    private func renewUntilLost() async -> LockLostError? {
+        var renewal = LeaseRenewal(client, lease: lease.id, ttlSeconds: lease.ttl)
+        renewal.grantedAt = requestedAt
+        renewal.timeout = { _ in self.remaining }
+        renewal.isWanted = { self.remaining > .zero }
+        // A password or a role may be repaired before the lease ends.
+        renewal.shouldRetry = { $0.isRetryable || $0.isDenial || $0.isLoginFailure }
+        switch await renewal.run({ record($0) }) {
+        case .leaseEnded: return LockLostError(name: name, cause: nil)
+        case .failed(let error): return LockLostError(name: name, cause: error)
+        case .stopped: return Task.isCancelled ? nil : overdue
+        }
+    }
+
+    /// Detects a revocation before the next renewal would, and a deletion of the key, which no
+    /// renewal detects.
+    private func waitUntilDeleted() async -> LockLostError? {
+        await acquired.wait()
+        guard (try? await DedicatedExecutor.sleep(for: Self.watchDelay)) != nil else { return nil }
+        guard let lock = state.withLock({ $0.lock }) else {
+            preconditionFailure("the lock must be recorded before it is announced")
+        }
+        // While the server rejects the watch, the renewals still detect the end of the lease.
+        for await update in client.follow(.key(lock.key)).retryingRejections() {
+            let isDeleted: Bool =
+                switch update {
+                case .state(let pairs, _): pairs.first?.createRevision != lock.fencingToken
+                case .changes(let events, _): events.contains { $0.type == .delete }
+                case .interrupted, .resumed: false
+                }
+            if isDeleted { return LockLostError(name: name, cause: nil) }
+        }
+        return Task.isCancelled ? nil : LockLostError(name: name, cause: .clientShutDown)
+    }
+
+    private func record(_ attempt: LeaseRenewal.Attempt) {
+        switch attempt {
+        case .answered(let response, let requestedAt):
+            guard response.ttl > 0 else { return }
+            state.withLock { state in
+                state.expiry = requestedAt + .seconds(response.ttl)
+                state.renewalFailure = nil
+            }
+            onRenewal(nil)
+        case .failed(let error):
+            state.withLock { $0.renewalFailure = error }
+            onRenewal(error)
+        }
+    }
+}

@@ -1,0 +1,96 @@
+import ConfigDocuments
+import Configuration
+import Testing
+
+@testable import KVConfiguration
+
+@Suite("Invalid values and copied secrets") struct SlipTests {
+    private func stored(_ values: [String: String], secrets: [String] = []) -> StoredConfiguration {
+        var configuration = StoredConfiguration(
+            providerName: "test", prefix: "/app/", secrets: SecretNames(secrets),
+            expansion: .init(selection: LayerSelection(profiles: ["prod"])))
+        _ = configuration.replace(with: values.map { ("/app/" + $0.key, Array($0.value.utf8)) })
+        return configuration
+    }
+
+    /// What a start from the cache file gives. The file must not have the secret.
+    private func cached(_ live: StoredConfiguration) -> StoredConfiguration {
+        let pairs = live.pairs(withSecrets: false)
+        #expect(!pairs.contains { $0.value.contains("hidden".utf8) })
+        var configuration = stored([:])
+        _ = configuration.replace(with: pairs)
+        return configuration
+    }
+
+    @Test(
+        "settings survive a value that has none",
+        arguments: [
+            "key:hidden\nport: 81", "key:hidden\nport:81", "key=hidden", "- port: 1", "", "off",
+        ])
+    func scalar(text: String) throws {
+        var live = stored(["db": "key: hidden\nport: 80"], secrets: ["db.key"])
+        #expect(live.put(["/app/db": text]).documentErrors.count == 1)
+        #expect(try live.content("db.port") == .string("80"))
+        #expect(try cached(live).content("db.port") == .string("80"))
+        let fresh = stored(["db": text], secrets: ["db.key"])
+        #expect(try fresh.isSecret("db") == true)
+        #expect(try cached(fresh).content("db") == nil)
+        _ = live.put(["/app/db": "port: 82"])
+        #expect(live.errors.isEmpty)
+    }
+
+    @Test(
+        "text may replace a sentence with a colon, and a change to a document may be undone",
+        arguments: [["Note: closed", "Welcome"], ["off", "a: 1\nb: 2", "a: 2\nb: 2", "off"]])
+    func intendedScalar(texts: [String]) throws {
+        var live = stored([:])
+        #expect(texts.flatMap { live.put(["/app/x": $0]).warnings }.count == 1)
+        #expect(live.errors.isEmpty)
+        #expect(try cached(live).content("x") == texts.last.map(ConfigContent.string))
+    }
+
+    @Test(
+        "the files that kvctl rejects are errors, and no others",
+        arguments: [
+            (["a.yaml": "a: 1\n b: 2"], 1), (["a.json": "1"], 1), ([".env": "A=${B}"], 1),
+            (["a.yaml": "x: 1", "b.toml": "x = 2"], 1), (["a.yaml": "x: 1", ".env": "X=2"], 1),
+            ([".env": "A=${B}", "b": "1"], 0), (["text": "x: y: z"], 0),
+            (["application.yml": "x: 1", "application-dev.yml": "{"], 0),
+            (["application.yml": "x: 1", "application-prod.yml": "x: 2"], 0),
+        ] as [([String: String], Int)])
+    func errors(values: [String: String], count: Int) {
+        #expect(stored(values).errors.count == count)
+    }
+
+    @Test(
+        "a copy or another spelling of a secret is secret",
+        arguments: [
+            ([".env": "DB_API_KEY=hidden\nA=x${DB_API_KEY}\nURL=x$A\nURL_PORT=1"], "url"),
+            ([".env": "DB_API_KEY=hidden\nURL_PORT=1", ".env.prod": "URL=x${DB_API_KEY}"], "url"),
+            ([".env": "URL=x${DB_API_KEY}\nURL_PORT=1", "db/api-key": "hidden"], "url"),
+            ([".env": "URL=x${DB}\nURL_PORT=1", "db": "apiKey: hidden"], "url"),
+            ([".env": "RAW=hidden\nDB_API_KEY=${RAW}\nURL_PORT=1"], "raw"),
+            (["a.yaml": "db: {apiKey: &k hidden}\nurl: {key: *k, port: 1}"], "url.key"),
+            (["a.yaml": "url: &u {apiKey: hidden, port: 1}\ndb: {<<: *u}"], "url.apiKey"),
+            (["": "a: [&k hidden]\nb: *k\ndb.apiKey: *k\nurl.port: 1"], "b"),
+            (["a.yaml": "db:\n  apiKey:hidden\nurl.port: 1"], "db"),
+            (["": "db:\n  apiKey:hidden\nurl.port: 1"], "db"),
+            (["a.properties": "db.api-key=hidden\nurl.port=1"], "db.api-key"),
+            (["a.json": #"{"Db": {"ApiKey": "hidden"}, "url.port": 1}"#], "Db.ApiKey"),
+            (["DB_API_KEY": "hidden", "url/port": "1"], "DB_API_KEY"),
+        ] as [([String: String], String)], ["db.apiKey", "DB_API_KEY"])
+    func secrets(example: (values: [String: String], copy: String), declared: String) throws {
+        let live = stored(example.values, secrets: [declared])
+        #expect(try live.isSecret(example.copy) == true)
+        #expect(try live.isSecret("url.port") == false)
+        #expect(try cached(live).content("url.port") == .string("1"))
+    }
+
+    @Test("settings that outlast a broken reference stay secret, and stay in the cache")
+    func outdated() throws {
+        var live = stored([".env": "KEY=hidden\nURL=x${KEY}\nPORT=1"], secrets: ["key"])
+        _ = live.put(["/app/.env": "URL=x${TYPO}"])
+        #expect(try live.isSecret("url") == true)
+        #expect(try cached(live).content("port") == .string("1"))
+    }
+}
