@@ -596,6 +596,7 @@ drill() {
     if [ $builds = yes ]; then
         "${run[@]}" --check-arguments
         build || exit 2
+        if [[ " $* " == *" life-cycle "* ]]; then "$root/Scripts/build.sh" greeter || exit 2; fi
     fi
     exec "${run[@]}"
 }

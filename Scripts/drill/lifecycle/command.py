@@ -119,6 +119,8 @@ async def run(server: Server, directory: Path, options: argparse.Namespace) -> b
     for name in ("kvctl", "kvagent"):
         if not (server.program.parent / name).exists():
             raise DrillError(f"{name} is missing; build it, or omit --bin")
+    if not (server.program.parent / "greeter").exists():
+        print("The Swift example is left out, because greeter is missing; build it, or omit --bin.")
     if not shutil.which("openssl"):
         raise DrillError("openssl is missing; install version 3 or later")
     # The operator's own steps are not timed, and may have to wait for an overlapping fault.

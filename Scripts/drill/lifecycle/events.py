@@ -70,6 +70,7 @@ async def values(system: Production, random: Random) -> None:
     changes: dict[str, str | None] = {BANNER: f"v{number}", f"{FILES}main": f"v{number}"}
     for key in (f"{FILES}{random.randrange(2)}", f"/services/{DATABASE}/{random.randrange(2)}"):
         changes[key] = None if key in system.record.values else f"127.0.0.1:{number}"
+    changes |= system.greeters.changes(number)
     for key, value in changes.items():
         await system.write(key, value)
     system.note(f"wrote {changes}")
@@ -179,7 +180,9 @@ async def outage(system: Production, random: Random) -> None:
 
 @event("clients are cut off, while values change and the history is compacted")
 async def compaction(system: Production, random: Random) -> None:
-    machines, seconds, resets = _some(random, MACHINES), _duration(random), random.random() < 0.5
+    machines = _some(random, (*MACHINES, *system.greeters.machines))
+    seconds = _duration(random)
+    resets = random.random() < 0.5
     async with system.locks["front"]:
         system.note(f"cut off {', '.join(machines)} for {seconds} s")
         system.front.cut(machines)
@@ -241,7 +244,9 @@ async def _leased_keys(system: Production, prefixes: list[str]) -> dict[str, int
 
 
 # Their owners may read them, which restoring a deleted key needs.
-READABLE = ("/services/web/", "/services/.", "/services/shop/", "/services/worker/", "martlet/apps/", f"{LOCK}/")
+READABLE = (
+    "/services/web/", "/services/.", "/services/shop/", "/services/worker/", "martlet/apps/", f"{LOCK}/",
+    "/services/greeter/", "greeter/election/")
 
 
 @event("clients' leases are revoked")
@@ -346,7 +351,7 @@ async def _stop(system: Production, random: Random, machine: str) -> None:
 
 @event("clients are stopped or killed, and started again")
 async def client_restarted(system: Production, random: Random) -> None:
-    for machine in _some(random, (*AGENTS, random.choice(INSTANCES), "files", "worker")):
+    for machine in _some(random, (*AGENTS, random.choice(INSTANCES), "files", "worker", *system.greeters.machines)):
         async with system.locks[machine]:
             await _stop(system, random, machine)
             system.start(machine)

@@ -1,11 +1,12 @@
 """Collects what a user of the system can see, without judging it."""
 
 import contextlib
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from ..gateway import Json, RequestFailed
 from . import dns
 from .agent import Agent
+from .greeters import GreeterView
 from .processes import Start, read_file
 from .production import Production
 from .record import CONTENDERS, SERVICES, WEB
@@ -33,6 +34,7 @@ class View:
     starts: list[Start]
     exits: dict[str, int]
     lost_locks: list[str]
+    greeters: dict[str, GreeterView] = field(default_factory=dict)
 
 
 async def _observe_agent(agent: Agent, asks_dns: bool) -> AgentView:
@@ -56,4 +58,4 @@ async def observe(system: Production, asks_dns: bool) -> View:
         {path.name: read_file(path) for path in (system.directory / "files").glob("[!.]*")}, system.journal.starts(),
         {machine: code for machine, process in system.processes.items()
          if machine not in CONTENDERS and (code := process.child.poll()) is not None},
-        list(system.lost_locks))
+        list(system.lost_locks), system.greeters.observe())

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from ..gateway import Json
+from . import greeter_oracle, greeters
 from .observer import AgentView, View
 from .record import (
     BANNER, CONTENDERS, DISCOVERY, FAULTS, FILES, LOCK, LOCKS, RELEASE, REPORT_CLAIMS, REPORTS, SERVICES, SHOP,
@@ -93,6 +94,7 @@ def _store_differences(record: Record, view: View, keys: Keys) -> Iterator[Findi
         "application's status", sorted((each["name"], each["state"], each["available"]) for each in _application(keys)),
         [(name, "ready", True) for name in instances], SHOP)
     subscribers = {"files": FILES} | dict.fromkeys(nodes, "site/") | dict.fromkeys(instances, "/shop/")
+    subscribers |= dict.fromkeys(record.greeters, greeters.SETTINGS)
     reporters = {name.partition("/")[0] for name in _under(keys, "martlet/instances/")}
     yield from _compare("reports of former subscribers", sorted(reporters - subscribers.keys()), [], REPORTS)
     for name, prefix in subscribers.items():
@@ -100,6 +102,8 @@ def _store_differences(record: Record, view: View, keys: Keys) -> Iterator[Findi
             report = keys.get(f"martlet/instances/{name}/{prefix}", Key("none")).value
             topics = (REPORTS, SHOP) if name in instances else (REPORTS,)
             yield Finding(f"report of {name}", f"expected the newest revision of {prefix}, found {report}", topics)
+    for comparison in greeter_oracle.comparisons(record, view.greeters, keys):
+        yield from _compare(comparison.subject, comparison.found, comparison.expected, *comparison.topics)
     queue = sorted(key.created for key in _under(keys, f"{LOCK}/").values())
     yield from _compare("contenders for the lock", len(queue), len(CONTENDERS), LOCKS)
     yield from _compare("tokens of running holders", _running(view, *CONTENDERS), list(map(str, queue[:1])), LOCKS)
@@ -176,6 +180,8 @@ def false_claims(record: Record, view: View) -> Iterator[Finding]:
         if _reports_newest(keys, instance.name, "/shop/"):
             yield from _compare(
                 f"{machine} reports the newest revision", values, [record.values[RELEASE]], SHOP, REPORT_CLAIMS)
+    if len(leaders := greeter_oracle.leaders(view.greeters)) > 1:
+        yield Finding("two greeters lead", str(leaders))
     if _reports_newest(keys, "files", FILES):
         # Only the keys that exist: the revision of a deletion is unknown.
         expected = record.values_under(FILES)
@@ -186,7 +192,8 @@ def false_claims(record: Record, view: View) -> Iterator[Finding]:
 def _leases(view: View) -> set[int]:
     return {
         key.lease for name, key in (view.keys or {}).items()
-        if name.startswith(("/services/.node:", f"/services/{WORKER}/", "martlet/apps/shop/instances/"))}
+        if name.startswith(("/services/.node:", f"/services/{WORKER}/", "martlet/apps/shop/instances/"))
+        or key.lease and name.startswith(greeters.INSTANCE_KEYS)}
 
 
 def needless_losses(record: Record, first: View, view: View) -> Iterator[Finding]:

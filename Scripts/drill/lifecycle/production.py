@@ -19,6 +19,7 @@ from .access import KVCTL_ROLES, User, agent_role
 from .agent import Agent
 from .certificates import MACHINE
 from .front import Front
+from .greeters import GREETERS, Greeters
 from .processes import Journal, Process, replace_file
 from .record import (
     BANNER, CONTENDERS, DATABASE, FAULTS, FILES, LOCK, LOCK_LEASE, RELEASE, WORKER_ADDRESS, Instance, Node, Record,
@@ -27,7 +28,7 @@ from .store import Store
 
 AGENTS, INSTANCES = ("agent-a", "agent-b"), ("shop-1", "shop-2", "shop-3")
 MACHINES = (*AGENTS, *INSTANCES, "files", "worker", *CONTENDERS)
-ROLES = (*AGENTS, *KVCTL_ROLES)
+ROLES = (*AGENTS, *KVCTL_ROLES, "greeter")
 RESTART_SECONDS = 2
 
 
@@ -39,6 +40,7 @@ class Production:
         self.processes: dict[str, Process] = {}
         self.front = Front(self.store, lambda: {name: each.child.pid for name, each in self.processes.items()})
         self.agents: dict[str, Agent] = {}
+        self.greeters = Greeters(self.store, self.record, self.front.url)
         self.journal = Journal(directory / "programs.log")
         self.starting: set[str] = set()
         """Clients that were started in this round. A start may fail during a fault, so it is repeated."""
@@ -90,7 +92,11 @@ class Production:
         for number, machine in enumerate(AGENTS, 2):
             await self.add_agent(machine, Node(machine, f"127.0.0.{number}", {next(self.numbers): Service(True)}))
         self.record.instances = {name: Instance(name, f"127.0.0.1:{next(self.numbers)}") for name in INSTANCES}
-        for machine in MACHINES:
+        await self.add_user("greeter")
+        await self.greeters.serve_guests()
+        for key, value in self.greeters.changes(next(self.numbers)).items():
+            await self.write(key, value)
+        for machine in (*MACHINES, *self.greeters.machines):
             self.start(machine)
         for agent in self.agents.values():
             port = next(self.numbers)
@@ -116,6 +122,8 @@ class Production:
         self.write_profile(role)
 
     def write_profile(self, role: str) -> None:
+        if role == "greeter":
+            return self.greeters.write_login()
         user, (certificate, key) = self.store.access.user_of(role), self.store.certificates.pair(MACHINE)
         replace_file(self.directory / f"profiles/{role}.conf", "".join(f'{name}: "{value}"\n' for name, value in {
             "endpoints": self.front.url, "cacert": self.store.certificates.trusted, "cert": certificate, "key": key,
@@ -154,14 +162,18 @@ class Production:
         address = WORKER_ADDRESS if machine == "worker" else "127.0.0.1:7001"
         return ["lease", "run", f"--put=/services/worker/1={address}", *self.journal.command(machine, "RELEASE")]
 
-    def start(self, machine: str) -> None:
+    def launch(self, machine: str) -> Process:
         agent = self.agents.get(machine)
         role = machine if agent else machine.partition("-")[0]
-        self.processes[machine] = Process(
+        process = Process(
             self.directory / f"{machine}.log", f"MARTLET_PROFILE={self.directory}/profiles/{role}.conf",
             self.store.cluster.server.program.parent / ("kvagent" if agent else "kvctl"),
             *(agent.flags() if agent else self._kvctl_arguments(machine)))
-        self._resources.callback(self.processes[machine].kill)
+        self._resources.callback(process.kill)
+        return process
+
+    def start(self, machine: str) -> None:
+        self.processes[machine] = self.greeters.launch(machine) if machine in GREETERS else self.launch(machine)
         self.starting.add(machine)
 
     async def stop(self, machine: str, number: signal.Signals) -> None:

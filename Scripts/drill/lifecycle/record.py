@@ -15,6 +15,8 @@ SERVICES = WEB, SHOP, WORKER, DATABASE = "web", "shop", "worker", "db"
 DISCOVERY, LOCKS, REPORTS, REPORT_CLAIMS = "discovery", "locks", "reports", "claims of reports"
 WORKER_ADDRESS = "127.0.0.1:7000"
 CONTENDERS = ("job-1", "job-2")
+# The Swift example: its program, role and topic.
+GREETER = "greeter"
 
 
 class Wait(NamedTuple):
@@ -30,7 +32,7 @@ RESTORED = Wait("known instances stay after a restore", RESTORE_GRACE_SECONDS, (
 # A restore gives them their full TTL, and a subscriber that is denied or cut off cannot correct its own.
 RESTORED_REPORTS = Wait("the backup's reports expire", 15, (REPORT_CLAIMS,))
 AGENT_LEASE = Wait("a former agent's lease expires", AGENT_TTL_SECONDS, (WEB, REPORTS))
-KVCTL_LEASE = Wait("a former kvctl's lease expires", KVCTL_TTL_SECONDS, (SHOP, WORKER, REPORTS))
+KVCTL_LEASE = Wait("a former kvctl's or greeter's lease expires", KVCTL_TTL_SECONDS, (SHOP, WORKER, REPORTS, GREETER))
 LOCK_LEASE = Wait("a former contender's lease expires", KVCTL_TTL_SECONDS, (LOCKS,))
 
 
@@ -78,6 +80,8 @@ class Record:
     """Whether no event so far may cost a lock or a lease."""
     is_store_down: bool = False
     cut_off: set[str] = field(default_factory=set)
+    greeters: dict[str, str] = field(default_factory=dict)
+    """Their addresses, by machine."""
 
     def values_under(self, prefix: str) -> dict[str, str]:
         return {key.removeprefix(prefix): value for key, value in self.values.items() if key.startswith(prefix)}

@@ -85,7 +85,10 @@ final class DrillTests {
     }
 
     @Test("the life-cycle oracle fails on each wrong view")
-    func lifeCycleOracle() throws { try PythonScript.check("drills/life_cycle.py") }
+    func lifeCycleOracle() throws {
+        try PythonScript.check("drills/life_cycle.py")
+        try PythonScript.check("drills/greeters.py")
+    }
 
     @Test("running clients recover from the events of two short seeds", .needs(.openssl))
     func lifeCycle() throws {
