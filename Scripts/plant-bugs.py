@@ -103,7 +103,8 @@ def main():
     write(target / "Sources/Planted/Planted.swift", swift_list(all_bugs))
     # The package names more than kvsim needs.
     groups = sorted({(ROOT / "Sources" / module).parent for module in MODULES})
-    for folder in [*(entry for group in groups for entry in group.iterdir()), ROOT / "Tests", ROOT / "Benchmarks"]:
+    others = [ROOT / name for name in ("Tests", "Benchmarks", "Examples")]
+    for folder in [*(entry for group in groups for entry in group.iterdir()), *others]:
         link = target / folder.relative_to(ROOT)
         link.parent.mkdir(parents=True, exist_ok=True)
         if not link.exists():
