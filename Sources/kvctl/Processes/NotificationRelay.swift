@@ -36,7 +36,7 @@ final class NotificationRelay: Sendable {
         var reportedMainProcess: pid_t?
     }
 
-    /// The commands' `NOTIFY_SOCKET`. It is abstract, so it needs no writable directory.
+    /// The commands' `NOTIFY_SOCKET`.
     let name: String
     private let listener: Int32
     private let source: any DispatchSourceRead
@@ -51,16 +51,36 @@ final class NotificationRelay: Sendable {
             manager.hasPrefix("/") || manager.hasPrefix("@")
         else { return nil }
         var text: [CChar] = Array(repeating: 0, count: MemoryLayout<sockaddr_un>.size)
-        listener = martlet_notify_listen(&text, text.count)
+        let file: (path: String, listener: Int32)? = Self.listenAtPath()
+        listener = file?.listener ?? martlet_notify_listen(&text, text.count)
         guard listener >= 0 else {
             Output.printError(
                 "cannot relay notifications to systemd: \(String(cString: strerror(errno)))")
             return nil
         }
-        name = String(rawCString: text)
+        name = file?.path ?? String(rawCString: text)
         source = DispatchSource.makeReadSource(fileDescriptor: listener, queue: .global())
         source.setEventHandler { self.relayWaiting() }
         source.resume()
+    }
+
+    /// Puma and Sidekiq take the name for a path, so an abstract socket is the last resort.
+    private static func listenAtPath() -> (path: String, listener: Int32)? {
+        let runtime: [String] =
+            EnvironmentDefaults.environment("RUNTIME_DIRECTORY")?.split(separator: ":").map(
+                String.init) ?? []
+        let temporary: String = EnvironmentDefaults.environment("TMPDIR") ?? ""
+        // A command that drops root's privileges can still reach /run.
+        for directory in ["/run"] + runtime + [temporary, "/tmp", "/dev/shm"]
+        where directory.hasPrefix("/") {
+            let path: String =
+                "\(directory)/kvctl-notify-\(String(UInt64.random(in: 0 ... .max), radix: 16))"
+            let listener: Int32 = martlet_notify_listen_at(path)
+            guard listener >= 0 else { continue }
+            atexit { if let relay = NotificationRelay.shared { unlink(relay.name) } }
+            return (path, listener)
+        }
+        return nil
     }
 
     func commandWillStart() {
@@ -130,7 +150,7 @@ final class NotificationRelay: Sendable {
         return true
     }
 
-    /// Anyone can write to an abstract socket. Root and kvctl's user could signal kvctl anyway, and
+    /// Anyone can write to the socket. Root and kvctl's user could signal kvctl anyway, and
     /// another user must be a command that has dropped its privileges.
     private static func isTrusted(_ message: martlet_notification) -> Bool {
         message.user == 0 || message.user == getuid()

@@ -2,10 +2,12 @@
 #include "CServiceProcess.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
 
@@ -27,6 +29,22 @@ int martlet_notify_listen(char *name, size_t capacity) {
         return -1;
     }
     snprintf(name, capacity, "@%s", address.sun_path + 1);
+    return listener;
+}
+
+int martlet_notify_listen_at(const char *path) {
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    if (strlen(path) >= sizeof address.sun_path) return -1;
+    strcpy(address.sun_path, path);
+    int listener = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0), on = 1;
+    if (listener < 0) return -1;
+    if (setsockopt(listener, SOL_SOCKET, SO_PASSCRED, &on, sizeof on) ||
+        bind(listener, (struct sockaddr *)&address, sizeof address)) {
+        close(listener);
+        return -1;
+    }
+    // The directory's owner could have put a link in its place.
+    fchmodat(AT_FDCWD, path, 0666, AT_SYMLINK_NOFOLLOW);
     return listener;
 }
 

@@ -17,7 +17,7 @@ from harness.processes import wait_for
 SENDER = """import os, signal, socket, sys
 name = os.environ["NOTIFY_SOCKET"]
 channel = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
-channel.connect(name.replace("@", "\\0"))
+channel.connect(name)
 def send(text, *descriptors): socket.send_fds(channel, [text.encode()], descriptors)
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
 """
@@ -90,6 +90,10 @@ def notifications(martlet: Martlet) -> None:
     worker = Path("/proc", manager.receive())
     manager.main.send_signal(signal.SIGABRT)
     assert manager.main.wait(HANG_SECONDS) == 7 and not worker.exists()
+
+    manager.start("run app/ --once", "send(name)")
+    relay = Path(manager.receive())
+    assert manager.main.wait(HANG_SECONDS) == 0 and relay.is_absolute() and not relay.exists()
 
     manager.start("run app/ --once", "p = os.spawnlp(os.P_NOWAIT, 'sleep', 'sleep', '200'); send(f'MAINPID={p}')")
     os.kill(int(manager.receive().removeprefix("MAINPID=")), signal.SIGKILL)

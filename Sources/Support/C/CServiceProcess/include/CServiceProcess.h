@@ -10,6 +10,9 @@
 /// Binds a socket to an unused abstract name, which it writes as `@NAME`. Returns -1 on failure.
 int martlet_notify_listen(char *name, size_t capacity);
 
+/// Binds a socket to a new path, to which every user may send. Returns -1 on failure.
+int martlet_notify_listen_at(const char *path);
+
 struct martlet_notification {
     /// -1 if no message is waiting, and 0 if it did not fit.
     ssize_t length;
