@@ -1,109 +1,112 @@
+import Dispatch
 import FileAccess
-import FoundationEssentials
-import Glibc
 import KVClient
-import Logging
-import NIOCore
-import NIOPosix
+import Synchronization
 
-/// Determines the default advertised address.
-enum AdvertisedAddress {
+/// Determines the default advertised address, also while the network is still coming up.
+struct AdvertisedAddress {
+    /// A search for the route on a thread of its own, because a silent resolver blocks it.
+    private final class Lookup: Sendable {
+        let route: Mutex<MachineNetwork.Route?> = Mutex(nil)
+
+        init(_ endpoints: [Endpoint]) {
+            DispatchQueue.global().async {
+                let found: MachineNetwork.Route = MachineNetwork.route(toward: endpoints)
+                self.route.withLock { $0 = found }
+            }
+        }
+    }
+
     private static let pollInterval: Duration = .milliseconds(500)
+    private static let lookupPollInterval: Duration = .milliseconds(5)
+    private static let lookupWait: Duration = .seconds(1)
     /// How long a machine with a local member waits for the network that it had before.
     private static let networkWait: Duration = .seconds(60)
     private static let maxBytes: Int = 256
 
-    /// For commands that register nothing, and so need not wait for the network.
-    static func guess(toward endpoints: [Endpoint]) -> String {
-        find(toward: endpoints) ?? firstExternal ?? loopback
+    private let endpoints: [Endpoint]
+    private let addressPath: String
+    private let interfacePath: String
+    private let patience: ContinuousClock.Instant = .now + networkWait
+    /// The previous run's address, unless that was loopback. Earlier releases save no interface.
+    private let saved: MachineNetwork.Address?
+    private var lookup: Lookup?
+
+    init(toward endpoints: [Endpoint], stateDirectory: String) {
+        func read(_ path: String) -> String {
+            let bytes: [UInt8] = (try? FileBytes.read(path, maxBytes: Self.maxBytes)) ?? []
+            return String(decoding: bytes, as: UTF8.self).filter { !$0.isWhitespace }
+        }
+        self.endpoints = endpoints
+        addressPath = stateDirectory + "/address"
+        interfacePath = stateDirectory + "/address-interface"
+        let address = MachineNetwork.Address(
+            text: read(addressPath), interface: read(interfacePath))
+        saved = address.text.isEmpty || MachineNetwork.isLocal(address.text) ? nil : address
     }
 
-    /// Waits for a route to the store, unless the machine still has the previous run's address.
+    /// For commands that register nothing, and so need not wait for the network.
+    static func guess(toward endpoints: [Endpoint]) -> String {
+        if case .from(let address) = MachineNetwork.route(toward: endpoints) { return address }
+        return MachineNetwork.external.first?.text ?? MachineNetwork.loopback
+    }
+
+    /// Returns the address and saves it; nil if the network is not ready.
+    mutating func find() async -> String? {
+        let route: MachineNetwork.Route = await route()
+        let own: [MachineNetwork.Address] = MachineNetwork.external
+        guard let address = choose(from: own, route) else { return nil }
+        let interface: String = own.first { $0.text == address }?.interface ?? ""
+        // The agent reports an unusable state directory.
+        try? AtomicFile.write(Array(address.utf8), to: addressPath, isSynced: false)
+        try? AtomicFile.write(Array(interface.utf8), to: interfacePath, isSynced: false)
+        return address
+    }
+
     /// Returns nil if the task is cancelled.
-    static func wait(toward endpoints: [Endpoint], stateDirectory: String, log: Logger) async
-        -> String?
-    {
-        let path: String = stateDirectory + "/address"
-        let saved: [UInt8] = (try? FileBytes.read(path, maxBytes: maxBytes)) ?? []
-        var isReported: Bool = false
-        let hadNetwork: Bool = !saved.isEmpty && !isLocal(String(decoding: saved, as: UTF8.self))
-        let patience: ContinuousClock.Instant = .now + (hadNetwork ? networkWait : .zero)
-        repeat {
-            if let address = find(toward: endpoints), !isLocal(address) || .now >= patience {
-                // The agent reports an unusable state directory.
-                try? FileManager.default.createDirectory(
-                    atPath: stateDirectory, withIntermediateDirectories: true)
-                try? AtomicFile.write(Array(address.utf8), to: path, isSynced: false)
-                return address
-            }
-            if let address = own.first(where: { !isLocal($0) && $0.utf8.elementsEqual(saved) }) {
-                return address
-            }
-            if !isReported {
-                log.warning(
-                    "waiting for an address that routes to the cluster; check --endpoints, or set --address"
-                )
-            }
-            isReported = true
-        } while (try? await Task.sleep(for: pollInterval)) != nil
+    mutating func wait() async -> String? {
+        while (try? await Task.sleep(for: Self.pollInterval)) != nil {
+            if let address = await find() { return address }
+        }
         return nil
     }
 
-    /// The local address that routes to the store. If the store is on this machine, it is the first
-    /// address that is neither loopback nor link-local.
-    private static func find(toward endpoints: [Endpoint]) -> String? {
-        var localCount: Int = 0
-        for endpoint in endpoints {
-            guard
-                let target = try? SocketAddress.makeAddressResolvingHost(
-                    endpoint.host, port: endpoint.port)
-            else { continue }
-            if let address = address(toward: target), !isLocal(address) { return address }
-            if target.ipAddress.map(isLocal) == true { localCount += 1 }
+    /// A lookup that takes too long goes on, and serves a later call.
+    private mutating func route() async -> MachineNetwork.Route {
+        let current: Lookup = lookup.take() ?? Lookup(endpoints)
+        let deadline: ContinuousClock.Instant = .now + Self.lookupWait
+        while (try? await Task.sleep(for: Self.lookupPollInterval)) != nil {
+            if let route = current.route.withLock({ $0 }) { return route }
+            if .now >= deadline { break }
         }
-        guard localCount > 0 else { return nil }
-        return firstExternal ?? (localCount == endpoints.count ? loopback : nil)
+        lookup = current
+        return .unknown
     }
 
-    private static var own: [String] {
-        ((try? System.enumerateDevices()) ?? []).compactMap { $0.address?.ipAddress }
-    }
-
-    private static var firstExternal: String? {
-        let addresses: [String] = own.filter { !isLocal($0) }
-        return addresses.first { !$0.contains(":") } ?? addresses.first
-    }
-
-    private static var loopback: String {
-        own.contains("::1") && !own.contains("127.0.0.1") ? "::1" : "127.0.0.1"
-    }
-
-    private static func isLocal(_ address: String) -> Bool {
-        address.hasPrefix("127.") || address.hasPrefix("fe80:")
-            || ["::1", "::", "0.0.0.0"].contains(address)
-    }
-
-    /// Connecting a datagram socket sends nothing, but selects the route and the source address.
-    private static func address(toward target: SocketAddress) -> String? {
-        let family: Int32 = target.protocol == .inet6 ? AF_INET6 : AF_INET
-        let descriptor: Int32 = socket(
-            family, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
-        guard descriptor >= 0 else { return nil }
-        defer { close(descriptor) }
-        let isConnected: Bool = target.withSockAddr { connect(descriptor, $0, socklen_t($1)) == 0 }
-        guard isConnected else { return nil }
-        var storage = sockaddr_storage()
-        var size = socklen_t(MemoryLayout.size(ofValue: storage))
-        var text = [CChar](repeating: 0, count: Int(NI_MAXHOST))
-        let isKnown: Bool = withUnsafeMutablePointer(to: &storage) { pointer in
-            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { address in
-                getsockname(descriptor, address, &size) == 0
-                    && getnameinfo(
-                        address, size, &text, socklen_t(text.count), nil, 0, NI_NUMERICHOST) == 0
+    private func choose(from own: [MachineNetwork.Address], _ route: MachineNetwork.Route)
+        -> String?
+    {
+        let kept: MachineNetwork.Address? = own.first { $0.text == saved?.text }
+        switch route {
+        case .from(let address): return address
+        case .unknown: return kept?.text
+        case .local(let hasOtherEndpoints):
+            // A first start before DHCP may have saved a bridge's address.
+            if let kept, !MachineNetwork.hasDefaultRoute(kept) || kept.isIPv6,
+                let first = own.first, MachineNetwork.hasDefaultRoute(first)
+            {
+                return first.text
             }
+            if let address = kept ?? own.first(where: succeedsSaved) { return address.text }
+            guard saved == nil || .now >= patience else { return nil }
+            return own.first?.text ?? (hasOtherEndpoints ? nil : MachineNetwork.loopback)
         }
-        guard isKnown else { return nil }
-        return String(
-            decoding: text.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
+    }
+
+    /// Whether the previous run's network is up again, and has given the machine this address.
+    private func succeedsSaved(_ address: MachineNetwork.Address) -> Bool {
+        guard let saved, saved.isIPv6 == address.isIPv6 else { return false }
+        return saved.interface.isEmpty
+            ? MachineNetwork.hasDefaultRoute(address) : address.interface == saved.interface
     }
 }

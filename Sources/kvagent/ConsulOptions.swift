@@ -1,15 +1,14 @@
 import AgentCore
 import ArgumentParser
 import ClientCommand
-import FileAccess
 import IPAddresses
 import KVClient
+import Logging
 
 /// The flags of the Consul API.
 struct ConsulOptions: ParsableArguments {
     /// A recursive delete takes two operations per prefix, and a transaction can have 128.
     private static let maxPrefixes: Int = 32
-    private static let maxTokenBytes: Int = 4_096
 
     @Flag(name: .customLong("consul-api"), help: "Serve Consul's HTTP API on the HTTP address.")
     var isEnabled: Bool = false
@@ -64,7 +63,7 @@ struct ConsulOptions: ParsableArguments {
     ///
     /// - Parameter configKeys: the prefix of definitions, before `{node}` is expanded.
     func access(
-        _ settings: AgentSettings, _ client: KVClientConfiguration, configKeys: String
+        _ settings: AgentSettings, _ client: KVClientConfiguration, configKeys: String, log: Logger
     ) throws(CommandFailure) -> ConsulAccess? {
         guard isEnabled else {
             guard tokenFile == nil, keyPrefixes.isEmpty, hostNames.isEmpty, !servesRollouts else {
@@ -96,7 +95,11 @@ struct ConsulOptions: ParsableArguments {
         }
         var access = ConsulAccess()
         access.servesRollouts = servesRollouts
-        if let tokenFile { access.token = try Self.token(in: tokenFile) }
+        do throws(DefinitionError) {
+            if let tokenFile { access.tokenFile = try TokenFile(path: tokenFile, log: log) }
+        } catch {
+            throw .usage("\(error)")
+        }
         if !keyPrefixes.isEmpty { access.keyPrefixes = keyPrefixes.filter { $0 != "none" } }
         // Other nodes' definitions can run programs, too.
         if !configKeys.isEmpty {
@@ -112,20 +115,5 @@ struct ConsulOptions: ParsableArguments {
     private static func isLoopback(_ host: String) -> Bool {
         guard let address = IPAddress(host) else { return host == "localhost" }
         return address.isIPv6 ? address == IPAddress("::1") : address.bytes.first == 127
-    }
-
-    private static func token(in path: String) throws(CommandFailure) -> String {
-        let bytes: [UInt8]
-        do {
-            bytes = try FileBytes.read(path, maxBytes: maxTokenBytes)
-        } catch {
-            throw .usage("--consul-token-file: \(error)")
-        }
-        let words = String(decoding: bytes, as: UTF8.self).trimmingPrefix("\u{feff}")
-            .split(whereSeparator: \.isWhitespace)
-        guard words.count == 1, words[0].utf8.allSatisfy({ (0x21...0x7e).contains($0) }) else {
-            throw .usage("--consul-token-file: \(path) must hold one word of ASCII characters")
-        }
-        return String(words[0])
     }
 }

@@ -110,23 +110,29 @@ struct RunCommand: AsyncParsableCommand {
         let format = logFormat
         let log = Logger(label: "kvagent") { _ in LineLogHandler(format: format) }
         // Units and logrotate scripts written for Consul send SIGHUP to reload.
-        let hangups = SignalWatch(signals: [SIGHUP]) { _ in
-            log.notice("received SIGHUP; changed files are reloaded automatically")
+        let hangups = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+        let hangupWatch = SignalWatch(signals: [SIGHUP]) { _ in
+            log.notice("received SIGHUP; rendering all templates again")
+            hangups.continuation.yield()
         }
-        defer { hangups.cancel() }
+        defer { hangupWatch.cancel() }
         let client = try connection.makeClient(
             program: "kvagent", objection: consul.objectionToCredentials
         ) { log.error("\($0)") }
-        var settings: AgentSettings = try settings(client)
+        var settings: AgentSettings = try settings(client, log)
         if once.isRequested {
             settings.machine.address = address ?? AdvertisedAddress.guess(toward: client.endpoints)
-            try await once.run(Self.agent(client, settings, log), directory: config)
+            settings.isBesideAgent = StateLock(directory: settings.stateDirectory).isHeld
+            let dns: NameService = Self.nameService(client, settings, log)
+            let agent = Agent(
+                client, settings, dns: dns, on: MultiThreadedEventLoopGroup.singleton, log: log)
+            try await once.run(agent, directory: config)
         } else {
             // The task must not announce readiness before signals are handled.
             let (gate, opening) = AsyncStream<Void>.makeStream()
             let working = Task { [settings] in
                 for await _ in gate {}
-                try await Self.serve(client, settings, log)
+                try await Self.serve(client, settings, hangups: hangups.stream, log)
             }
             let signals = SignalWatch(signals: [SIGTERM, SIGINT]) { _ in working.cancel() }
             defer { signals.cancel() }
@@ -137,28 +143,52 @@ struct RunCommand: AsyncParsableCommand {
         await client.shutdown()
     }
 
-    private static func serve(_ client: KVClient, _ given: AgentSettings, _ log: Logger)
-        async throws
-    {
-        var settings: AgentSettings = given
-        if settings.machine.address.isEmpty {
-            guard
-                let address = await AdvertisedAddress.wait(
-                    toward: client.endpoints, stateDirectory: settings.stateDirectory, log: log)
-            else { return }
+    private static func serve(
+        _ client: KVClient, _ given: AgentSettings, hangups: AsyncStream<Void>, _ log: Logger
+    ) async throws {
+        try await StateLock(directory: given.stateDirectory).acquire(log: log)
+        guard !Task.isCancelled else { return }
+        let dns: NameService = nameService(client, given, log)
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            defer { group.cancelAll() }
+            group.addTask { await dns.run() }
+            guard let address = await address(client, given, dns, log) else { return }
+            var settings: AgentSettings = given
             settings.machine.address = address
+            let agent = Agent(
+                client, settings, dns: dns, on: MultiThreadedEventLoopGroup.singleton, log: log)
+            group.addTask { for await _ in hangups { await agent.renderAgain() } }
+            log.notice(
+                "agent started",
+                metadata: ["node": "\(settings.machine.node)", "address": "\(address)"])
+            try await agent.run { errors in
+                ServiceManager.notify("READY=1", "STATUS=" + errors.joined(separator: "; "))
+            }
         }
-        let agent: Agent = agent(client, settings, log)
-        log.notice(
-            "agent started",
-            metadata: [
-                "node": "\(settings.machine.node)", "address": "\(settings.machine.address)",
-            ])
-        ServiceManager.notify("READY=1")
-        try await agent.run()
     }
 
-    private static func agent(_ client: KVClient, _ settings: AgentSettings, _ log: Logger) -> Agent
+    /// Waits for the address to advertise, while DNS already answers. Returns nil if the task is
+    /// cancelled.
+    private static func address(
+        _ client: KVClient, _ settings: AgentSettings, _ dns: NameService, _ log: Logger
+    ) async -> String? {
+        guard settings.machine.address.isEmpty else { return settings.machine.address }
+        var search = AdvertisedAddress(
+            toward: client.endpoints, stateDirectory: settings.stateDirectory)
+        if let address = await search.find() { return address }
+        let text: String =
+            "waiting for an address that routes to the cluster; check --endpoints, or set --address"
+        log.warning("\(text)")
+        ServiceManager.notify("STATUS=" + text)
+        return await withTaskGroup(of: Void.self) { group in
+            defer { group.cancelAll() }
+            group.addTask { await dns.followInstances() }
+            return await search.wait()
+        }
+    }
+
+    private static func nameService(_ client: KVClient, _ settings: AgentSettings, _ log: Logger)
+        -> NameService
     {
         let fileLimit: Int = OpenFileLimit.raise()
         let loops = MultiThreadedEventLoopGroup.singleton
@@ -166,7 +196,7 @@ struct RunCommand: AsyncParsableCommand {
         let openFiles: [String]? = try? FileManager.default.contentsOfDirectory(
             atPath: "/proc/self/fd")
         let descriptors = DescriptorShares(limit: fileLimit, openAtStart: openFiles?.count ?? 0)
-        return Agent(client, settings, descriptors, on: loops, log: log)
+        return NameService(client, settings, descriptors, on: loops, log: log)
     }
 
     private func labels(of node: String) throws(CommandFailure) -> [String: String] {
@@ -189,7 +219,7 @@ struct RunCommand: AsyncParsableCommand {
         }
     }
 
-    private func settings(_ client: KVClient) throws -> AgentSettings {
+    private func settings(_ client: KVClient, _ log: Logger) throws -> AgentSettings {
         let node = node ?? HostName.current
         if let fault = InstanceKeys.fault(inName: node) {
             throw CommandFailure.usage(
@@ -222,7 +252,8 @@ struct RunCommand: AsyncParsableCommand {
         settings.http = try AgentAddress.parse(http, flag: "--http")
         settings.dns = try AgentAddress.parse(dns, flag: "--dns")
         settings.zone = DNSZone(domain: domain)
-        settings.consul = try consul.access(settings, client.configuration, configKeys: configKeys)
+        settings.consul = try consul.access(
+            settings, client.configuration, configKeys: configKeys, log: log)
         return settings
     }
 }

@@ -13,7 +13,6 @@
 // Limitation: A service's health is checked only from its own node.
 
 import FoundationEssentials
-import IPAddresses
 import KVClient
 import KVDiscovery
 import Logging
@@ -21,36 +20,37 @@ import NIOCore
 
 /// The agent of one node.
 package actor Agent {
-    /// How often the one-shot modes poll for completion.
+    /// How often the start and the one-shot modes poll for completion.
     private static let pollInterval = Duration.milliseconds(20)
+    /// How long the start waits for a busy port, which a predecessor may be about to release.
+    private static let busyPortWait: Duration = .seconds(5)
 
     private let client: KVClient
     private let settings: AgentSettings
-    private let log: Logger
     private let eventLoops: any EventLoopGroup
     private let registrar: Registrar
     private let monitor: HealthMonitor
     private let templates: TemplateEngine
     private let proxies: ProxyManager
     private let sources: DefinitionSources
-    private let dns: DNSResolver
+    private let dns: NameService
+    private let httpPort: ListeningPort
     nonisolated let instances: InstanceFollower
     nonisolated let clients: ClientBudget
     /// Nil unless the Consul API is enabled.
     nonisolated let consul: ConsulAPI?
 
-    /// Creates an agent. Call `run` to start it.
+    /// Creates an agent. Call `run` to start it, and run `dns` beside it.
     package init(
-        _ client: KVClient, _ settings: AgentSettings, _ descriptors: DescriptorShares,
+        _ client: KVClient, _ settings: AgentSettings, dns: NameService,
         on eventLoops: any EventLoopGroup, log: Logger
     ) {
         self.client = client
         self.settings = settings
         self.eventLoops = eventLoops
-        self.log = log
         let machine = settings.machine
         let registrar = Registrar(client, settings, log: log)
-        clients = ClientBudget(descriptors, log: log)
+        clients = dns.clients
         let monitor = HealthMonitor(
             machine, CheckRunner(on: eventLoops), clients: clients,
             stateFile: TTLStateFile(path: settings.stateDirectory + "/ttl-checks"), log: log
@@ -69,7 +69,8 @@ package actor Agent {
         self.monitor = monitor
         self.templates = templates
         self.proxies = ports
-        dns = DNSResolver(client, settings, log: log)
+        self.dns = dns
+        httpPort = ListeningPort("HTTP", at: settings.http, log: log)
         let services = LocalServices(monitor, settings, log: log)
         sources = DefinitionSources(
             client, settings, templates: templates, ports: ports, log: log
@@ -83,8 +84,11 @@ package actor Agent {
     }
 
     /// Runs until the task is cancelled.
-    package func run() async throws {
-        try createStateDirectory()
+    ///
+    /// - Parameter listening: is called once the ports are bound, or some have stayed busy. In that
+    ///   case it is called again when the errors change.
+    package func run(listening: @escaping @Sendable (_ errors: [String]) -> Void) async throws {
+        await dns.use(instances, on: settings.machine)
         await withTaskGroup { group in
             group.addTask { await self.registrar.run { await self.monitor.restore($0) } }
             group.addTask { await self.sources.serviceFiles.run() }
@@ -93,8 +97,8 @@ package actor Agent {
             group.addTask { await self.templates.run() }
             group.addTask { await self.followInstances() }
             group.addTask { await self.serveHTTP() }
-            group.addTask { await self.serveDNS() }
-            group.addTask { await self.dns.followRecords() }
+            group.addTask { await self.proxies.run() }
+            group.addTask { await self.reportPorts(to: listening) }
             group.addTask { await self.consul?.run() }
         }
         await monitor.stop()
@@ -103,6 +107,9 @@ package actor Agent {
         try await registrar.deregisterAll()
     }
 
+    /// Renders every template now, which replaces the files that another program has changed.
+    package func renderAgain() async { await templates.renderAgain() }
+
     // MARK: - One-shot rendering
 
     /// Renders all templates as `run` does, and returns when the files are written and their reload
@@ -110,10 +117,14 @@ package actor Agent {
     package func writeFiles(
         until deadline: ContinuousClock.Instant
     ) async throws -> [TemplateEngine.Status] {
-        try createStateDirectory()
+        try FileManager.default.createDirectory(
+            atPath: settings.stateDirectory, withIntermediateDirectories: true)
         return await withTaskGroup(of: Void.self) { group in
             group.addTask { await self.sources.templateFiles.run() }
-            group.addTask { await self.templates.run(isOneShot: true) }
+            group.addTask {
+                await self.templates.run(
+                    isOneShot: true, reportsStatus: !self.settings.isBesideAgent)
+            }
             group.addTask { await self.followInstances() }
             defer { group.cancelAll() }
             while true {
@@ -153,11 +164,6 @@ package actor Agent {
         get async { await sources.templateFiles.errors }
     }
 
-    private func createStateDirectory() throws {
-        try FileManager.default.createDirectory(
-            atPath: settings.stateDirectory, withIntermediateDirectories: true)
-    }
-
     // MARK: - Service discovery
 
     private func followInstances() async {
@@ -178,46 +184,40 @@ package actor Agent {
         if known.source == .store { await templates.instancesChanged(known, changed: changed) }
     }
 
-    // MARK: - HTTP and DNS servers
+    // MARK: - Ports
 
     private func serveHTTP() async {
-        guard let (host, port) = settings.http else { return }
-        await serve("HTTP", host, port) {
-            try await AgentServer.open(host: host, port: port, self, on: self.eventLoops).run()
+        let server: AgentServer? = await httpPort.bind { @Sendable address in
+            try await AgentServer.open(
+                host: address.host, port: address.port, self, on: self.eventLoops)
         }
+        await server?.run()
     }
 
-    private func serveDNS() async {
-        guard let (host, port) = settings.dns else { return }
-        await serve("DNS", host, port) {
-            let server = try await DNSServer.open(
-                host: host, port: port, self.clients, on: self.eventLoops
-            ) {
-                await self.dns.resolve($0, self.instances.current)
-            }
-            await server.run()
+    private var portErrors: [DefinitionError] { [httpPort, dns.port].compactMap(\.error) }
+
+    private func reportPorts(to report: @Sendable ([String]) -> Void) async {
+        while await !sources.proxyFiles.hasAppliedFiles || httpPort.isStarting
+            || dns.port.isStarting
+        {
+            guard (try? await Task.sleep(for: Self.pollInterval)) != nil else { return }
         }
+        let patience: ContinuousClock.Instant = .now + Self.busyPortWait
+        var reported: [String] = []
+        repeat {
+            let proxyErrors: [String] = await proxies.status.compactMap { proxy in
+                proxy.error.map { "proxy \(proxy.definition.port): \($0)" }
+            }
+            let errors: [String] = portErrors.map(\.description) + proxyErrors
+            guard !errors.isEmpty else { return report([]) }
+            if .now >= patience, errors != reported {
+                report(errors)
+                reported = errors
+            }
+        } while (try? await Task.sleep(for: ListeningPort.retryInterval)) != nil
     }
 
-    /// Runs a server, and retries if it cannot bind its port. The rest of the agent works
-    /// meanwhile.
-    private func serve(
-        _ what: String, _ host: String, _ port: Int, _ work: @Sendable () async throws -> Void
-    ) async {
-        while !Task.isCancelled {
-            do {
-                return try await work()
-            } catch {
-                log.error(
-                    "cannot listen for \(what); free the port or change --\(what.lowercased())",
-                    metadata: [
-                        "address": .string(Authority.text(host: host, port: port)),
-                        "cause": "\(error)",
-                    ])
-            }
-            try? await Task.sleep(for: .seconds(10))
-        }
-    }
+    // MARK: - Checks and status
 
     /// Records the result that a service reports for its TTL check.
     package func report(_ result: CheckResult, check id: String) async
@@ -238,6 +238,6 @@ package actor Agent {
             registered: registrar.registered, services: await monitor.state,
             templates: await templates.status, proxies: await proxies.status,
             interruption: instances.current.interruption,
-            errors: faults)
+            errors: portErrors + faults)
     }
 }

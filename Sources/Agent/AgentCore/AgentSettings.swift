@@ -24,6 +24,9 @@ package struct AgentSettings: Sendable {
     package var trustsStore = false
     /// The directory of the agent's state files.
     package var stateDirectory: String
+    /// True for a one-shot run while an agent owns the state directory. It leaves the caches and the
+    /// node's reports to that agent.
+    package var isBesideAgent: Bool = false
     /// The TTL of the lease that keeps this node's instances registered.
     package var ttlSeconds: Int64 = 15
     /// Whether the agent deregisters all instances on shutdown.

@@ -49,6 +49,15 @@ extension ServiceInstance {
         return instance
     }
 
+    /// The instance as if it had been registered with these settings. Readers would undo an applied
+    /// override that they do not find under the instance's ID.
+    package func incorporating(_ override: InstanceOverride) -> ServiceInstance {
+        var instance: ServiceInstance = applying(override)
+        instance.applied = nil
+        if override.drainReason != nil { instance.nodeShare?.ownStatus = .maintenance }
+        return instance
+    }
+
     /// The effective instance under `override`, which replaces any override applied earlier.
     public func applying(_ override: InstanceOverride) -> ServiceInstance {
         var instance: ServiceInstance = withoutOverride

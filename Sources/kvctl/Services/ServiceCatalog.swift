@@ -21,6 +21,8 @@ struct ServiceCatalog {
 
     private let directory: ServiceDirectory
     private let options: ServiceCommand.Options
+    /// The values of the `OverrideOwner` keys.
+    private var owners: [[UInt8]: [UInt8]] = [:]
 
     init(_ directory: ServiceDirectory, _ options: ServiceCommand.Options) {
         self.directory = directory
@@ -33,6 +35,10 @@ struct ServiceCatalog {
         var directory: ServiceDirectory = ServiceDirectory(keys: options.keys)
         _ = directory.take(.state(pairs, revision: revision))
         self.init(directory, options)
+        let ownersPrefix: String = OverrideOwner.prefix(options.keys)
+        for pair in pairs where pair.key.starts(with: ownersPrefix.utf8) {
+            owners[Array(pair.key)] = Array(pair.value)
+        }
     }
 
     private var names: [String] {
@@ -66,14 +72,24 @@ struct ServiceCatalog {
         return service(exactly: matches[0])
     }
 
-    /// The ID in the store of the instance that `id` names, which may be its Consul service ID.
-    func storedID(_ id: String, in service: Service) throws(CommandFailure) -> String {
-        if service.instances.contains(where: { $0.id.exact == id.exact })
-            || service.unregistered.contains(where: { $0.id.exact == id.exact })
-        {
-            return id
+    /// The IDs in the store of the instance that `id` names, which may be its Consul service ID.
+    /// A node that was recreated or copied has several.
+    func storedIDs(_ id: String, in service: Service) throws(CommandFailure) -> [String] {
+        let known: [String] = service.instances.map(\.id) + service.unregistered.map(\.id)
+        if known.contains(where: { $0.exact == id.exact }) {
+            return aliases(of: id, in: service).map(\.text)
         }
-        let matches: [String] = service.instances.filter { $0.localID.exact == id.exact }.map(\.id)
+        var matches: [ServiceInstance] = []
+        var seen: Set<[ExactText]> = []
+        for instance in service.instances {
+            let plain: ExactText = OverrideOwner.plain(instance.id, node: instance.node).exact
+            let isNamed: Bool =
+                instance.localID.exact == id.exact
+                || plain == OverrideOwner.plain(id, node: instance.node).exact
+            if isNamed, seen.insert([plain, instance.node.exact]).inserted {
+                matches.append(instance)
+            }
+        }
         guard matches.count == 1 else {
             let cause: String =
                 matches.isEmpty
@@ -82,7 +98,36 @@ struct ServiceCatalog {
             throw CommandFailure(
                 "\(cause); list the IDs with: \(options.suggestion("show", service.name))")
         }
-        return matches[0]
+        return aliases(of: matches[0].id, in: service).map(\.text)
+    }
+
+    /// The registered or overridden IDs that have the same plain ID and node as this one.
+    private func aliases(of id: String, in service: Service) -> [ExactText] {
+        let known: [String] = service.instances.map(\.id) + service.unregistered.map(\.id)
+        // A node that is down appears only in its qualified IDs.
+        let nodes: [String] =
+            service.instances.map(\.node)
+            + service.unregistered.compactMap { $0.id.split(separator: "@").last.map(String.init) }
+        guard
+            let node = nodes.first(where: { !$0.isEmpty && belongs(id, of: service.name, to: $0) })
+        else { return [id.exact] }
+        let plain: ExactText = OverrideOwner.plain(id, node: node).exact
+        let same: [String] = known.filter {
+            OverrideOwner.plain($0, node: node).exact == plain
+                && belongs($0, of: service.name, to: node)
+        }
+        return Set(same.map(\.exact)).sorted()
+    }
+
+    private func belongs(_ id: String, of service: String, to node: String) -> Bool {
+        if let instance = directory.records(of: service, id: id).first {
+            return instance.node.exact == node.exact
+        }
+        if let owner = owners[Array(OverrideOwner.key(service: service, id: id, options.keys).utf8)]
+        {
+            return owner == OverrideOwner.value(node)
+        }
+        return id.exact == node.exact || OverrideOwner.plain(id, node: node) != id
     }
 
     /// Names the keys that were skipped, on stderr.

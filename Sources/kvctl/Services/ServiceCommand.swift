@@ -121,9 +121,13 @@ struct ServiceCommand: AsyncParsableCommand {
 
         func run() async throws {
             let change = try await OverrideChange(target, force: false, reason, options)
-            let wasDrained: Bool = change.override.drainReason != nil
+            let wasDrained: Bool = change.wasDrained
             try await change.write(.drain, nil, done: wasDrained ? "resumed" : "was not drained")
-            switch change.instance?.withoutOverride.status {
+            // An instance that has its drain from another ID does not show its own status.
+            let instance: ServiceInstance? = change.instances.first {
+                !wasDrained || $0.override.drainReason != nil
+            }
+            switch instance?.withoutOverride.status {
             case .maintenance:
                 Output.note(
                     "kvctl: the instance stays out of service because its registration is in "

@@ -31,6 +31,25 @@ struct CatalogIndexTests {
         _ = index.note(changed, from: old, to: known)
     }
 
+    @Test("after a start from the cache, only a change raises an index", arguments: [5, 6])
+    mutating func cachedStart(cachedIndex: Int64) {
+        let web: Etcd.KeyValue = pair("/services/web/1", at: 2)
+        var earlier = KnownInstances(keys: InstanceKeys())
+        _ = earlier.update(with: .state([web], revision: 5))
+        step {
+            $0.load(cached: earlier.all, revision: 5, index: cachedIndex)
+            return []
+        }
+        for update: RangeUpdate in [
+            .interrupted(KVClientError(.cancelled, cause: "down")), .state([web], revision: 5),
+        ] {
+            step { $0.update(with: update) }
+            #expect(index[.service("web")] == cachedIndex)
+        }
+        step { $0.update(with: change(pair("/services/web/2", at: 6))) }
+        #expect(index[.service("web")] == cachedIndex + 1)
+    }
+
     @Test("an index advances only when its own topic changes")
     mutating func topics() {
         step { $0.update(with: .state([pair("/services/Web/1", at: 2)], revision: 5)) }

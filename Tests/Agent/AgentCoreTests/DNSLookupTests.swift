@@ -180,16 +180,16 @@ import Testing
         ])
     }
 
-    @Test("a missing record gets SERVFAIL while the state is incomplete")
+    @Test("only an unknown name gets SERVFAIL while the state is incomplete")
     func incomplete() throws {
         try check(
             [
                 ("web.service.consul", .a, "A 10.0.0.2"), ("web.shop.test", .a, "A 10.2.0.1"),
                 ("none.service.consul", .a, "serverFailure"),
                 ("n9.node.consul", .a, "serverFailure"),
-                ("web.service.consul", .aaaa, "serverFailure"),
+                ("web.service.consul", .aaaa, "consul SOA"),
                 ("new.shop.test", .a, "serverFailure"),
-                ("web.shop.test", .txt, "serverFailure"),
+                ("web.shop.test", .txt, ""),
                 ("dangling.service.consul", .a, "serverFailure"),
             ], isComplete: false)
     }

@@ -10,10 +10,12 @@ import Testing
 
     private func place(
         _ text: String, _ change: (inout TemplateDefinition) -> Void = { _ in }
-    ) async -> ReloadGroup.InstallResult {
+    ) async -> ReloadGroup.InstallResult? {
         var definition = TemplateDefinition(.text(""), destination: path)
         change(&definition)
-        return await FileInstaller(definition: definition).install(Array(text.utf8))
+        return await FileBatch.install([
+            path: (FileInstaller(definition: definition), Array(text.utf8))
+        ])[path]
     }
 
     private func read(_ ending: String = "") -> String? {
@@ -78,6 +80,23 @@ import Testing
         #expect(await modes("3", nil) == [0o644, 0o644])
         #expect(await modes("4", 0o640) == [0o640, 0o640])
         #expect(await modes("4", 0o600) == [0o600, 0o600])
+    }
+
+    @Test("a bad file holds back neither a pair nor an unrelated file")
+    func batch() async {
+        defer { try? FileManager.default.removeItem(at: directory) }
+        let endings: [String] = [".bad", ".cert", ".key", ".other"]
+        let check: String = "cmp \(path).cert \(path).key && grep -q old \(path).bad"
+        for text in ["old", "new"] {
+            var files: [String: FileBatch.File] = [:]
+            for ending in endings {
+                var definition = TemplateDefinition(.text(""), destination: path + ending)
+                definition.check = .init(words: ["/bin/sh", "-c", check], timeout: nil)
+                files[path + ending] = (FileInstaller(definition: definition), Array(text.utf8))
+            }
+            _ = await FileBatch.install(files)
+            #expect(endings.map { read($0) } == ["old", text, text, text])
+        }
     }
 
     @Test("in_place overwrites the file instead of replacing it")

@@ -1,3 +1,4 @@
+import KVClient
 import Testing
 
 @testable import AgentCore
@@ -20,7 +21,7 @@ import Testing
     }
 
     private func group(needsReload: Bool = false) -> ReloadGroup {
-        ReloadGroup(hasCommand: true, needsReload: needsReload)
+        ReloadGroup(hasCommand: true, unfinished: needsReload ? [:] : nil)
     }
 
     @Test("rendered files are installed, and the reload command runs once for all of them")
@@ -64,9 +65,9 @@ import Testing
         group.restored(["a"])
         #expect(group.next(at: start) == .reload)
         group.reloaded(nil, at: start)
-        #expect(group.next(at: start) == .wait(until: start + .seconds(1)))
+        #expect(group.next(at: start) == .wait(until: start + .seconds(10)))
         #expect(group.condition(of: "a") == .failed("exit code 1"), "the failure is still reported")
-        let later = start + .seconds(1)
+        let later = start + .seconds(10)
         #expect(group.next(at: later) == .install(["a": new]))
         place(&group, ["a": .installed(before: old)], at: later)
         group.reloaded(nil, at: later)
@@ -84,28 +85,73 @@ import Testing
         #expect(group.next(at: start) == .restore(["a": old]))
         group.restored(["a"])
         group.reloaded(isDown ? "down" : nil, at: start)
-        guard hasCheck, isDown else {
-            #expect(group.next(at: start) == .wait(until: start + .seconds(1)))
-            return
-        }
-        #expect(group.next(at: start) == .install(["a": new]))
-        place(&group, ["a": .installed(before: old)], at: start)
-        var now: ContinuousClock.Instant = start
-        for delay: Duration in [.seconds(1), .seconds(2), .seconds(4)] {
-            #expect(group.next(at: now) == .reload)
-            group.reloaded("down", at: now)
-            #expect(group.condition(of: "a") == .failed("down"))
-            #expect(group.next(at: now) == .wait(until: now + delay))
-            now += delay
-        }
-        group.reloaded(nil, at: now)
-        #expect(group.condition(of: "a") == .upToDate)
+        if hasCheck, isDown { place(&group, ["a": .installed(before: old)], at: start) }
+        #expect(group.installedContents(of: "a") == (hasCheck && isDown ? new : old))
+        #expect(group.condition(of: "a") == .failed("down"))
+        let later: ContinuousClock.Instant = start + .seconds(10)
+        #expect(group.next(at: start) == .wait(until: later))
 
-        // Once the service runs, a bad file is withdrawn again.
-        group.setDesired([3], at: "a", hasCheck: true)
-        place(&group, ["a": .installed(before: new)], at: now)
-        group.reloaded("exit code 1", at: now)
-        #expect(group.next(at: now) == .restore(["a": new]))
+        // Every round tries both files.
+        if !(hasCheck && isDown) { place(&group, ["a": .installed(before: old)], at: later) }
+        #expect(group.next(at: later) == .reload)
+        group.reloaded("down", at: later)
+        #expect(group.next(at: later) == .restore(["a": old]))
+    }
+
+    @Test("whatever fails or changes, retries keep the start limit and the last values win")
+    func randomHistories() {
+        for seed: UInt64 in 1...100 {
+            var counter: UInt64 = seed << 32
+            func draw(_ count: UInt64) -> UInt8 {
+                counter += 1
+                return UInt8(StableHash.mix(counter) % count)
+            }
+            var group: ReloadGroup = self.group()
+            var disk: [String: [UInt8]] = ["a": old]
+            var desired: [String: [UInt8]] = disk
+            var running: [String: [UInt8]] = disk
+            var runs: [(time: ContinuousClock.Instant, hasFailed: Bool)] = []
+            var now: ContinuousClock.Instant = start
+            for turn in 0..<140 {
+                let isCalm: Bool = turn >= 120
+                let step: ReloadGroup.Step = group.next(at: now)
+                if group.isBetweenRounds, runs.last?.hasFailed == true,
+                    runs.count(where: { now - $0.time < .seconds(10) }) > 3
+                {
+                    if case .wait = step {} else { Issue.record("seed \(seed): \(step) is early") }
+                }
+                if !isCalm, draw(4) == 0 {
+                    let path: String = draw(2) == 0 ? "a" : "b"
+                    let contents: [UInt8] = [draw(3)]
+                    desired[path] = contents
+                    group.setDesired(contents, at: path, hasCheck: path == "a")
+                }
+                let fails: Bool = !isCalm && draw(2) == 0
+                switch step {
+                case .install(let files):
+                    var results: [String: ReloadGroup.InstallResult] = [:]
+                    for (path, contents) in files {
+                        results[path] =
+                            fails
+                            ? .failed("bad")
+                            : .installed(before: disk.updateValue(contents, forKey: path))
+                    }
+                    group.installed(files, results, at: now)
+                case .restore(let files):
+                    disk.merge(files) { $1 }
+                    group.restored(files.keys)
+                case .reload:
+                    runs.append((now, fails))
+                    if !fails { running = disk }
+                    group.reloaded(fails ? "down" : nil, at: now)
+                case .wait(let time): now = isCalm ? time ?? now : now + .seconds(2)
+                }
+                for path in desired.keys where group.condition(of: path) == .upToDate {
+                    #expect(running[path] == desired[path], "seed \(seed)")
+                }
+            }
+            #expect(running == desired && group.next(at: now) == .wait(until: nil), "seed \(seed)")
+        }
     }
 
     @Test("without an old file, the reload command is retried until it succeeds")
@@ -174,6 +220,7 @@ import Testing
         group.setDesired(new, at: "a")
         group.setDesired(old, at: "a")
         group.installed(["a": new], ["a": .installed(before: nil)], at: start)
+        group.reloaded(nil, at: start)
         #expect(group.next(at: start) == .install(["a": old]))
         place(&group, ["a": .installed(before: nil)], at: start)
         group.setDesired(new, at: "a")

@@ -4,6 +4,9 @@ import Glibc
 
 /// The environment variables of a command, as in consul-template's `env` block.
 package struct CommandEnvironment: Hashable, Sendable {
+    /// With these, a command would speak to systemd on behalf of the agent's unit.
+    private static let neverInherited: [String] = ["NOTIFY_SOCKET"]
+
     /// Whether the command inherits no variables from the agent.
     var isPristine = false
     /// Glob patterns of the inherited variables; all are inherited if it is empty.
@@ -39,7 +42,8 @@ package struct CommandEnvironment: Hashable, Sendable {
         for name in ProcessInfo.processInfo.environment.keys where custom[name] == nil {
             func matches(_ pattern: String) -> Bool { fnmatch(pattern, name, 0) == 0 }
             let isAllowed = allowlist.isEmpty || allowlist.contains(where: matches)
-            if isPristine || !isAllowed || denylist.contains(where: matches) {
+            if isPristine || !isAllowed || (denylist + Self.neverInherited).contains(where: matches)
+            {
                 changes.updateValue(nil, forKey: name)
             }
         }

@@ -37,7 +37,8 @@ final class ConsulAPI: Sendable {
         catalog = ConsulCatalog(
             client, CatalogView(known: KnownInstances(keys: settings.instances), ownNode: node))
         agent = AgentRoutes(
-            machine: machine, services: services, monitor: monitor, catalog: catalog,
+            machine: machine, services: services, monitor: monitor, registrar: registrar,
+            catalog: catalog,
             members: StoreMembers(client: client))
         external = ExternalCatalog(client: client, keys: settings.instances, catalog: catalog)
         stored = StoreRoutes(

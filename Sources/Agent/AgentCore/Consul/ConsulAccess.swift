@@ -6,7 +6,7 @@ import Settings
 /// Access control for the Consul API, whose callers all act with the agent's permissions.
 package struct ConsulAccess: Sendable {
     /// The shared token that requests must carry; nil accepts any.
-    package var token: String?
+    package var tokenFile: TokenFile?
     /// The key prefixes that the KV routes expose.
     package var keyPrefixes: [String] = [""]
     /// Prefixes that are never exposed, in addition to `/` and `martlet/`.
@@ -21,7 +21,7 @@ package struct ConsulAccess: Sendable {
 
     func check(_ request: ConsulRequest) throws(ConsulError) {
         try checkOrigin(request.head.headers)
-        guard let token else { return }
+        guard let token = tokenFile?.token else { return }
         // Digests are compared in constant time.
         let given = Self.token(of: request) ?? ""
         guard SHA256.hash(data: Array(given.utf8)) == SHA256.hash(data: Array(token.utf8)) else {

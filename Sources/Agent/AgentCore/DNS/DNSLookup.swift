@@ -7,8 +7,7 @@ struct DNSLookup {
     let zone: DNSZone
     let catalog: InstanceCatalog
     let records: StoredRecords
-    /// False if names or records may exist that are not known yet. No negative response is sent
-    /// then.
+    /// False if names may exist that are not known yet. No name is denied then.
     let isComplete: Bool
 
     func resolve(_ question: DNSRequest) -> DNSResponse {
@@ -38,7 +37,8 @@ struct DNSLookup {
         while let name = names.last, chain.count <= Self.maxAliases {
             var response: DNSResponse = lookUp(name, kind)
             if response.code == .refused, !chain.isEmpty { return DNSResponse(records: chain) }
-            guard isComplete || !response.records.isEmpty else { break }
+            // Resolvers ask for A and AAAA, and some fail if either query does.
+            guard isComplete || response.code == .ok else { break }
             if !chain.isEmpty {
                 for index in response.records.indices { response.records[index].labels = name }
             }

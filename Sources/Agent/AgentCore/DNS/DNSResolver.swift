@@ -7,6 +7,7 @@ actor DNSResolver {
     private let client: KVClient
     private let settings: AgentSettings
     private let log: Logger
+    private var source: (instances: InstanceFollower, machine: ServiceDefinition.Machine)?
     private var records = StoredRecords()
     /// Whether the store may have records that have not been read yet.
     private var awaitsRecords: Bool
@@ -18,9 +19,17 @@ actor DNSResolver {
         awaitsRecords = settings.recordsPrefix != nil
     }
 
-    func resolve(_ question: DNSRequest, _ known: KnownInstances) -> DNSResponse {
+    /// Sets what queries are answered from.
+    func use(_ instances: InstanceFollower, on machine: ServiceDefinition.Machine) {
+        source = (instances, machine)
+    }
+
+    func resolve(_ question: DNSRequest) -> DNSResponse {
+        guard let source else { return DNSResponse(.serverFailure) }
+        let known: KnownInstances = source.instances.current
         var zone: DNSZone = settings.zone
-        (zone.machine, zone.maxResponseBytes) = (settings.machine, question.maxResponseBytes)
+        zone.machine = source.machine
+        zone.maxResponseBytes = question.maxResponseBytes
         return DNSLookup(
             zone: zone, catalog: known.catalog, records: records,
             isComplete: known.isComplete && !awaitsRecords

@@ -35,8 +35,22 @@ package struct DNSServer: Sendable {
                 }
             }
         let taken = datagrams.channel.localAddress ?? address
-        let streams = try await ServerBootstrap.listener(on: eventLoops, clients)
-            .bind(to: taken) { channel in
+        do {
+            let streams = try await listen(at: taken, clients, on: eventLoops)
+            return DNSServer(
+                resolve: answer, clients: clients, datagrams: datagrams, streams: streams)
+        } catch {
+            // The next attempt needs the UDP port again.
+            try? await datagrams.executeThenClose { _, _ in }
+            throw error
+        }
+    }
+
+    private static func listen(
+        at address: SocketAddress, _ clients: ClientBudget, on eventLoops: any EventLoopGroup
+    ) async throws -> NIOAsyncChannel<NIOAsyncChannel<ByteBuffer, ByteBuffer>, Never> {
+        try await ServerBootstrap.listener(on: eventLoops, clients)
+            .bind(to: address) { channel in
                 channel.eventLoop.makeCompletedFuture {
                     let pipeline = channel.pipeline.syncOperations
                     try pipeline.addHandler(ByteToMessageHandler(DNSFraming()))
@@ -47,7 +61,6 @@ package struct DNSServer: Sendable {
                     return try NIOAsyncChannel<ByteBuffer, ByteBuffer>.accepted(channel)
                 }
             }
-        return DNSServer(resolve: answer, clients: clients, datagrams: datagrams, streams: streams)
     }
 
     /// The bound port.

@@ -54,6 +54,9 @@ package actor DefinitionLoader<Item: Definition> {
     /// All definitions; nil until every source has been read.
     package var all: [Item]? { unread.isEmpty ? items ?? [] : nil }
 
+    /// Whether the definitions in the directories are in effect. Those in the store may be missing.
+    var hasAppliedFiles: Bool { unread.isSubset(of: [storedPrefix ?? ""]) && !isDelivering }
+
     /// Runs until the task is cancelled.
     package func run() async {
         cached = cache?.read() ?? [:]

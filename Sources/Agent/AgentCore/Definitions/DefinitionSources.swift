@@ -41,7 +41,8 @@ struct DefinitionSources: Sendable {
             },
             // Rendered files stay in place by themselves, so only stored templates need the cache.
             storedPrefix: stored("templates"),
-            cache: settings.trustsStore ? cache("templates") : nil, log: log,
+            cache: settings.trustsStore && !settings.isBesideAgent ? cache("templates") : nil,
+            log: log,
             read: { bytes, name in
                 trust.limit(
                     TemplateFile(bytes, path: name).unresolvedContent, of: name, \.trustReason)

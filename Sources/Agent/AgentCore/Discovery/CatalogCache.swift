@@ -7,6 +7,8 @@ import TextDecoding
 struct CatalogCache: Sendable {
     /// The average rate of writes stays below this, which is 7 GB a day.
     private static let maxBytesPerSecond: Int = 80_000
+    /// Leaves room to count on.
+    private static let plausibleRevisions: Range<Int64> = 1..<1 << 62
 
     let directory: String
 
@@ -16,12 +18,16 @@ struct CatalogCache: Sendable {
     /// The revision and the cluster reveal a restore across a restart.
     private var revisionPath: String { directory + "/instances-revision" }
     private var clusterPath: String { directory + "/instances-cluster" }
+    private var indexPath: String { directory + "/instances-index" }
 
     func load(into known: inout KnownInstances) {
         guard let instances = InstanceCache(path: instancesPath, keys: known.directory.keys).read()
         else { return }
         func text(_ path: String) -> String {
             String(decoding: (try? FileBytes.read(path, maxBytes: 32)) ?? [], as: UTF8.self)
+        }
+        func number(_ path: String) -> Int64? {
+            Int64(text(path)).flatMap { Self.plausibleRevisions.contains($0) ? $0 : nil }
         }
         var nodes: [ExactText: NodeRecord] = [:]
         for (name, payload) in nodesFile.read() ?? [] {
@@ -30,7 +36,8 @@ struct CatalogCache: Sendable {
         let attributes = try? FileManager.default.attributesOfItem(atPath: instancesPath)
         let written: Date = attributes?[.modificationDate] as? Date ?? Date()
         known.load(
-            cached: instances, nodes: nodes, revision: Int64(text(revisionPath)) ?? 0,
+            cached: instances, nodes: nodes, revision: number(revisionPath) ?? 0,
+            index: number(indexPath) ?? 1,
             of: UInt64(text(clusterPath), radix: 16),
             age: .seconds(max(Date().timeIntervalSince(written), 0)))
     }
@@ -47,7 +54,10 @@ struct CatalogCache: Sendable {
         if (try? cache.file.write(instances)) != nil {
             try? nodesFile.write(nodes)
             let cluster: String = known.clusterID.map { String($0, radix: 16) } ?? ""
-            for (text, path) in [("\(known.revision)", revisionPath), (cluster, clusterPath)] {
+            for (text, path) in [
+                ("\(known.revision)", revisionPath), ("\(known.index)", indexPath),
+                (cluster, clusterPath),
+            ] {
                 try? AtomicFile.write(Array(text.utf8), to: path, isSynced: false)
             }
         }

@@ -21,7 +21,7 @@ actor InstanceFollower {
     private let client: KVClient
     private let settings: AgentSettings
     private let log: Logger
-    private let cache: CatalogCache
+    private let cache: CatalogCache?
     private var known: KnownInstances
     private let published: Mutex<KnownInstances>
     /// The topics that have changed since the observer was last called.
@@ -36,12 +36,12 @@ actor InstanceFollower {
         self.client = client
         self.settings = settings
         self.log = log
-        cache = CatalogCache(directory: settings.stateDirectory)
+        cache = settings.isBesideAgent ? nil : CatalogCache(directory: settings.stateDirectory)
         let machine: ServiceDefinition.Machine = settings.machine
         var initial: KnownInstances = KnownInstances(
             keys: settings.instances, preferring: machine.prefersZone ? machine.zone : nil)
         // Before any server listens, so that the first query finds the instances.
-        cache.load(into: &initial)
+        cache?.load(into: &initial)
         known = initial
         published = Mutex(initial)
     }
@@ -106,7 +106,9 @@ actor InstanceFollower {
                 logFaults(of: known.directory.faults.keys.sorted(), since: earlier)
                 scheduleEndOfOutage()
             }
-            if (known.revision, known.clusterID) != (earlier.revision, earlier.clusterID) {
+            if (known.revision, known.index, known.clusterID) != (
+                earlier.revision, earlier.index, earlier.clusterID
+            ) {
                 scheduleCacheWrite()
             }
         }
@@ -161,9 +163,9 @@ actor InstanceFollower {
 
     /// Returns the time that must pass before the next write.
     private func writeCache() async -> Duration {
-        guard isCacheOutdated else { return .zero }
+        guard isCacheOutdated, let cache else { return .zero }
         isCacheOutdated = false
-        return await withCheckedContinuation { [cache, known] continuation in
+        return await withCheckedContinuation { [known] continuation in
             NIOThreadPool.singleton.submit { _ in continuation.resume(returning: cache.write(known))
             }
         }

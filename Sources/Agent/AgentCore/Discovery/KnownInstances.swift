@@ -21,6 +21,9 @@ struct KnownInstances: Sendable {
     private(set) var source: Source = .nothing
     /// The view includes every change up to this revision.
     private(set) var revision: Int64 = 0
+    /// Rises with every change of the view, also across a restart. It is the revision, unless the
+    /// view has changed without a higher one, as at the end of a recovery.
+    private(set) var index: Int64 = 1
     /// The cluster that the view comes from; nil if it is unknown, as in the cache of an older
     /// release.
     private(set) var clusterID: UInt64?
@@ -78,12 +81,14 @@ struct KnownInstances: Sendable {
     /// - Parameter age: the time since the cache was written.
     mutating func load(
         cached instances: [ServiceInstance], nodes: [ExactText: NodeRecord] = [:], revision: Int64,
-        of cluster: UInt64? = nil, age: Duration = .zero
+        index: Int64 = 1, of cluster: UInt64? = nil, age: Duration = .zero
     ) {
         (clusterID, lastContact) = (cluster, .now - age)
         catalog = InstanceCatalog(instances, keys: directory.keys, preferring: catalog.preference)
         for (name, record) in nodes { catalog.setRecord(record, ofNode: name.text) }
+        _ = catalog.takeChanges()
         self.revision = revision
+        self.index = max(index, revision)
         source = .cache
     }
 
@@ -93,6 +98,9 @@ struct KnownInstances: Sendable {
     mutating func update(with update: RangeUpdate, of cluster: UInt64? = nil) -> Set<
         InstanceCatalog.Topic
     > {
+        // After a crash, the previous run may have counted on from a cached index that was ahead.
+        let lead: Int64 =
+            source == .cache && revision > 0 && cluster == clusterID ? index - revision : 0
         switch update {
         case .interrupted(let error):
             isAfterOutage = true
@@ -101,7 +109,7 @@ struct KnownInstances: Sendable {
         case .state(let pairs, let revision): replace(pairs, at: revision, of: cluster)
         case .changes(let events, _): apply(events)
         }
-        return catalog.takeChanges()
+        return takeChanges(lead: lead)
     }
 
     /// Drops the retained instances that have not been registered again.
@@ -109,7 +117,13 @@ struct KnownInstances: Sendable {
         for name in retainedNodes { catalog.setRecord(nil, ofNode: name.text) }
         catalog.apply(.changes(retained.values.map(Self.deletion), revision: revision))
         (isRecovering, retained, retainedNodes) = (false, [:], [])
-        return catalog.takeChanges()
+        return takeChanges(lead: 0)
+    }
+
+    private mutating func takeChanges(lead: Int64) -> Set<InstanceCatalog.Topic> {
+        let changed: Set<InstanceCatalog.Topic> = catalog.takeChanges()
+        index = max(revision + lead, changed.isEmpty ? index : index + 1)
+        return changed
     }
 
     private mutating func replace(_ pairs: [Etcd.KeyValue], at next: Int64, of cluster: UInt64?) {

@@ -17,6 +17,7 @@ package actor ProxyManager {
     private let log: Logger
     private var proxies: [Int: Listener] = [:]
     private var directory: ServiceDirectory?
+    private let retries = Wakeups()
 
     /// Creates a manager without proxies.
     package init(
@@ -32,25 +33,42 @@ package actor ProxyManager {
     /// Replaces the proxies. Open connections through a removed proxy continue until they close.
     package func replace(_ definitions: [ProxyDefinition]) async {
         for (number, open) in proxies where !definitions.contains(open.proxy.definition) {
-            try? await open.channel?.close()
-            proxies[number] = nil
+            try? await proxies.removeValue(forKey: number)?.channel?.close()
         }
         for definition in definitions where proxies[definition.port] == nil {
             let port = TCPProxy(definition, preferring: preference(of: definition), log: log)
             if let directory { port.update(directory.instances(matching: definition.service)) }
-            var open = Listener(proxy: port)
             // Registered before binding suspends, so that instance updates reach the proxy
             // meanwhile.
-            proxies[definition.port] = open
-            do {
-                open.channel = try await port.open(on: eventLoops, clients)
-            } catch {
-                open.error = "cannot listen on the port: \(error)"
+            proxies[definition.port] = Listener(proxy: port)
+            await bind(port)
+        }
+    }
+
+    /// Retries the ports that are busy, until the task is cancelled.
+    func run() async {
+        for await _ in retries {
+            for listener in proxies.values where listener.error != nil {
+                await bind(listener.proxy)
+            }
+        }
+    }
+
+    private func bind(_ proxy: TCPProxy) async {
+        let port: Int = proxy.definition.port
+        do {
+            let channel: any Channel = try await proxy.open(on: eventLoops, clients)
+            guard proxies[port]?.proxy === proxy else { return try await channel.close() }
+            proxies[port] = Listener(proxy: proxy, channel: channel)
+        } catch {
+            guard proxies[port]?.proxy === proxy else { return }
+            if proxies[port]?.error == nil {
                 log.error(
                     "cannot listen for a TCP proxy; free the port or change its listen setting",
-                    metadata: ["port": "\(definition.port)", "cause": "\(error)"])
+                    metadata: ["port": "\(port)", "cause": "\(error)"])
             }
-            proxies[definition.port] = open
+            proxies[port]?.error = "cannot listen on the port: \(error)"
+            retries.wake(at: .now + ListeningPort.retryInterval)
         }
     }
 

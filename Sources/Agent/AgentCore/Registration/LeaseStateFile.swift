@@ -10,6 +10,8 @@ struct LeaseStateFile: Sendable {
     let path: String
     let node: String
 
+    private var ttlPath: String { path + "-ttl" }
+
     private var text: String {
         String(decoding: (try? Data(contentsOf: URL(filePath: path))) ?? Data(), as: UTF8.self)
     }
@@ -34,6 +36,18 @@ struct LeaseStateFile: Sendable {
                 "cannot save the lease ID, so a restart registers all instances again; check --state",
                 metadata: ["file": "\(path)", "cause": "\(error)"])
         }
+    }
+
+    /// The TTL that was requested for the saved lease. A server may have granted a longer one.
+    var requestedTTLSeconds: Int64? {
+        (try? FileBytes.read(ttlPath, maxBytes: 32)).flatMap {
+            Int64(String(decoding: $0, as: UTF8.self))
+        }
+    }
+
+    func save(requestedTTLSeconds seconds: Int64) {
+        guard seconds != requestedTTLSeconds else { return }
+        try? AtomicFile.write(Array("\(seconds)".utf8), to: ttlPath, isSynced: false)
     }
 
     func remove() { try? FileManager.default.removeItem(atPath: path) }

@@ -1,3 +1,4 @@
+import KVClient
 import KVDiscovery
 
 /// This node's instances, and the records that they should have in the store. Performs no I/O.
@@ -5,6 +6,9 @@ struct LocalInstances {
     typealias QualifiedID = ServiceDefinition.QualifiedID
 
     struct Record: Equatable {
+        let published: ServiceInstance
+        /// The override of the other IDs that this node's instance has or had.
+        let adopted: InstanceOverride
         /// Reflects its override, for readers that are unaware of them, such as gRPC's resolver.
         let instance: ServiceInstance
         let storedID: String
@@ -15,6 +19,9 @@ struct LocalInstances {
         var mayShareID: Bool { instance.id != instance.node && storedID == instance.id }
     }
 
+    /// How many copies of a node can run at once and still share their overrides.
+    private static let maxCopies: Int = 8
+
     /// Nil until they are read. Registering earlier would put a drained instance back in service.
     var overrides: OverrideTable? { didSet { outdated.formUnion(instances.keys) } }
     /// Whether the registrations from before a restart have been read.
@@ -24,6 +31,8 @@ struct LocalInstances {
     /// A resumed lease whose keys did not show that it is this machine's. Either the address has
     /// changed, or this is a clone with the original's node name.
     var doubtfulLease: Int64?
+    /// A resumed lease whose keys move to one with another TTL.
+    var replacedLease: Int64?
     private(set) var records: [QualifiedID: Record] = [:]
     private var instances: [QualifiedID: ServiceInstance] = [:]
     /// The IDs that were changed because another node has an instance with the same ID.
@@ -31,8 +40,22 @@ struct LocalInstances {
     /// The instances whose ID no other node has.
     private var claimed: Set<QualifiedID> = []
     private var outdated: Set<QualifiedID> = []
+    private var nodeKeys: NodeKeys
+    /// The instances whose records depend on `nodeKeys`.
+    private var dependents: Set<QualifiedID> = []
 
-    var isReady: Bool { hasReadPrevious && overrides != nil && isComplete != nil }
+    init(node: String, keys: InstanceKeys) { nodeKeys = NodeKeys(node: node, keys: keys) }
+
+    var isReady: Bool {
+        hasReadPrevious && overrides != nil && nodeKeys.isKnown && isComplete != nil
+    }
+
+    /// Takes an update of the instances prefix, and returns whether a record may have changed.
+    mutating func observe(_ update: RangeUpdate) -> Bool {
+        guard nodeKeys.take(update) else { return false }
+        outdated.formUnion(dependents)
+        return true
+    }
 
     mutating func set(_ instance: ServiceInstance?, at place: QualifiedID) {
         instances[place] = instance
@@ -43,8 +66,7 @@ struct LocalInstances {
     /// Keeps the ID of a record from before a restart, and returns it as it was published.
     mutating func inherit(_ stored: ServiceInstance) -> ServiceInstance {
         var instance: ServiceInstance = stored.withoutOverride
-        let ending: String = OverrideOwner.qualified("", node: stored.node)
-        if stored.id.hasSuffix(ending) { instance.id.removeLast(ending.count) }
+        instance.id = OverrideOwner.plain(stored.id, node: stored.node)
         let place = QualifiedID(service: instance.service, id: instance.id)
         if instance.id != stored.id { changedIDs[place] = stored.id }
         claim(place)
@@ -56,8 +78,10 @@ struct LocalInstances {
         outdated.insert(place)
     }
 
-    mutating func changeID(of place: QualifiedID, to id: String) {
-        changedIDs[place] = id
+    /// Gives an instance its next ID, because this one is registered or reserved by another.
+    mutating func giveUp(_ storedID: String, of place: QualifiedID, to rivals: [Etcd.KeyValue]) {
+        nodeKeys.noteTaken(QualifiedID(service: place.service, id: storedID), by: rivals)
+        changedIDs[place] = OverrideOwner.qualified(storedID, node: nodeKeys.node)
         outdated.insert(place)
     }
 
@@ -65,19 +89,49 @@ struct LocalInstances {
     mutating func takeChanges() -> [(old: Record?, new: Record?)] {
         guard isReady, let overrides else { return [] }
         return exchange(&outdated, with: []).sorted().compactMap { place in
-            let id: String = changedIDs[place] ?? place.id
-            let override: InstanceOverride = overrides[place.service, id]
             let old: Record? = records[place]
-            var new: Record? = instances[place].map {
-                Record(instance: $0.applying(override), storedID: id)
-            }
-            if new?.mayShareID == true, claimed.contains(place),
-                !override.isEmpty || old?.isOwner != nil
-            {
-                new?.isOwner = !override.isEmpty
-            }
+            dependents.remove(place)
+            let new: Record? = instances[place].map { plan($0, at: place, overrides) }
             records[place] = new
             return new == old ? nil : (old, new)
         }
+    }
+
+    /// An override belongs to a service, an ID and a node, whichever key the instance has.
+    private mutating func plan(
+        _ instance: ServiceInstance, at place: QualifiedID, _ overrides: OverrideTable
+    ) -> Record {
+        func override(of id: String) -> InstanceOverride { overrides[place.service, id] }
+        func stored(_ id: String) -> QualifiedID { QualifiedID(service: place.service, id: id) }
+        var id: String = changedIDs[place] ?? place.id
+        let overridden: [String] =
+            sequence(first: place.id) { OverrideOwner.qualified($0, node: instance.node) }
+            .prefix(Self.maxCopies).filter { !override(of: $0).isEmpty }
+        let aliases: [String] = overridden.filter { nodeKeys.owns(stored($0)) }
+        // Under the drained ID, every reader shows it as drained, with its own health.
+        if override(of: id).drainReason == nil,
+            let vacant = aliases.first(where: {
+                override(of: $0).drainReason != nil && !nodeKeys.isRegistered(stored($0))
+            })
+        {
+            id = vacant
+            changedIDs[place] = vacant
+            claimed.remove(place)
+        }
+        let own: InstanceOverride = override(of: id)
+        let others: [InstanceOverride] = aliases.map(override)
+        let adopted = InstanceOverride(
+            drainReason: own.drainReason == nil ? others.compactMap(\.drainReason).first : nil,
+            weight: own.weight == nil ? others.compactMap(\.weight).first : nil)
+        var record = Record(
+            published: instance, adopted: adopted,
+            instance: instance.incorporating(adopted).applying(own), storedID: id)
+        let ownsPlainID: Bool = id == place.id ? claimed.contains(place) : nodeKeys.owns(place)
+        let needsOwner: Bool = !override(of: place.id).isEmpty
+        if place.id != instance.node, ownsPlainID, needsOwner || records[place]?.isOwner != nil {
+            record.isOwner = needsOwner
+        }
+        if !overridden.isEmpty || record.isOwner != nil { dependents.insert(place) }
+        return record
     }
 }

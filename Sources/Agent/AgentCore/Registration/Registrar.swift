@@ -17,19 +17,32 @@ final class Registrar: Sendable {
     private let leaseFile: LeaseStateFile
     private let log: Logger
     private let reconciler: KeyReconciler
-    private let local: Mutex<LocalInstances> = Mutex(LocalInstances())
+    private let local: Mutex<LocalInstances>
+    private let ttlSeconds: Int64
     private let hasDroppedPrevious: Atomic<Bool> = Atomic(false)
 
     /// Creates a registrar. Call `run` to start it.
     init(_ client: KVClient, _ settings: AgentSettings, log: Logger) {
-        let (keys, node): (InstanceKeys, String) = (settings.instances, settings.machine.node)
-        let file = LeaseStateFile(path: settings.stateDirectory + "/lease", node: node)
-        (self.client, self.keys, self.log) = (client, keys, log)
-        (machine, leaseFile) = (settings.machine, file)
+        let keys: InstanceKeys = settings.instances
+        let file = LeaseStateFile(
+            path: settings.stateDirectory + "/lease", node: settings.machine.node)
+        let savedLease: Int64? = file.read()
+        self.client = client
+        self.keys = keys
+        self.log = log
+        machine = settings.machine
+        ttlSeconds = settings.ttlSeconds
+        leaseFile = file
+        local = Mutex(LocalInstances(node: machine.node, keys: keys))
         reconciler = KeyReconciler(
-            client, ttlSeconds: settings.ttlSeconds, savedLease: file.read(),
+            client, ttlSeconds: settings.ttlSeconds, savedLease: savedLease,
             isManaged: { $0.starts(with: keys.prefix.utf8) && !$0.starts(with: ConsulKeys.agents) },
-            report: { Self.report($0, keys, file, log) })
+            report: { event in
+                Self.report(event, keys, file, log)
+                if case .leaseActive(let id, _) = event, id != savedLease {
+                    file.save(requestedTTLSeconds: settings.ttlSeconds)
+                }
+            })
     }
 
     /// Renews the lease and keeps the keys up to date until the task is cancelled.
@@ -44,6 +57,7 @@ final class Registrar: Sendable {
                 "--state was saved by another node, whose lease, drains and weights stay with it",
                 metadata: ["node": "\(name)"])
         }
+        async let revocation: Void = revokeReplacedLease()
         reconciler.declare([])
         await reconciler.run { pairs in
             var previous: [ServiceInstance] = pairs.compactMap(instance)
@@ -56,10 +70,37 @@ final class Registrar: Sendable {
             {
                 local.withLock { $0.doubtfulLease = savedLease }
             }
+            if let savedLease, status.lease == savedLease { await applyTTL(to: savedLease) }
             await recalled(local.withLock { local in previous.map { local.inherit($0) } })
             update { $0.hasReadPrevious = true }
         }
         await overrides
+        await revocation
+    }
+
+    /// A lease keeps the TTL that it was granted with, so another TTL needs another lease.
+    private func applyTTL(to lease: Int64) async {
+        var previous: Int64? = leaseFile.requestedTTLSeconds
+        if previous == nil { previous = try? await client.leaseKeepAlive(lease).ttl }
+        guard let previous, previous != ttlSeconds else { return }
+        log.notice("--ttl has changed from \(previous)s, so the agent takes a new lease")
+        // The original of a clone may still use it.
+        guard local.withLock({ $0.doubtfulLease }) != lease else {
+            return reconciler.abandon(lease: lease)
+        }
+        local.withLock { $0.replacedLease = lease }
+        reconciler.replace(lease: lease)
+    }
+
+    /// Ends the previous lease once the keys have moved. After a failure, it expires instead.
+    private func revokeReplacedLease() async {
+        let settled: KeyReconciler.Status? = await reconciler.firstStatus { _ in
+            local.withLock { $0.isReady && $0.isComplete == true } && status.isSettled
+        }
+        guard settled != nil, status.rejections.isEmpty,
+            let lease = local.withLock({ $0.replacedLease })
+        else { return }
+        _ = try? await client.leaseRevoke(lease)
     }
 
     /// Revokes the lease after `run`, which deregisters all instances at once.
@@ -138,7 +179,8 @@ final class Registrar: Sendable {
     }
 
     private func ownerKey(of record: LocalInstances.Record) -> [UInt8] {
-        Array(OverrideOwner.key(of: record.instance, keys).utf8)
+        Array(
+            OverrideOwner.key(service: record.instance.service, id: record.instance.id, keys).utf8)
     }
 
     // MARK: - Other nodes
@@ -152,6 +194,7 @@ final class Registrar: Sendable {
         {
             leaveSharedLease(lease)
         }
+        if local.withLock({ $0.observe(update) }) { self.update { _ in } }
         reconciler.observe(update)
     }
 
@@ -191,7 +234,7 @@ final class Registrar: Sendable {
         } else if rivals.isEmpty, record.mayShareID {
             isTaken = try await isReserved(record)
         }
-        update { isTaken ? $0.changeID(of: place, to: qualified) : $0.claim(place) }
+        update { isTaken ? $0.giveUp(record.storedID, of: place, to: rivals) : $0.claim(place) }
         return !isTaken
     }
 
@@ -225,7 +268,13 @@ final class Registrar: Sendable {
     /// The instances that are in the store, as they were published.
     var registered: [ServiceInstance] {
         local.withLock { $0.records }.values.filter { reconciler.isStored(key(of: $0)) }
-            .map(\.instance.withoutOverride)
+            .map(\.published)
+    }
+
+    /// The override that an instance has from another of its IDs.
+    func adoptedOverride(of instance: ServiceInstance) -> InstanceOverride {
+        let place = QualifiedID(service: instance.service, id: instance.id)
+        return local.withLock { $0.records[place]?.adopted } ?? InstanceOverride()
     }
 
     /// The records that the store rejects.

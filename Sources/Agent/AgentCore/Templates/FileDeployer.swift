@@ -1,15 +1,26 @@
-import FileAccess
-import FoundationEssentials
-import Glibc
 import Logging
+import SecureTransport
 
 /// Executes the steps of a `ReloadGroup`. Each reload command has its own deployer, so that a slow
 /// command delays no other.
 actor FileDeployer {
+    struct Rendering {
+        let contents: [UInt8]
+        let definition: TemplateDefinition
+        var redactor = ValueRedactor()
+    }
+
+    /// The last comparison of a file on disk with the contents that were installed.
+    private struct Inspection {
+        let stamp: FileStamp
+        let isOverwritten: Bool
+    }
+
+    static let overwrittenText: String =
+        "another program has changed or removed the file; send the agent SIGHUP to render it again"
+
     private let reload: TemplateDefinition.Action?
-    /// A file that exists from the first installed file until the reload succeeds, so that an agent
-    /// that is restarted in between still runs the command.
-    private let marker: String
+    private var marker: ReloadMarker
     private let log: Logger
     private var group: ReloadGroup
     private var files: [String: FileInstaller] = [:]
@@ -17,29 +28,36 @@ actor FileDeployer {
     private var redactors: (placed: [String: ValueRedactor], proven: [String: ValueRedactor]) = (
         [:], [:]
     )
+    private var inspections: [String: Inspection] = [:]
+    /// The files that were rendered since the last round. They replace another program's changes.
+    private var rendered: Set<String> = []
+    /// The files that this deployer is writing.
+    private var installing: Set<String> = []
     private let wakeups = Wakeups()
 
     init(_ reload: TemplateDefinition.Action?, marker: String, log: Logger) {
         self.reload = reload
-        self.marker = marker
+        let saved = ReloadMarker(path: marker)
+        self.marker = saved
         self.log = log
-        group = ReloadGroup(
-            hasCommand: reload != nil, needsReload: FileManager.default.fileExists(atPath: marker))
+        group = ReloadGroup(hasCommand: reload != nil, unfinished: saved.previousContents)
     }
 
-    /// Queues rendered contents for installation.
-    func deploy(
-        _ contents: [UInt8], _ definition: TemplateDefinition,
-        redactor: ValueRedactor = ValueRedactor()
-    ) {
-        files[definition.destination] = FileInstaller(definition: definition, redactor: redactor)
-        group.setDesired(contents, at: definition.destination, hasCheck: definition.check != nil)
+    /// Queues rendered files for installation in one round.
+    func deploy(_ renderings: [Rendering]) {
+        for file in renderings {
+            let path: String = file.definition.destination
+            files[path] = FileInstaller(definition: file.definition, redactor: file.redactor)
+            group.setDesired(file.contents, at: path, hasCheck: file.definition.check != nil)
+            rendered.insert(path)
+        }
         wakeups.wake()
     }
 
     /// Stops managing a file.
     func forget(_ path: String) {
         files[path] = nil
+        inspections[path] = nil
         redactors.placed[path] = nil
         redactors.proven[path] = nil
         group.forget(path)
@@ -48,6 +66,22 @@ actor FileDeployer {
     /// A file's status, and the version of the contents that it refers to.
     func condition(of path: String) -> (ReloadGroup.Condition, version: Int) {
         (group.condition(of: path), group.version(of: path))
+    }
+
+    /// Whether another program has changed a file since it was installed, which is logged once.
+    @discardableResult
+    func detectOverwrite(of path: String) -> Bool {
+        guard !installing.contains(path), let file = files[path],
+            let contents = group.installedContents(of: path)
+        else { return false }
+        let stamp = FileStamp(path)
+        if let last = inspections[path], last.stamp == stamp { return last.isOverwritten }
+        let isOverwritten: Bool = !file.holds(contents)
+        if isOverwritten, inspections[path]?.isOverwritten != true, !rendered.contains(path) {
+            log.warning("\(Self.overwrittenText)", metadata: ["file": "\(path)"])
+        }
+        inspections[path] = Inspection(stamp: stamp, isOverwritten: isOverwritten)
+        return isOverwritten
     }
 
     /// Runs until the task is cancelled.
@@ -59,24 +93,33 @@ actor FileDeployer {
 
     /// Executes the next step; returns false if there is none.
     private func takeStep() async -> Bool {
+        if group.isBetweenRounds {
+            for path in rendered where group.condition(of: path) != .due {
+                if detectOverwrite(of: path) { group.noteOverwrite(of: path) }
+            }
+            rendered = []
+        }
+        defer { marker.save(group.isReloadDue ? group.previousContents : nil) }
         switch group.next(at: .now) {
         case .install(let contents): await install(contents)
         case .reload:
             let outcome = await runReload()
             group.reloaded(outcome, at: .now)
             if outcome == nil { redactors.proven.merge(redactors.placed) { $1 } }
-            if !group.isReloadDue { unlink(marker) }
         case .restore(let contents):
+            var restored: [String] = []
             for (path, old) in contents {
                 do throws(DefinitionError) {
                     try files[path]?.restore(old)
+                    restored.append(path)
+                    inspections[path] = nil
                     redactors.placed[path] = nil
                     log.warning("restored the previous file", metadata: ["file": "\(path)"])
                 } catch {
                     log.error("cannot restore the previous file: \(error)")
                 }
             }
-            group.restored(contents.keys)
+            group.restored(restored)
         case .wait(until: let time?):
             wakeups.wake(at: time)
             return false
@@ -86,14 +129,24 @@ actor FileDeployer {
     }
 
     private func install(_ contents: [String: [UInt8]]) async {
-        if reload != nil { try? AtomicFile.write([], to: marker, isSynced: false) }
-        var results: [String: ReloadGroup.InstallResult] = [:]
+        installing = Set(contents.keys)
+        defer { installing = [] }
         // Newer contents may be published while a check runs.
-        let files = files
-        for (path, contents) in contents.sorted(by: { $0.key < $1.key }) {
-            guard let file = files[path], self.files[path] != nil else { continue }
-            let result = await file.install(contents)
-            results[path] = result
+        var batch: [String: FileBatch.File] = [:]
+        for (path, bytes) in contents { batch[path] = files[path].map { ($0, bytes) } }
+        var results: [String: ReloadGroup.InstallResult] = [:]
+        if reload != nil {
+            marker.save(group.previousContents)
+            results = await FileBatch.install(batch)
+        } else {
+            // Nothing relates files without a command to each other.
+            for (path, file) in batch.sorted(by: { $0.key < $1.key }) where files[path] != nil {
+                results[path] = await FileBatch.install([path: file])[path]
+            }
+        }
+        for (path, result) in results.sorted(by: { $0.key < $1.key }) {
+            guard let file = batch[path]?.installer, files[path] != nil else { continue }
+            inspections[path] = nil
             switch result {
             case .unchanged: redactors.proven[path] = file.redactor
             case .installed:
@@ -106,7 +159,6 @@ actor FileDeployer {
             }
         }
         group.installed(contents, results, at: .now)
-        if !group.isReloadDue { unlink(marker) }
     }
 
     /// Runs the reload command; returns its failure, or nil if it succeeds.

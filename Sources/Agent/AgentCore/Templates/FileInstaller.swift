@@ -25,12 +25,20 @@ struct FileInstaller {
     /// The placeholder for the staged file in a check command.
     static let stagedPlaceholder = "{{.src}}"
 
-    /// Installs the contents unless the check command fails.
-    ///
-    /// A check that names the staged file runs before the rename. Any other check, such as `nginx
-    /// -t`, reads the destination, so it runs after the rename, and a failure restores the old
-    /// file.
-    func install(_ contents: [UInt8]) async -> ReloadGroup.InstallResult {
+    /// Whether the check names the staged file. Any other, such as `nginx -t`, reads the destination.
+    var checksStagedFile: Bool {
+        definition.check?.words.contains { $0.contains(Self.stagedPlaceholder) } ?? false
+    }
+
+    /// Whether the destination is a regular file with these contents.
+    func holds(_ contents: [UInt8]) -> Bool {
+        guard let file = try? Self.regularFile(definition.destination) else { return false }
+        return (try? FileBytes.read(file, maxBytes: contents.count)) == contents
+    }
+
+    /// Replaces the destination, unless a check of the staged file fails. `FileBatch` runs any other
+    /// check afterwards.
+    func place(_ contents: [UInt8]) async -> ReloadGroup.InstallResult {
         do throws(DefinitionError) {
             let file: String = try Self.regularFile(definition.destination)
             let before = (try? Data(contentsOf: URL(filePath: file))).map { Array($0) }
@@ -42,15 +50,9 @@ struct FileInstaller {
             try createDirectory()
             let staged = try stage(contents)
             defer { staged.discard() }
-            let looksAtStaged =
-                definition.check?.words.contains { $0.contains(Self.stagedPlaceholder) } ?? false
-            if looksAtStaged, let reason = await runCheck() { return .failed(reason) }
+            if checksStagedFile, let reason = await runCheck() { return .failed(reason) }
             if let before, definition.keepsBackup { try backUp(before) }
             try commit(staged, contents)
-            if !looksAtStaged, let reason = await runCheck() {
-                if let before { try restore(before) } else { unlink(path) }
-                return .failed(reason)
-            }
             return .installed(before: before)
         } catch {
             return .failed("\(error)")
@@ -58,7 +60,7 @@ struct FileInstaller {
     }
 
     /// Runs the check command; returns its failure, or nil if it succeeds.
-    private func runCheck() async -> String? {
+    func runCheck() async -> String? {
         guard let check = definition.check else { return nil }
         let words = check.words.map { $0.replacing(Self.stagedPlaceholder, with: stagedPath) }
         let outcome = await Command.run(words, timeout: check.timeout)
@@ -66,8 +68,12 @@ struct FileInstaller {
             ? nil : "the check command rejected the new file: \(redactor.describe(outcome))"
     }
 
-    /// Restores earlier contents without running the check command.
-    func restore(_ contents: [UInt8]) throws(DefinitionError) {
+    /// Restores earlier contents without running the check command. Nil removes the file.
+    func restore(_ contents: [UInt8]?) throws(DefinitionError) {
+        guard let contents else {
+            unlink(path)
+            return
+        }
         let staged = try stage(contents)
         defer { staged.discard() }
         try commit(staged, contents)

@@ -1,12 +1,12 @@
 /// The state machine for the files that share a reload command. It does no I/O: `FileDeployer`
 /// executes the step that `next` returns and reports the result.
 ///
-/// 1. Rendered files are installed, each subject to its own check command.
-/// 2. The reload command runs once for all of them.
-/// 3. If it fails, the previous files are restored and it runs again, so that the service can
-///    always be restarted. The new files are retried after a backoff.
-/// 4. If it fails with the previous files too, the service may be down because of them. The new
-///    files that have passed a check are installed again and stay, and the command is retried.
+/// A failed reload proves nothing about either version of a file, so every round can try both:
+///
+/// 1. The new files are checked and installed, and the reload command runs once for all of them.
+/// 2. If it fails, the previous files are restored and it runs again.
+/// 3. If that fails too, the service may be down because of the previous files. The new files that
+///    have a check are installed again, and stay until the next round.
 struct ReloadGroup {
     /// The next action.
     enum Step: Equatable {
@@ -41,102 +41,179 @@ struct ReloadGroup {
         case failed(String)
     }
 
+    private enum Phase { case idle, reloadingNew, restoring, reloadingOld, keeping }
+
+    /// What has happened to a file's desired contents.
+    private enum Progress: Equatable {
+        case due
+        /// They could not be installed, or have failed their check.
+        case rejected(String)
+        case installed
+        case failedReload(String)
+        case loaded
+    }
+
     private struct File {
-        var desired: [UInt8]?
-        /// The contents that are known to be installed.
+        var desired: [UInt8]
+        /// The contents on disk; nil if they are unknown.
         var installed: [UInt8]?
-        /// The contents that the service last loaded.
-        var loaded: [UInt8]?
-        var condition = Condition.waiting
+        var progress: Progress = .due
         /// Incremented whenever the desired contents change.
-        var version = 0
+        var version: Int = 1
+        /// For rejected contents.
         var retry = Retry()
         var hasCheck: Bool = false
-        /// The contents that the restoration in progress has replaced.
-        var withdrawn: [UInt8]?
-        /// The contents that stay after a failed reload, because `loaded` did no better.
-        var kept: [UInt8]?
 
-        var isKept: Bool { kept != nil && kept == installed }
-        /// The contents that a failed reload restores.
-        var fallback: [UInt8]? { loaded == installed || isKept ? nil : loaded }
+        var isOnDisk: Bool { desired == installed }
+        var isRejected: Bool { if case .rejected = progress { true } else { false } }
+        var hasFailedReload: Bool { if case .failedReload = progress { true } else { false } }
     }
 
     /// Exponential backoff after a failure.
     private struct Retry {
         private(set) var time: ContinuousClock.Instant?
-        private var backoff = ReloadGroup.initialBackoff
+        private var backoff: Duration = ReloadGroup.initialBackoff
 
-        func isDue(at now: ContinuousClock.Instant) -> Bool { time.map { now >= $0 } ?? true }
-
-        mutating func fail(at now: ContinuousClock.Instant) {
-            time = now + backoff
-            backoff = min(backoff * 2, ReloadGroup.maxBackoff)
+        mutating func fail(at now: ContinuousClock.Instant, minPause: Duration = .zero) {
+            let pause: Duration = max(backoff, minPause)
+            time = now + pause
+            backoff = min(pause * 2, ReloadGroup.maxBackoff)
         }
     }
 
-    static let initialBackoff = Duration.seconds(1)
-    static let maxBackoff = Duration.seconds(60)
+    private static let initialBackoff: Duration = .seconds(1)
+    private static let maxBackoff: Duration = .seconds(60)
+    /// systemd's defaults of `StartLimitBurst=` and `StartLimitIntervalSec=`.
+    private static let startLimit: Int = 5
+    private static let startLimitInterval: Duration = .seconds(10)
+    private static let maxRunsPerRound: Int = 2
 
-    private var files: [String: File] = [:]
     private let hasCommand: Bool
-    private var needsReload: Bool
-    private var reloadRetry = Retry()
-    /// Whether the previous files must be restored, because the reload failed with the new ones.
-    private var isRestoring = false
+    private var files: [String: File] = [:]
+    /// The contents that the service last loaded, by path.
+    private var loaded: [String: [UInt8]]
+    private var phase: Phase = .idle
+    /// Whether the service may not have loaded the installed files yet.
+    private(set) var isReloadDue: Bool
+    private var roundRetry = Retry()
+    private var hasLastRoundFailed: Bool = false
+    /// When the latest runs of the command ended.
+    private var runs: [ContinuousClock.Instant] = []
 
     /// - Parameters:
     ///   - hasCommand: whether the files have a reload command.
-    ///   - needsReload: whether the agent last stopped between installing files and reloading.
-    init(hasCommand: Bool, needsReload: Bool) {
+    ///   - unfinished: the `previousContents` of an agent that stopped while a reload was due.
+    init(hasCommand: Bool, unfinished: [String: [UInt8]]? = nil) {
         self.hasCommand = hasCommand
-        self.needsReload = needsReload && hasCommand
+        loaded = unfinished ?? [:]
+        isReloadDue = hasCommand && unfinished != nil
     }
 
-    func condition(of path: String) -> Condition { files[path]?.condition ?? .waiting }
+    func condition(of path: String) -> Condition {
+        switch files[path]?.progress {
+        case nil: .waiting
+        case .due: .due
+        case .rejected(let reason), .failedReload(let reason): .failed(reason)
+        case .installed: .installed
+        case .loaded: .upToDate
+        }
+    }
 
     /// The version of a file's desired contents, which identifies the contents that a failure
     /// refers to.
     func version(of path: String) -> Int { files[path]?.version ?? 0 }
 
-    /// Whether the service may not have loaded the installed files yet.
-    var isReloadDue: Bool { needsReload || isRestoring }
+    /// What the file should hold, unless another program has written it.
+    func installedContents(of path: String) -> [UInt8]? { files[path]?.installed }
+
+    var isBetweenRounds: Bool { phase == .idle }
+
+    /// The loaded contents that have been replaced, or are about to be.
+    var previousContents: [String: [UInt8]] {
+        loaded.filter { $1 != files[$0]?.installed || $1 != files[$0]?.desired }
+    }
+
+    private var fallbacks: [String: [UInt8]] {
+        loaded.filter { path, contents in files[path]?.installed.map { $0 != contents } ?? false }
+    }
+
+    private var withdrawn: [String: File] { files.filter { $1.hasFailedReload && !$1.isOnDisk } }
+
+    private var hasFailedReload: Bool { files.values.contains(where: \.hasFailedReload) }
 
     /// Sets a file's desired contents. New contents reset the backoff, because they may fix the
     /// failure.
     mutating func setDesired(_ contents: [UInt8], at path: String, hasCheck: Bool = false) {
-        files[path, default: File()].hasCheck = hasCheck
-        var file = files[path] ?? File()
-        guard file.desired != contents else { return }
-        file.desired = contents
-        file.version += 1
-        file.retry = Retry()
-        file.condition = normalCondition(of: file)
+        var file: File = files[path] ?? File(desired: contents)
+        file.hasCheck = hasCheck
+        let replacesFailure: Bool = file.desired != contents && file.hasFailedReload
+        if file.desired != contents {
+            file.desired = contents
+            file.version += 1
+            file.retry = Retry()
+            file.progress = normalProgress(of: file)
+        }
         files[path] = file
+        if replacesFailure, !hasFailedReload { roundRetry = Retry() }
     }
 
-    /// The status of a file that has not failed.
-    private func normalCondition(of file: File) -> Condition {
-        if file.desired != file.installed { return .due }
-        return hasCommand && file.desired != file.loaded ? .installed : .upToDate
+    /// Installs a file again that another program has changed or removed.
+    mutating func noteOverwrite(of path: String) {
+        precondition(phase == .idle, "a round relies on the contents that it has installed")
+        files[path]?.installed = nil
+        files[path]?.progress = .due
     }
 
     /// Stops managing a file, which stays on disk.
-    mutating func forget(_ path: String) { files[path] = nil }
+    mutating func forget(_ path: String) {
+        files[path] = nil
+        loaded[path] = nil
+    }
+
+    private func normalProgress(of file: File) -> Progress {
+        guard file.isOnDisk else { return .due }
+        return isReloadDue ? .installed : .loaded
+    }
 
     // MARK: - Steps
 
     func next(at now: ContinuousClock.Instant) -> Step {
-        if isRestoring {
-            let old = files.compactMapValues(\.fallback)
-            return old.isEmpty ? .reload : .restore(old)
+        switch phase {
+        case .idle: firstStep(at: now)
+        case .reloadingNew, .reloadingOld: .reload
+        case .restoring: .restore(fallbacks)
+        case .keeping: .install(withdrawn.filter(\.value.hasCheck).mapValues(\.desired))
         }
-        let new = files.filter { $0.value.desired != $0.value.installed }
-        let due = new.filter { $0.value.retry.isDue(at: now) }.compactMapValues(\.desired)
-        if !due.isEmpty { return .install(due) }
-        if needsReload, reloadRetry.isDue(at: now) { return .reload }
-        let times = new.values.compactMap(\.retry.time) + (needsReload ? [reloadRetry.time] : [])
-        return .wait(until: times.compactMap { $0 }.min())
+    }
+
+    private func firstStep(at now: ContinuousClock.Instant) -> Step {
+        func dueTime(_ file: File) -> ContinuousClock.Instant? {
+            switch file.progress {
+            case .due, .installed: now
+            case .rejected: file.retry.time
+            case .failedReload: roundRetry.time ?? now
+            case .loaded: nil
+            }
+        }
+        let reloadTime: ContinuousClock.Instant? = isReloadDue ? roundRetry.time ?? now : nil
+        guard let first = (files.values.map(dueTime) + [reloadTime]).compactMap(\.self).min()
+        else { return .wait(until: nil) }
+        let start: ContinuousClock.Instant = max(first, earliestRound ?? first)
+        guard start <= now else { return .wait(until: start) }
+        var batch: [String: File] = files.filter { _, file in
+            !file.isOnDisk && dueTime(file).map { $0 <= now } == true
+        }
+        guard !batch.isEmpty else { return .reload }
+        // A rejected certificate may pass together with its new key.
+        if hasCommand { batch.merge(files.filter(\.value.isRejected)) { $1 } }
+        return .install(batch.mapValues(\.desired))
+    }
+
+    /// After a failure, a round begins only if the start limit has room for all of its runs.
+    private var earliestRound: ContinuousClock.Instant? {
+        guard hasLastRoundFailed || hasFailedReload else { return nil }
+        return runs.dropLast(Self.startLimit - Self.maxRunsPerRound).last
+            .map { $0 + Self.startLimitInterval }
     }
 
     /// Records the results of installing these contents. The desired contents may have changed
@@ -145,85 +222,77 @@ struct ReloadGroup {
         _ contents: [String: [UInt8]], _ results: [String: InstallResult],
         at now: ContinuousClock.Instant
     ) {
-        for (path, result) in results {
-            guard var file = files[path] else { continue }
+        precondition(phase == .idle || phase == .keeping, "no installation was requested")
+        var hasChanged: Bool = false
+        for (path, result) in results where files[path] != nil {
             switch result {
             case .unchanged:
-                file.installed = contents[path]
-                file.loaded = contents[path]
-                file.condition = needsReload ? .installed : .upToDate
+                loaded[path] = loaded[path] ?? contents[path]
+                hasChanged = hasChanged || loaded[path] != contents[path]
             case .installed(let before):
-                file.loaded = file.loaded ?? before
-                file.installed = contents[path]
-                file.condition = hasCommand ? .installed : .upToDate
-                if hasCommand {
-                    needsReload = true
-                    reloadRetry = Retry()
-                }
-            case .failed(let reason):
-                file.condition = .failed(reason)
-                file.retry.fail(at: now)
+                loaded[path] = loaded[path] ?? before
+                hasChanged = true
+            case .failed: continue
             }
+            files[path]?.installed = contents[path]
+        }
+        let reloadsNow: Bool = hasCommand && hasChanged && phase == .idle
+        isReloadDue = isReloadDue || reloadsNow
+        for (path, result) in results {
+            guard var file = files[path] else { continue }
             // Newer contents do not inherit the failure or backoff of these.
-            if file.desired != contents[path] {
-                (file.condition, file.retry) = (normalCondition(of: file), Retry())
+            let isSuperseded: Bool = file.desired != contents[path]
+            if case .failed(let reason) = result, !isSuperseded {
+                file.progress = .rejected(reason)
+                file.retry.fail(at: now)
+            } else if phase == .idle || !file.hasFailedReload {
+                file.progress = normalProgress(of: file)
             }
             files[path] = file
         }
+        phase = reloadsNow ? .reloadingNew : .idle
     }
 
+    /// - Parameter paths: the files that have their previous contents again.
     mutating func restored(_ paths: some Sequence<String>) {
+        precondition(phase == .restoring, "no restoration was requested")
         for path in paths {
             guard var file = files[path] else { continue }
-            file.withdrawn = file.installed
-            file.installed = file.loaded
+            file.installed = loaded[path]
+            if file.isOnDisk || file.progress == .installed {
+                file.progress = normalProgress(of: file)
+            }
             files[path] = file
         }
+        phase = .reloadingOld
     }
 
     /// Records the result of the reload command; `failure` is nil if it succeeded.
     mutating func reloaded(_ failure: String?, at now: ContinuousClock.Instant) {
-        if isRestoring { return finishRestoring(isReloaded: failure == nil) }
-        guard let failure else {
-            needsReload = false
-            reloadRetry = Retry()
-            for (path, file) in files where file.installed != nil {
-                files[path]?.loaded = file.installed
-                files[path]?.kept = nil
-                if file.installed == file.desired {
-                    files[path]?.condition = .upToDate
-                    files[path]?.retry = Retry()
-                }
+        precondition(isReloadDue && phase != .restoring && phase != .keeping, "no reload was due")
+        runs = runs.suffix(Self.startLimit - 1) + [now]
+        if let failure {
+            for (path, file) in files where file.progress == .installed {
+                files[path]?.progress = .failedReload(failure)
             }
-            return
+        } else {
+            isReloadDue = false
+            loaded = files.compactMapValues(\.installed)
+            for (path, file) in files where file.isOnDisk { files[path]?.progress = .loaded }
         }
-        for (path, file) in files where file.condition == .installed {
-            files[path]?.condition = .failed(failure)
-            files[path]?.retry.fail(at: now)
-        }
-        reloadRetry.fail(at: now)
-        isRestoring = files.values.contains { $0.fallback != nil }
-    }
-
-    /// Records the result of the reload with the previous files.
-    private mutating func finishRestoring(isReloaded: Bool) {
-        isRestoring = false
-        needsReload = false
-        for (path, var file) in files {
-            if isReloaded {
-                if file.isKept { file.loaded = file.installed }
-                file.kept = nil
-            } else if file.hasCheck, file.withdrawn == file.desired {
-                file.kept = file.desired
-                file.retry = Retry()
-            }
-            file.withdrawn = nil
-            if file.isKept || file.kept == file.desired {
-                needsReload = true
-            } else if file.installed != nil, file.installed == file.desired {
-                file.condition = .upToDate
-            }
-            files[path] = file
+        let hasTriedBoth: Bool = phase == .reloadingOld
+        hasLastRoundFailed = failure != nil || hasTriedBoth
+        phase = .idle
+        if hasTriedBoth {
+            // systemd counts its own restarts of the service too, so wait for a whole interval.
+            roundRetry.fail(at: now, minPause: Self.startLimitInterval)
+            if failure != nil, withdrawn.values.contains(where: \.hasCheck) { phase = .keeping }
+        } else if failure == nil {
+            if !hasFailedReload { roundRetry = Retry() }
+        } else if fallbacks.isEmpty {
+            roundRetry.fail(at: now)
+        } else {
+            phase = .restoring
         }
     }
 }

@@ -71,12 +71,18 @@ package actor TemplateEngine {
     /// This node's identity as a rollout subscriber.
     private let subscriber: Subscriber
     private var reporting: [[UInt8]: Reporting] = [:]
+    private var isOneShot: Bool = false
     private var hosts = HostAddresses()
 
     /// The rollout status reporting for one prefix that templates read.
     private struct Reporting {
         let reports: SubscriberStatusReporter
         var values = RolloutFeedback()
+        /// Why the last report failed, which has been logged.
+        var failure: KVClientError.Kind?
+        /// Many agents never get the permission to report, but it may also come back.
+        var denials: Backoff = .afterUsualRejection
+        var nextAttempt: ContinuousClock.Instant = .now
     }
 
     package init(
@@ -93,15 +99,18 @@ package actor TemplateEngine {
 
     /// Runs until the task is cancelled.
     ///
-    /// - Parameter isOneShot: ignores the instances of earlier runs, with which a file would never
-    ///   be up to date.
-    package func run(isOneShot: Bool = false) async {
+    /// - Parameters:
+    ///   - isOneShot: ignores the instances of earlier runs and what a reload command does to its
+    ///     files. With either, a file would never be up to date.
+    ///   - reportsStatus: false if another process reports to rollouts under this node's name.
+    package func run(isOneShot: Bool = false, reportsStatus: Bool = true) async {
+        self.isOneShot = isOneShot
         if !isOneShot { guardedFiles = GuardedInstanceFiles(directory: stateDirectory, log: log) }
         hosts = HostAddresses { host in Task { await self.addressesChanged(host: host) } }
         await withTaskGroup { group in
             group.addTask { await self.renderAll() }
             group.addTask { await self.watchFiles() }
-            group.addTask { await self.reportStatuses() }
+            if reportsStatus { group.addTask { await self.reportStatuses() } }
             group.addTask { await self.guardedFiles?.run() }
         }
         await guardedFiles?.flush()
@@ -133,6 +142,13 @@ package actor TemplateEngine {
             templates[path] = next
             markDirty(path)
         }
+    }
+
+    /// Renders every template now, which replaces the files that another program has changed.
+    func renderAgain() {
+        let now: ContinuousClock.Instant = .now
+        for path in Array(templates.keys) { templates[path]?.due = now }
+        wakeups.wake()
     }
 
     /// Updates the catalog, and schedules the templates that depend on what has changed.
@@ -193,6 +209,9 @@ package actor TemplateEngine {
             for path in Array(templates.keys) where templates[path]?.template.hasChanged() == true {
                 markDirty(path)
             }
+            for (path, watched) in templates where !isOneShot {
+                await deployers[watched.definition.reload]?.0.detectOverwrite(of: path)
+            }
         }
     }
 
@@ -212,22 +231,42 @@ package actor TemplateEngine {
 
     private func renderAll() async {
         for await _ in wakeups {
-            let now = ContinuousClock.now
-            for path in templates.filter({ $0.value.due.map { $0 <= now } ?? false }).keys.sorted()
-            {
-                await render(path)
-            }
+            for paths in dueBatches(at: .now) { await renderAndDeploy(paths) }
             followKeys()
             if let next = templates.values.compactMap(\.due).min() { wakeups.wake(at: next) }
         }
     }
 
-    private func render(_ path: String) async {
-        guard let watched = templates[path] else { return }
+    /// The templates to render now. One change can reach those with a common reload command at
+    /// slightly different times.
+    private func dueBatches(at now: ContinuousClock.Instant) -> [[String]] {
+        func isDue(_ watched: Watched, by time: ContinuousClock.Instant) -> Bool {
+            watched.due.map { $0 <= time } ?? false
+        }
+        let soon = templates.filter { isDue($1, by: now + Self.batchWindow) }.sorted {
+            $0.key < $1.key
+        }
+        return Dictionary(grouping: soon, by: \.value.definition.reload)
+            .flatMap { command, batch in command == nil ? batch.map { [$0] } : [batch] }
+            .filter { batch in batch.contains { isDue($0.value, by: now) } }
+            .map { $0.map(\.key) }
+            .sorted { $0.lexicographicallyPrecedes($1) }
+    }
+
+    private func renderAndDeploy(_ paths: [String]) async {
+        for path in paths { templates[path]?.isRendering = true }
+        let renderings: [FileDeployer.Rendering] = paths.flatMap { render($0) }
+        for batch in Dictionary(grouping: renderings, by: \.definition.reload).values {
+            await deployer(for: batch[0].definition).deploy(batch)
+        }
+        for path in paths { templates[path]?.isRendering = false }
+    }
+
+    /// Returns the template's file, and those that it writes itself; none if it fails or waits.
+    private func render(_ path: String) -> [FileDeployer.Rendering] {
+        guard let watched = templates[path] else { return [] }
         templates[path]?.due = nil
         templates[path]?.dirtySince = nil
-        templates[path]?.isRendering = true
-        defer { templates[path]?.isRendering = false }
         var emptyServices: EmptyServiceGuard =
             watched.emptyServices ?? loadGuard(of: watched.definition)
         templates[path]?.emptyServices = emptyServices
@@ -267,13 +306,12 @@ package actor TemplateEngine {
             templates[path]?.retained = retained
             templates[path]?.hasRendered = true
             templates[path]?.problem = nil
-            await deployer(for: watched.definition).deploy(
-                contents, watched.definition, redactor: view.redactor)
-            for file in files {
-                let definition = TemplateDefinition(file)
-                await deployer(for: definition).deploy(file.contents, definition)
-            }
+            return [
+                .init(contents: contents, definition: watched.definition, redactor: view.redactor)
+            ]
+                + files.map { .init(contents: $0.contents, definition: TemplateDefinition($0)) }
         }
+        return []
     }
 
     private func loadGuard(of definition: TemplateDefinition) -> EmptyServiceGuard {
@@ -337,6 +375,7 @@ package actor TemplateEngine {
             switch update {
             case .state(_, let revision), .changes(_, let revision):
                 reporting[prefix]?.values.recordUpdate(revision)
+                reporting[prefix]?.nextAttempt = .now
             case .interrupted, .resumed: break
             }
             keysChanged(update, of: prefix)
@@ -353,6 +392,7 @@ package actor TemplateEngine {
 
     private func reportStatus(of prefix: [UInt8]) async {
         guard let account = reporting[prefix], account.values.revision > 0,
+            account.nextAttempt <= .now,
             let files = await fileStates(readingFrom: prefix),
             // An update may have arrived while the deployers were queried.
             reporting[prefix]?.values.updateCount == account.values.updateCount
@@ -365,8 +405,19 @@ package actor TemplateEngine {
             case nil: break
             }
             reporting[prefix]?.values.settle(files, account.values.updateCount)
+            if let current = reporting[prefix], current.failure != nil {
+                reporting[prefix] = Reporting(reports: current.reports, values: current.values)
+            }
         } catch {
-            log.info("cannot report the templates' rollout status: \(error)")
+            if error.kind != account.failure {
+                log.info("cannot report the templates' rollout status: \(error)")
+            }
+            reporting[prefix]?.failure = error.kind
+            if error.kind == .refused(.permissionDenied),
+                let pause = reporting[prefix]?.denials.next()
+            {
+                reporting[prefix]?.nextAttempt = .now + pause
+            }
         }
     }
 
@@ -429,9 +480,12 @@ package actor TemplateEngine {
                     status.append(Status(path: path, isUpToDate: false, text: trouble.text))
                     continue
                 }
-                let condition =
-                    await deployers[watched.definition.reload]?.0.condition(of: path).0 ?? .waiting
-                let doubt: String? = doubt(about: watched, unconfirmed: unconfirmed)
+                let deployer: FileDeployer? = deployers[watched.definition.reload]?.0
+                let condition = await deployer?.condition(of: path).0 ?? .waiting
+                var doubt: String? = doubt(about: watched, unconfirmed: unconfirmed)
+                if !isOneShot, await deployer?.detectOverwrite(of: path) == true {
+                    doubt = FileDeployer.overwrittenText
+                }
                 let text: String
                 switch condition {
                 case .waiting: text = "not rendered yet"

@@ -88,6 +88,9 @@ package final class KeyReconciler: Sendable {
     /// Replaces a lease that a request of the caller has found to be gone.
     package func noteLoss(ofLease id: Int64) { updateAndWake { $0.lose(id) } }
 
+    /// Moves the keys of a resumed lease to a new one.
+    package func replace(lease id: Int64) { updateAndWake { $0.replace(id) } }
+
     /// Replaces a lease that another process uses too, and leaves its keys to that process.
     package func abandon(lease id: Int64) { updateAndWake { $0.abandon(id) } }
 

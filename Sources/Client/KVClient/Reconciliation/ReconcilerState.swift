@@ -112,6 +112,10 @@ struct ReconcilerState {
         dropLease()
     }
 
+    mutating func replace(_ id: Int64) {
+        if id == keys.lease { dropLease() }
+    }
+
     mutating func abandon(_ id: Int64) {
         guard id == keys.lease else { return }
         keys.disown(lease: id)

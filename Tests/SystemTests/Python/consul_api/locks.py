@@ -125,9 +125,9 @@ def without_leader(cluster, api, members):
 
 def recovery(martlet):
     """`consul lock` creates a session, and exits if its first read then fails."""
-    # A write races its agent's probe, so several agents send each.
+    # One agent for each kind of write. ContactProbeTests checks the order of the probe's steps.
     writes = [("PUT", "session/create"), ("PUT", "kv/a"), ("DELETE", "kv/a"),
-              ("PUT", "txn", json.dumps([operation("set", "a")]))] * 3
+              ("PUT", "txn", json.dumps([operation("set", "a")]))]
     apis = [martlet.start_agent(f"n{number}", "--consul-api") for number in range(len(writes))]
 
     def read_after(api, write):

@@ -1,6 +1,6 @@
-/// The `X-Consul-Index` of each part of the catalog: the store's revision at its last change.
+/// The `X-Consul-Index` of each part of the catalog: the view's index at its last change.
 ///
-/// A part that has not changed since the agent's start has the revision of the first read, so a
+/// A part that has not changed since the agent's start has the index of the first read, so a
 /// restart or a change of agent costs a client at most one needless response.
 struct CatalogIndex {
     typealias Topic = InstanceCatalog.Topic
@@ -17,13 +17,13 @@ struct CatalogIndex {
     mutating func note(
         _ topics: Set<Topic>, from old: KnownInstances, to new: KnownInstances
     ) -> Set<Topic>? {
+        precondition(topics.isEmpty || new.index > old.index, "two views have the same index")
         guard old.source == new.source, indexes.count < Self.maxTopics else {
-            let floor = old.source == new.source ? self[.everything] + 1 : 1
-            (base, indexes) = (max(new.revision, floor), [:])
+            base = new.index
+            indexes = [:]
             return nil
         }
-        // The end of a recovery is a change without a revision of its own.
-        for topic in topics { indexes[topic] = max(new.revision, self[topic] + 1) }
+        for topic in topics { indexes[topic] = new.index }
         return topics
     }
 }

@@ -35,7 +35,8 @@ actor ConsulCatalog {
 
     func update(_ known: KnownInstances, changed: Set<InstanceCatalog.Topic>) {
         let topics = index.note(changed, from: view.known, to: known)
-        if known.revision < view.known.revision { signals.fireAll() }
+        let hasReconnected: Bool = view.known.lastContact != nil && known.lastContact == nil
+        if known.revision < view.known.revision || hasReconnected { signals.fireAll() }
         view = CatalogView(known: known, ownNode: view.ownNode)
         if let topics {
             for topic in topics {
@@ -61,30 +62,41 @@ actor ConsulCatalog {
             await updated.wait(until: patience)
         }
         if isConsistent { try await catchUp(until: .now() + Self.startWait) }
-        var after = options.index
-        // An index from another agent can be ahead of this view. One that is ahead of the store
-        // comes from another cluster, and must neither block nor be echoed.
-        var isVerified = after <= max(view.known.revision, index[query.indexTopic])
-        if !isVerified, view.known.lastContact == nil,
-            let revision = try? await client.range(.keys(.key(prefix))).header.revision
-        {
-            isVerified = true
-            if after > revision { after = 0 }
-        }
-        while view.known.source != .nothing, index[query.indexTopic] <= after, options.mayWait {
-            let revision: Int64 = view.known.revision
-            await signals.next(query.indexTopic).wait(until: options.deadline)
-            // A restored store may take long to reach the client's index again.
-            if view.known.revision < revision { after = 0 }
-        }
+        let floor: Int64 = await awaitChange(of: query.indexTopic, options)
         var response = HTTPReply(body: try body(for: query)).indexed(
-            max(index[query.indexTopic], isVerified ? after : 0),
+            max(index[query.indexTopic], floor),
             hasLeader: view.known.lastContact == nil)
         if let contact = view.known.lastContact {
             let milliseconds = Int64((ContinuousClock.now - contact) / .milliseconds(1))
             response.headers.replaceOrAdd(name: "X-Consul-LastContact", value: "\(milliseconds)")
         }
         return response
+    }
+
+    /// Holds a blocking query. Returns the client's index if the response may repeat it, or else 0.
+    private func awaitChange(of topic: CatalogIndex.Topic, _ options: BlockingOptions) async
+        -> Int64
+    {
+        var isInStore: Bool = false
+        while true {
+            // An index from another agent can be ahead of this view. One that is ahead of the store
+            // comes from another cluster, and must neither block nor be echoed.
+            if options.index > view.known.index, !isInStore, view.known.lastContact == nil,
+                let revision = try? await client.range(.keys(.key(prefix))).header.revision
+            {
+                guard options.index <= revision else { return 0 }
+                isInStore = true
+            }
+            guard view.known.source != .nothing, index[topic] <= options.index, options.mayWait
+            else { break }
+            let revision: Int64 = view.known.revision
+            await signals.next(topic).wait(until: options.deadline)
+            // A restored store may take long to reach the client's index again.
+            guard view.known.revision >= revision else { return 0 }
+        }
+        let includesIndex: Bool =
+            options.index <= view.known.index || isInStore && view.known.lastContact == nil
+        return includesIndex ? options.index : 0
     }
 
     /// An empty result would make clients drop their servers, so it is an error unless the view is

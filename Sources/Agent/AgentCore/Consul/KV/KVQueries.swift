@@ -30,16 +30,8 @@ actor KVQueries {
         init(after: ChangeSignal?) { self.after = after }
     }
 
-    private static let probeInterval: Duration = .seconds(1)
-    private static let failedProbeInterval: Duration = .milliseconds(200)
-    private static let probeTimeout: TimeAmount = .seconds(2)
-    /// Outlasts a failing probe and the next one. It is below `StoreContact.limitSeconds`, so that a
-    /// lock holder that waits for a response still learns of an outage on time.
-    private static let contactWait: TimeAmount = .seconds(4)
     /// Further reads wait in the agent, so that the probe never queues behind a crowd of them.
     private static let maxConcurrentReads: Int = 128
-    /// How long a `?stale` read waits for a leader.
-    private static let leaderWait: Duration = .seconds(1)
     private static let livenessIntervals: [ExposedKeys.Interval] = [
         ExposedKeys.Interval(prefix: ConsulKeys.sessions),
         ExposedKeys.Interval(prefix: ConsulKeys.agents),
@@ -47,8 +39,7 @@ actor KVQueries {
 
     private let store: KVStore
     private let log: Logger
-    /// A key that the agent may read.
-    private let probedKey: [UInt8]
+    private let probe: ContactProbe
     /// The identity whose staged values are served; nil for the stable values.
     private let subscriber: Subscriber?
     private let subscriptions: KVSubscriptions?
@@ -64,17 +55,15 @@ actor KVQueries {
     private var hasServedStale: Bool = false
     /// The revision at which a session or an agent was last seen to end.
     private var lastEndRevision: Int64 = 0
-    private var contact: StoreContact = StoreContact()
-    /// Why the last probe failed; nil if it succeeded.
-    private var probeError: KVClientError?
-    private var nextSuccessfulProbe: ChangeSignal = ChangeSignal()
 
-    init(_ store: KVStore, as subscriber: Subscriber?, probing key: String, log: Logger) {
+    init(_ store: KVStore, as subscriber: Subscriber?, probe: ContactProbe, log: Logger) {
         self.subscriber = subscriber
         subscriptions = subscriber.map { KVSubscriptions(store.client, as: $0, log: log) }
         index = KVIndex(servesRollouts: subscriber != nil)
         watches = KVWatches(store.client, fallback: store.exposed.intervals(under: []), log: log)
-        (self.store, self.log, probedKey) = (store, log, Array(key.utf8))
+        self.store = store
+        self.probe = probe
+        self.log = log
     }
 
     // MARK: - Queries
@@ -168,33 +157,23 @@ actor KVQueries {
         var confirmed: KVSnapshot?
         if !query.allowsStale {
             confirmed = try await store.readSettled(selection, as: subscriber)
-        } else if await reachesLeader() {
+        } else if await probe.reachesLeader() {
             confirmed = try? await store.readSettled(selection, as: subscriber)
         }
         let snapshot: KVSnapshot
         var staleness: TimeAmount?
         if let confirmed {
             snapshot = confirmed
-            contact.confirm(sent: sent, revision: snapshot.revision)
+            probe.confirm(sent: sent, revision: snapshot.revision)
         } else {
             hasServedStale = true
             snapshot = try await store.readStale(selection, as: subscriber)
-            staleness = contact.staleness(of: snapshot.revision, at: .now()) ?? .nanoseconds(.max)
+            staleness =
+                probe.contact.staleness(of: snapshot.revision, at: .now()) ?? .nanoseconds(.max)
         }
         return Reading(
             snapshot: snapshot, index: index.index(of: snapshot, selection), staleness: staleness,
             nextChange: nextChange)
-    }
-
-    /// Whether a linearizable read is likely to succeed soon.
-    private func reachesLeader() async -> Bool {
-        guard probeError == nil else { return false }
-        do {
-            _ = try await store.client.confirmLeader(reading: probedKey, timeout: Self.leaderWait)
-            return true
-        } catch {
-            return false
-        }
     }
 
     /// Reads for a query, which fails as soon as the agent has lost the store.
@@ -203,28 +182,20 @@ actor KVQueries {
     {
         var shared: SharedRead?
         while true {
-            if !query.allowsStale { try checkContact() }
+            if !query.allowsStale { try probe.checkContact() }
             if let result = shared?.result { return try result.get() }
             guard !Task.isCancelled else {
                 throw ConsulError(.internalServerError, "the request was cancelled")
             }
             shared = shared ?? share(query, after: signal)
             await shared?.finished.wait(
-                until: query.allowsStale ? .distantFuture : contact.deadline)
+                until: query.allowsStale ? .distantFuture : probe.contact.deadline)
         }
-    }
-
-    private func checkContact() throws(ConsulError) {
-        guard .now() >= contact.deadline else { return }
-        throw ConsulError(
-            .internalServerError,
-            "no contact with the store's leader for \(StoreContact.limitSeconds) s; "
-                + "retry, or read with ?stale" + (probeError.map { ": \($0)" } ?? ""))
     }
 
     private func readInTurn(_ query: Query) async throws(ConsulError) -> Reading {
         // During an outage, these must not wait behind reads that hang.
-        if query.allowsStale, probeError != nil { return try await read(query) }
+        if query.allowsStale, probe.error != nil { return try await read(query) }
         readCount += 1
         if readCount > Self.maxConcurrentReads {
             await withCheckedContinuation { queuedReads.append($0) }
@@ -233,7 +204,7 @@ actor KVQueries {
             readCount -= 1
             if !queuedReads.isEmpty { queuedReads.removeFirst().resume() }
         }
-        if !query.allowsStale { try checkContact() }
+        if !query.allowsStale { try probe.checkContact() }
         return try await read(query)
     }
 
@@ -258,7 +229,7 @@ actor KVQueries {
     /// Runs until the task is cancelled.
     func run() async {
         await withTaskGroup { group in
-            group.addTask { await self.keepContact() }
+            group.addTask { await self.probe.run { await self.contactChanged($0) } }
             if let subscriptions {
                 group.addTask { await self.watchRollouts() }
                 group.addTask { await subscriptions.run() }
@@ -311,60 +282,28 @@ actor KVQueries {
 
     // MARK: - Contact
 
-    /// Returns once the probe has noticed that the store is back, or has had the time to.
-    ///
-    /// A write cannot count as contact itself: only the probe notices another member or cluster.
-    func awaitContact() async {
-        guard probeError != nil || .now() >= contact.deadline else { return }
-        await nextSuccessfulProbe.wait(until: .now() + Self.contactWait)
-    }
-
-    /// Probes the store, and wakes the queries when it is lost, regained or replaced.
-    private func keepContact() async {
-        var last: Etcd.ResponseHeader?
-        var nextLoss: NIODeadline = .now()
-        var pause: Duration = .zero
-        while (try? await Task.sleep(for: pause)) != nil {
-            let sent: NIODeadline = .now()
-            if probeError != nil, sent >= max(contact.deadline, nextLoss) {
-                // Queries with `?stale` go on, and find out whether a member is left.
-                nextLoss = sent + .seconds(StoreContact.limitSeconds)
-                signals.fireAll()
-            }
-            // Probes and pauses end with the deadline, so that queries fail on time.
-            let loss: NIODeadline = max(contact.deadline, nextLoss)
-            let left: TimeAmount = loss - sent
-            do throws(KVClientError) {
-                let header: Etcd.ResponseHeader? = try await store.client.confirmLeader(
-                    reading: probedKey,
-                    timeout: Duration(
-                        left > .zero ? min(left, Self.probeTimeout) : Self.probeTimeout))
-                if let header, let last,
-                    (header.clusterID, header.memberID) != (last.clusterID, last.memberID)
-                {
-                    if header.clusterID != last.clusterID { await forgetCluster() }
-                    // A probe vouches only for the watches on its own member.
-                    await watches.cancelAll()
-                    signals.fireAll()
-                }
-                if hasServedStale { signals.fireAll() }
-                (last, probeError, hasServedStale) = (header ?? last, nil, false)
-                contact.confirm(sent: sent, revision: header?.revision ?? .max)
-                nextSuccessfulProbe.fire()
-                nextSuccessfulProbe = ChangeSignal()
-                pause = max(Self.probeInterval - Duration(NIODeadline.now() - sent), .zero)
-            } catch {
-                probeError = error
-                pause = min(Self.failedProbeInterval, Duration(max(loss - .now(), .zero)))
-            }
+    /// Wakes the queries when the store is lost, regained or replaced.
+    private func contactChanged(_ event: ContactProbe.Event) async {
+        switch event {
+        // Queries with `?stale` go on, and find out whether a member is left.
+        case .lost: signals.fireAll()
+        case .moved(let isNewCluster):
+            if isNewCluster { await forgetCluster() }
+            // A probe vouches only for the watches on its own member.
+            await watches.cancelAll()
+            signals.fireAll()
+        case .succeeded:
+            if hasServedStale { signals.fireAll() }
+            hasServedStale = false
             await watches.cancelIdle()
+        case .failed: await watches.cancelIdle()
         }
     }
 
     /// After a restore, the revisions of the previous cluster mean nothing.
     private func forgetCluster() async {
         index.reset()
-        (contact, lastEndRevision) = (StoreContact(), 0)
+        lastEndRevision = 0
         await subscriptions?.forgetRevisions()
     }
 }

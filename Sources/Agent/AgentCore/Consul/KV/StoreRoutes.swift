@@ -4,6 +4,7 @@ import Logging
 
 /// The routes whose state is all in the store: keys, transactions and sessions.
 struct StoreRoutes: Sendable {
+    private let probe: ContactProbe
     private let queries: KVQueries
     private let keys: KVRoutes
     private let transactions: TxnRoute
@@ -23,7 +24,11 @@ struct StoreRoutes: Sendable {
             access.servesRollouts ? Subscriber(name: node, labels: settings.labels) : nil
         let sessionStore: SessionStore = SessionStore(
             store, node: node, instances: settings.instances, registrar: registrar)
-        queries = KVQueries(store, as: subscriber, probing: settings.instances.prefix, log: log)
+        let readableKey: [UInt8] = Array(settings.instances.prefix.utf8)
+        probe = ContactProbe(read: { (timeout) throws(KVClientError) in
+            try await client.confirmLeader(reading: readableKey, timeout: timeout)
+        })
+        queries = KVQueries(store, as: subscriber, probe: probe, log: log)
         keys = KVRoutes(sessions: sessionStore, queries: queries)
         transactions = TxnRoute(sessions: sessionStore)
         sessions = SessionRoutes(
@@ -47,7 +52,7 @@ struct StoreRoutes: Sendable {
     func respond(to request: ConsulRequest) async throws(ConsulError) -> HTTPReply? {
         guard let response = try await route(request) else { return nil }
         // After an outage, a client takes an acknowledged write as proof that it can read again.
-        if request.head.method != .GET, response.status == .ok { await queries.awaitContact() }
+        if request.head.method != .GET, response.status == .ok { await probe.awaitContact() }
         return response
     }
 

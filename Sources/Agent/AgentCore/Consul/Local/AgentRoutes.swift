@@ -13,6 +13,7 @@ struct AgentRoutes: Sendable {
     let machine: ServiceDefinition.Machine
     let services: LocalServices
     let monitor: HealthMonitor
+    let registrar: Registrar
     let catalog: ConsulCatalog
     let members: StoreMembers
 
@@ -93,13 +94,14 @@ struct AgentRoutes: Sendable {
             let name: String = entry.instance.service
             let stored: [ServiceInstance] = (directory.overrides.services[name.exact] ?? [:]).keys
                 .flatMap { directory.instances(of: name, id: $0.text) }
-            guard
-                let override = stored.first(where: {
-                    $0.node == node.name && $0.localID.exact == entry.id.exact
-                })?.override
-            else { return entry }
+            let override: InstanceOverride =
+                stored.first { $0.node == node.name && $0.localID.exact == entry.id.exact }?
+                .override
+                ?? InstanceOverride()
+            let adopted: InstanceOverride = registrar.adoptedOverride(of: entry.instance)
+            guard !override.isEmpty || !adopted.isEmpty else { return entry }
             return CatalogEntry(
-                entry.instance.applying(override), node: node.record,
+                entry.instance.incorporating(adopted).applying(override), node: node.record,
                 datacenter: node.datacenter)
         }
     }

@@ -1,0 +1,19 @@
+import ProcessSupport
+import Testing
+
+@Suite("The agent after any start", .needs(.python3), .serialized)
+struct AgentStartTests {
+    @Test(
+        "it owns its state, keeps drains and good files, and applies its settings",
+        arguments: ["second_agent", "files", "drains", "settings", "busy_ports"])
+    func start(scenario: String) throws {
+        try PythonScript.check("agent/starts.py", [scenario, PythonScript.programs])
+    }
+
+    @Test(
+        "it waits for its own address, and serves DNS meanwhile", .needs(.ip),
+        .needs(.networkNamespace))
+    func lateNetwork() throws {
+        try PythonScript.check("agent/late_network.py", [PythonScript.programs])
+    }
+}
