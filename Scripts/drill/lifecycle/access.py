@@ -22,7 +22,8 @@ KVCTL_ROLES: dict[str, Permissions] = {
 def agent_role(node: str) -> Permissions:
     """From docs/guides/consul.md."""
     return SUBSCRIBER | {
-        "/services/": BOTH, "site/": BOTH, "martlet/consul/flags/site/": BOTH, f"/agents/{node}/": READ}
+        "/services/": BOTH, "site/": BOTH, "martlet/consul/flags/site/": BOTH, f"/agents/{node}/": READ,
+        "unit/": READ}
 
 
 @dataclass

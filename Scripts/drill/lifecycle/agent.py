@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import hashlib
 import json
 import secrets
 from collections.abc import Awaitable, Callable
@@ -11,7 +12,8 @@ from ..cluster import eventually
 from ..gateway import Gateway, Json, RequestFailed, Response
 from ..system import reserve_port
 from .processes import replace_file
-from .record import BANNER, SERVICES, WEB, Node
+from .record import BANNER, SERVICES, WEB, Node, Record
+from .unit import Unit
 
 RETRY_SECONDS, CHECK_SECONDS = 0.5, 2
 # Longer than any deadline, so that the end of a query cannot hide a missed change.
@@ -27,10 +29,17 @@ def _addresses(body: bytes) -> list[str]:
 
 
 class Agent:
-    def __init__(self, resources: contextlib.ExitStack, directory: Path, node: Node, health_url: str) -> None:
+    def __init__(
+        self, resources: contextlib.ExitStack, directory: Path, record: Record, node: Node, health_url: str,
+    ) -> None:
+        self._record = record
         self.directory, self.node, self._health_url = directory, node, health_url
         self.dns_port = reserve_port(resources)
         self.rendered = directory / "rendered"
+        self.state = directory / "state"
+        self.unit = Unit(directory / "unit")
+        self.results: dict[str, set[str]] = {}
+        """The digests of the sampled responses, by service and index."""
         self.blocking: dict[str, list[str]] = {}
         """The last result of the blocking query for each service, and for the banner."""
         self.routed: list[str] = []
@@ -41,6 +50,7 @@ class Agent:
         replace_file(directory / "token", token)
         template = {"contents": TEMPLATE, "destination": str(self.rendered), "allow_empty": True}
         replace_file(directory / "config/templates/all.json", json.dumps({"template": template}))
+        replace_file(directory / "config/templates/unit.json", json.dumps({"template": self.unit.template()}))
         self.write_services()
         self._queries = [
             asyncio.create_task(query) for query in
@@ -55,7 +65,7 @@ class Agent:
     def flags(self) -> list[str]:
         return [
             f"--node={self.node.name}", f"--address={self.node.address}", f"--config={self.directory}/config",
-            f"--state={self.directory}/state", f"--http=127.0.0.1:{self._http.port}", "--consul-api",
+            f"--state={self.state}", f"--http=127.0.0.1:{self._http.port}", "--consul-api",
             f"--dns=127.0.0.1:{self.dns_port}", f"--consul-token-file={self.directory}/token",
             "--consul-kv-prefix=site/"]
 
@@ -69,6 +79,24 @@ class Agent:
     async def register(self, port: int) -> None:
         check = {"TTL": "24h", "Status": "passing"}
         await self.put("service/register", {"Name": WEB, "ID": f"w{port}", "Port": port, "Check": check})
+
+    async def register_again(self) -> None:
+        """What the applications and the operator repeat after the agent has lost its state."""
+        for port, service in self.node.services.items():
+            if not service.is_in_file:
+                await self.register(port)
+                await self.put(f"check/{'pass' if service.is_healthy else 'fail'}/service:w{port}")
+        await self.put(f"maintenance?enable={str(self.node.is_in_maintenance).lower()}")
+
+    async def sample_indexes(self) -> None:
+        """A blocking query alone would never see the second result of an index."""
+        for name in SERVICES:
+            with contextlib.suppress(RequestFailed):
+                self._note_result(name, await self._request(f"GET /v1/health/service/{name}?passing"))
+
+    def _note_result(self, name: str, response: Response) -> None:
+        label = f"{name} at index {int(response.headers[b'x-consul-index'])}"
+        self.results.setdefault(label, set()).add(hashlib.sha256(response.body).hexdigest())
 
     async def _request(self, target: str, body: bytes = b"", timeout: float | None = None) -> Response:
         response = await self._http.request(target, body, timeout)
@@ -108,7 +136,8 @@ class Agent:
             try:
                 response = await self._request(
                     f"GET /v1/{query}index={index}&wait={BLOCKING_SECONDS}s", timeout=2 * BLOCKING_SECONDS)
-                if response.body != last:
+                # Checks have no address, so only the index reveals a new one.
+                if response.body != last or self._record.has_moved_node:
                     await changed(response.body)
                 index, last = int(response.headers[b"x-consul-index"]), response.body
             except RequestFailed:

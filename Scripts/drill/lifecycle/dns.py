@@ -5,7 +5,9 @@ import socket
 import struct
 
 A, SRV, OPT, NXDOMAIN, HEADER_BYTES, MAX_BYTES, POINTER = 1, 33, 41, 3, 12, 4096, 0xC0
+AAAA = 28
 TIMEOUT_SECONDS = 3
+SERVFAIL, NO_RESPONSE = "response code 2", "no response"
 
 
 def _name(message: bytes, offset: int) -> tuple[bytes, int]:
@@ -39,7 +41,7 @@ def _answers(message: bytes, question: int) -> list[str]:
 
 
 async def look_up(port: int, service: str, kind: int) -> list[str]:
-    """Hosts for A, and HOST:PORT for SRV. After a failure, its description."""
+    """Hosts for A, HOST:PORT for SRV, and nothing for AAAA. After a failure, its description."""
     name = b"".join(bytes([len(label)]) + label.encode() for label in (service, "service", "consul", ""))
     query = struct.pack("!6H", 1, 0, 1, 0, 0, 1) + name + struct.pack("!HHxHHIH", kind, 1, OPT, MAX_BYTES, 0, 0)
     with socket.socket(type=socket.SOCK_DGRAM) as channel:
@@ -50,4 +52,4 @@ async def look_up(port: int, service: str, kind: int) -> list[str]:
             async with asyncio.timeout(TIMEOUT_SECONDS):
                 return _answers(await asyncio.get_running_loop().sock_recv(channel, MAX_BYTES), kind)
         except OSError:
-            return ["no response"]
+            return [NO_RESPONSE]

@@ -8,18 +8,24 @@ import shutil
 import signal
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from random import Random
 
+from .. import Unavailable
 from ..cluster import Member, eventually
 from ..gateway import encode, revision_of
 from .access import agent_role
+from .agent import CHECK_SECONDS
+from .drains import set_drain
 from .production import AGENTS, INSTANCES, MACHINES, ROLES, Production
 from .record import (
-    AGENT_LEASE, AGENT_TTL_SECONDS, BANNER, CONTENDERS, DATABASE, FAULT, FAULTS, FILES, KVCTL_LEASE, LOCK, LOCK_LEASE,
-    RELEASE, RESTORED, RESTORED_REPORTS, ROLLING, TURN_SECONDS, Service)
+    AGENT_LEASE, AGENT_TTL_SECONDS, BANNER, CONTENDERS, DATABASE, FAULT, FAULTS, FILES, KVCTL_LEASE, LISTEN, LOCK,
+    LOCK_LEASE, RELEASE, RELOAD, RESTORED, RESTORED_REPORTS, ROLLING, TURN_SECONDS, UNUSABLE, Service)
 
 Action = Callable[[Production, Random], Awaitable[None]]
 BEYOND_TTL_SECONDS = AGENT_TTL_SECONDS + 4
+# Longer than a unit may stay down, after the retries that could exhaust its start limit.
+UNUSABLE_SECONDS = 24
 
 
 @dataclass(frozen=True)
@@ -100,16 +106,20 @@ async def services(system: Production, random: Random) -> None:
                 await agent.register(port)
 
 
+async def _toggle_health(system: Production, random: Random, machine: str) -> None:
+    agent = system.agents[machine]
+    port, service = random.choice(list(agent.node.services.items()))
+    service.is_healthy = not service.is_healthy
+    system.note(f"port {port} of {machine} {'recovers' if service.is_healthy else 'fails'}")
+    if not service.is_in_file:
+        await agent.put(f"check/{'pass' if service.is_healthy else 'fail'}/service:w{port}")
+
+
 @event("a check fails or recovers on each agent", is_routine=True)
 async def health(system: Production, random: Random) -> None:
     for machine in AGENTS:
         async with system.locks[machine]:
-            agent = system.agents[machine]
-            port, service = random.choice(list(agent.node.services.items()))
-            service.is_healthy = not service.is_healthy
-            system.note(f"port {port} of {machine} {'recovers' if service.is_healthy else 'fails'}")
-            if not service.is_in_file:
-                await agent.put(f"check/{'pass' if service.is_healthy else 'fail'}/service:w{port}")
+            await _toggle_health(system, random, machine)
 
 
 async def _toggle_maintenance(system: Production, machine: str) -> None:
@@ -124,6 +134,24 @@ async def _toggle_maintenance(system: Production, machine: str) -> None:
 async def maintenance(system: Production, random: Random) -> None:
     for machine in _some(random, AGENTS):
         await _toggle_maintenance(system, machine)
+
+
+@event("instances are drained", is_routine=True)
+async def drain(system: Production, random: Random) -> None:
+    for machine in _some(random, AGENTS):
+        async with system.locks[machine]:
+            node = system.record.nodes[machine]
+            await set_drain(system, node, random.choice(sorted(node.services)), True)
+
+
+@event("a value passes the agents' check, their units cannot start with it, and it is corrected", is_routine=True)
+async def reload_failed(system: Production, random: Random) -> None:
+    async with system.locks["fault"]:
+        for value, seconds in ((UNUSABLE, UNUSABLE_SECONDS), (f"v{next(system.numbers)}", 0)):
+            await system.write(LISTEN, value)
+            system.note(f"the units get the value {value}")
+            await asyncio.sleep(seconds)
+        system.record.waits.add(RELOAD)
 
 
 @event("the lock's holder finishes, and queues again", is_routine=True)
@@ -141,6 +169,7 @@ async def backup(system: Production, random: Random) -> None:
     async with _holding(system, "fault", "members", "data"):
         await system.store.back_up()
         system.backed_up_values = dict(system.record.values)
+        system.backed_up_drains = set(system.record.drains)
         system.note("saved a backup")
     for change in (values, services, health, handover):
         await change(system, random)
@@ -169,6 +198,7 @@ async def restore(system: Production, random: Random) -> None:
         if record.values[RELEASE] != system.backed_up_values[RELEASE]:
             record.waits.add(ROLLING)
         record.values = dict(system.backed_up_values)
+        record.drains = set(system.backed_up_drains)
         system.note("restored the backup")
 
 
@@ -343,7 +373,7 @@ async def _stop(system: Production, random: Random, machine: str) -> None:
     number = random.choice([signal.SIGTERM, signal.SIGKILL])
     system.note(f"{number.name} to {machine}")
     # During a fault, even a client that gets TERM leaves its lease behind.
-    wait = AGENT_LEASE if machine in system.agents else KVCTL_LEASE
+    wait = AGENT_LEASE if machine.removesuffix("-old") in system.agents else KVCTL_LEASE
     system.record.waits.add(wait)
     system.former_leases.add(wait)
     await system.stop(machine, number)
@@ -355,6 +385,97 @@ async def client_restarted(system: Production, random: Random) -> None:
         async with system.locks[machine]:
             await _stop(system, random, machine)
             system.start(machine)
+
+
+@contextlib.asynccontextmanager
+async def _cut_off(system: Production, machine: str) -> AsyncIterator[None]:
+    async with system.locks["front"]:
+        system.front.cut([machine])
+        system.record.cut_off = {machine}
+        yield
+        system.front.heal()
+        system.record.cut_off = set()
+        system.note(f"{machine} can reach the cluster")
+
+
+async def _snapshot(system: Production, machine: str, source: Path, target: Path) -> None:
+    """As a disk snapshot, the copy is from one instant."""
+    process = system.processes[machine].child
+    process.send_signal(signal.SIGSTOP)
+    await asyncio.sleep(0.1)
+    shutil.copytree(source, target)
+    process.send_signal(signal.SIGCONT)
+
+
+async def _responding(system: Production, machine: str) -> None:
+    async def status() -> bool | None:
+        return bool(await system.agents[machine].status()) or None
+
+    await eventually(f"{machine} to respond", status)
+
+
+@event("an agent starts with or without its state, address, cluster, a drain and its running predecessor")
+async def agent_recreated(system: Production, random: Random) -> None:
+    machine, number = random.choice(AGENTS), next(system.numbers)
+    is_drained, loses_state, moves, is_cut_off = (random.random() < 0.6 for _ in range(4))
+    overlaps = moves and random.random() < 0.5
+    async with system.locks[machine]:
+        agent = system.agents[machine]
+        await _responding(system, machine)
+        if is_drained:
+            await set_drain(system, agent.node, random.choice(sorted(agent.node.services)), True)
+        async with _cut_off(system, machine) if is_cut_off else contextlib.nullcontext():
+            state = agent.directory / f"state-{number}" if loses_state or overlaps else agent.state
+            if overlaps:
+                if not loses_state:
+                    await _snapshot(system, machine, agent.state, state)
+                system.processes[f"{machine}-old"] = system.processes.pop(machine)
+            else:
+                await _stop(system, random, machine)
+            agent.state = state
+            if moves:
+                system.record.has_moved_node = True
+                agent.node.address = f"127.0.{number >> 8}.{number & 255}"
+            system.note(f"{machine} starts at {agent.node.address}: {loses_state=}, {is_cut_off=}, {overlaps=}")
+            system.start(machine)
+            await asyncio.sleep(random.uniform(3, 8))
+            if overlaps:
+                await _stop(system, random, f"{machine}-old")
+        if overlaps:
+            # The manual: the node's report can end with the other copy, until the next change.
+            await system.write(BANNER, f"v{next(system.numbers)}")
+        if loses_state:
+            await agent.register_again()
+
+
+@event("a second agent starts with the same state directory, and must exit", is_routine=True)
+async def agent_doubled(system: Production, random: Random) -> None:
+    machine = random.choice(AGENTS)
+    async with system.locks[machine]:
+        await _responding(system, machine)
+        system.note(f"{machine} is started a second time")
+        if (code := await system.launch(machine).wait()) != 1:
+            raise Unavailable(f"the second {machine} exited with {code}")
+
+
+@event("an agent starts from its cache, and misses the store's only write; it has a round of its own")
+async def quiet_store(system: Production, random: Random) -> None:
+    machine, other = random.sample(AGENTS, 2)
+
+    async def has_noticed() -> bool | None:
+        return (await system.agents[machine].status()).get("store", "reachable") != "reachable" or None
+
+    async with _holding(system, *AGENTS):
+        # The cache then has the store's last revision.
+        await system.write(f"/services/{DATABASE}/0", f"127.0.0.1:{next(system.numbers)}")
+        await asyncio.sleep(2)
+        async with _cut_off(system, machine):
+            await _stop(system, random, machine)
+            system.start(machine)
+            await _toggle_health(system, random, other)
+            await asyncio.sleep(CHECK_SECONDS)
+            await eventually(f"{machine} to notice the outage", has_noticed)
+            await system.agents[machine].sample_indexes()
 
 
 @event("a value crashes or hangs the application, instances restart, and it is deleted")
@@ -391,15 +512,13 @@ async def client_renamed(system: Production, random: Random) -> None:
 async def agent_cloned(system: Production, random: Random) -> None:
     original, number = random.choice(AGENTS), next(system.numbers)
     async with system.locks[original]:
-        agent, process = system.agents[original], system.processes[original].child
+        agent = system.agents[original]
         node = copy.deepcopy(agent.node)
         node.name, node.address = f"clone-{number}", f"127.0.{number >> 8}.{number & 255}"
-        # As a disk snapshot, the copy is from one instant.
-        process.send_signal(signal.SIGSTOP)
-        await asyncio.sleep(0.1)
-        shutil.copytree(agent.directory, system.directory / node.name)
-        process.send_signal(signal.SIGCONT)
+        await _snapshot(system, original, agent.directory, system.directory / node.name)
+        state = system.directory / node.name / agent.state.name
     await system.add_agent(node.name, node)
+    system.agents[node.name].state = state
     system.note(f"{node.name} starts as a copy of {original}")
     system.start(node.name)
 
@@ -419,7 +538,11 @@ async def _change_everything(system: Production, random: Random) -> None:
             await _stop(system, random, machine)
             system.agents.pop(machine).close()
             del system.record.nodes[machine]
-        elif node.is_in_maintenance:
+            continue
+        for port in node.services:
+            if (node.name, port) in system.record.drains:
+                await set_drain(system, node, port, False)
+        if node.is_in_maintenance:
             await _toggle_maintenance(system, machine)
     for change in (release, values, services, health, handover):
         await change(system, random)
@@ -427,4 +550,5 @@ async def _change_everything(system: Production, random: Random) -> None:
 
 # A client that has stopped watching or renewing looks right until something changes, or a TTL has
 # passed. The release takes longer than every TTL.
-LAST = Event("last-changes", "clones and maintenance end, and everything changes", _change_everything, is_routine=True)
+LAST = Event(
+    "last-changes", "clones, drains and maintenance end, and everything changes", _change_everything, is_routine=True)

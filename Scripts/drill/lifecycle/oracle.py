@@ -8,14 +8,17 @@ from typing import NamedTuple
 
 from ..gateway import Json
 from . import greeter_oracle, greeters
+from .dns import SERVFAIL
 from .observer import AgentView, View
 from .record import (
-    BANNER, CONTENDERS, DISCOVERY, FAULTS, FILES, LOCK, LOCKS, RELEASE, REPORT_CLAIMS, REPORTS, SERVICES, SHOP,
-    WEB, WORKER, Record, Registration)
+    BANNER, CONTENDERS, DISCOVERY, FAULTS, FILES, LISTEN, LOCK, LOCKS, RELEASE, REPORT_CLAIMS, REPORTS, SERVICES,
+    SHOP, WEB, WORKER, Record, Registration)
 from .store import Key
+from .unit import DOWN
 
 Keys = dict[str, Key]
 MAX_BAD_STARTS = 2
+PRODUCT_KEYS = ("martlet/", "/services/.override:", "/services/.owner:")
 UP_TO_DATE = "up to date"
 
 
@@ -82,7 +85,7 @@ def _reports_newest(keys: Keys, subscriber: str, prefix: str) -> bool:
 
 
 def _store_differences(record: Record, view: View, keys: Keys) -> Iterator[Finding]:
-    permanent = {name: key.value for name, key in keys.items() if not key.lease and not name.startswith("martlet/")}
+    permanent = {name: key.value for name, key in keys.items() if not key.lease and not name.startswith(PRODUCT_KEYS)}
     yield from _compare("keys without a lease", permanent, record.values)
     for name in SERVICES:
         yield from _compare(
@@ -119,6 +122,7 @@ def _agent_differences(record: Record, machine: str, agent: AgentView) -> Iterat
     web, node, status = _passing(record.registrations(WEB)), record.nodes[machine], agent.status
     hosts = sorted({address.partition(":")[0] for address in web})
     yield from _compare(f"{machine}, A, {WEB}", agent.hosts, hosts, WEB, DISCOVERY)
+    yield from _compare(f"{machine}, unit", agent.unit, record.values[LISTEN], LISTEN)
     yield from _compare(f"{machine}, watcher of all checks", agent.routed, web, WEB, DISCOVERY)
     yield from _compare(f"{machine}, status", (status.get("store"), status.get("faults")), ("reachable", []))
     states = [each["state"] for each in status.get("templates", [])]
@@ -158,6 +162,8 @@ def _false_agent_claims(record: Record, keys: Keys | None, machine: str, agent: 
                 yield from _compare(f"{claim}, {name}", agent.file.get(name), _passing(_stored(keys, name)), DISCOVERY)
     for each in agent.status.get("services", []):
         claimed = Registration(each["address"], each["status"], agent.status["node"])
+        if (claimed.node, int(claimed.address.rpartition(":")[2])) in record.drains:
+            continue  # The agent's status shows an instance's own health.
         if keys is not None and each["registered"] and claimed not in _stored(keys, WEB):
             yield Finding(
                 f'{machine} says "registered", {claimed.address} {claimed.status}',
@@ -171,6 +177,8 @@ def false_claims(record: Record, view: View) -> Iterator[Finding]:
     """
     for machine, agent in view.agents.items():
         yield from _false_agent_claims(record, view.keys, machine, agent)
+        if agent.unit == DOWN:
+            yield Finding(f"{machine} leaves its unit down", "it can run with its previous file")
     keys = view.keys or {}
     available = {each["name"] for each in _application(keys) if each["available"]}
     for machine, instance in record.instances.items():
@@ -207,6 +215,14 @@ def spreading_values(view: View) -> Iterator[Finding]:
     for value, count in Counter(start.value for start in view.starts if start.value.startswith(FAULTS)).items():
         if count > MAX_BAD_STARTS:
             yield Finding(f"bad value {value}", f"{count} programs started with it")
+
+
+def wrong_answers(view: View) -> Iterator[Finding]:
+    for machine, agent in view.agents.items():
+        if agent.ipv6 == [SERVFAIL]:
+            yield Finding(f"{machine}, AAAA", "SERVFAIL for a name that has A records")
+        if agent.reused_indexes:
+            yield Finding(f"{machine}, indexes", f"two results for {', '.join(agent.reused_indexes)}")
 
 
 def falling_tokens(view: View) -> Iterator[Finding]:

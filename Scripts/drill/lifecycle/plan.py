@@ -7,7 +7,8 @@ from .events import EVENTS, LAST, Event
 
 MAX_ROUND_EVENTS, MAX_DELAY_SECONDS = 4, 5
 # A backup is of interest only before a restore, which brings its own.
-WEIGHTS = {"backup": 0, "restore": 3, "release": 2, "bad-value": 3, "compaction": 2}
+WEIGHTS = {"backup": 0, "restore": 3, "release": 2, "bad-value": 3, "compaction": 2, "agent-recreated": 5}
+QUIET = "quiet-store"
 
 
 class Step(NamedTuple):
@@ -26,7 +27,8 @@ def choose(seed: int, count: int, names: list[str] | None = None) -> Plan:
     rounds = [list(names)] if names else []
     while not names and count:
         size = random.randint(min(2, count), min(MAX_ROUND_EVENTS, count))
-        rounds.append(random.choices(list(EVENTS), [WEIGHTS.get(name, 1) for name in EVENTS], k=size))
+        chosen = random.choices(list(EVENTS), [WEIGHTS.get(name, 1) for name in EVENTS], k=size)
+        rounds += filter(None, [[name for name in chosen if name != QUIET], *[[QUIET]] * chosen.count(QUIET)])
         count -= size
     first_restore = next((index for index, each in enumerate(rounds) if "restore" in each), None)
     if first_restore == 0:

@@ -22,8 +22,8 @@ from .front import Front
 from .greeters import GREETERS, Greeters
 from .processes import Journal, Process, replace_file
 from .record import (
-    BANNER, CONTENDERS, DATABASE, FAULTS, FILES, LOCK, LOCK_LEASE, RELEASE, WORKER_ADDRESS, Instance, Node, Record,
-    Service, Wait)
+    BANNER, CONTENDERS, DATABASE, FAULTS, FILES, LISTEN, LOCK, LOCK_LEASE, RELEASE, WORKER_ADDRESS, Instance, Node,
+    Record, Service, Wait)
 from .store import Store
 
 AGENTS, INSTANCES = ("agent-a", "agent-b"), ("shop-1", "shop-2", "shop-3")
@@ -48,6 +48,7 @@ class Production:
         self.sync_gate: SyncGate | None = None
         """For the first member's disk."""
         self.backed_up_values: dict[str, str] = {}
+        self.backed_up_drains: set[tuple[str, int]] = set()
         self.former_leases: set[Wait] = set()
         """A restore can bring back the leases of clients that have ended."""
         self.locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
@@ -84,7 +85,7 @@ class Production:
                 yield
 
     async def _populate(self) -> None:
-        for key in (RELEASE, BANNER, f"{FILES}main"):
+        for key in (RELEASE, BANNER, LISTEN, f"{FILES}main"):
             await self.write(key, "first")
         await self.write(f"/services/{DATABASE}/0", "127.0.0.1:5432")
         for role in KVCTL_ROLES:
@@ -133,7 +134,8 @@ class Production:
         self.store.access.roles[machine] = agent_role(node.name)
         await self.add_user(machine)
         self.record.nodes[machine] = node
-        self.agents[machine] = Agent(self._resources, self.directory / machine, node, self._health_url(machine))
+        self.agents[machine] = Agent(
+            self._resources, self.directory / machine, self.record, node, self._health_url(machine))
 
     def _health_url(self, machine: str) -> str:
         return f"http://127.0.0.1:{self._health_port}/{machine}"

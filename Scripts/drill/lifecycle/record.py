@@ -9,6 +9,9 @@ AGENT_TTL_SECONDS, KVCTL_TTL_SECONDS, TURN_SECONDS, RESTORE_GRACE_SECONDS = 15, 
 RELEASE, BANNER, FILES, LOCK = "/shop/release", "site/banner", "/files/", "locks/job"
 # While this key exists, a program that starts crashes or hangs.
 FAULT, FAULTS = "/shop/fault", ("crash", "hang")
+# The agents render it for a unit. Such a value passes their check, but the unit cannot start with it.
+LISTEN, UNUSABLE = "unit/listen", "unusable"
+START_LIMIT, START_LIMIT_SECONDS = 5, 10
 # Registered by the agents, `kvctl run`, `kvctl lease run` and the operator.
 SERVICES = WEB, SHOP, WORKER, DATABASE = "web", "shop", "worker", "db"
 # A service's name is a topic too.
@@ -34,6 +37,7 @@ RESTORED_REPORTS = Wait("the backup's reports expire", 15, (REPORT_CLAIMS,))
 AGENT_LEASE = Wait("a former agent's lease expires", AGENT_TTL_SECONDS, (WEB, REPORTS))
 KVCTL_LEASE = Wait("a former kvctl's or greeter's lease expires", KVCTL_TTL_SECONDS, (SHOP, WORKER, REPORTS, GREETER))
 LOCK_LEASE = Wait("a former contender's lease expires", KVCTL_TTL_SECONDS, (LOCKS,))
+RELOAD = Wait("the start limit has room again", START_LIMIT_SECONDS, (LISTEN,))
 
 
 class Registration(NamedTuple):
@@ -70,14 +74,17 @@ class Instance:
 @dataclass
 class Record:
     values: dict[str, str] = field(default_factory=dict)
-    """The keys that the operator wrote. A restore takes only these back."""
+    """The keys that the operator wrote. A restore takes them back."""
     nodes: dict[str, Node] = field(default_factory=dict)
     """By machine, as are the instances. A machine keeps its label when its client is renamed."""
     instances: dict[str, Instance] = field(default_factory=dict)
+    drains: set[tuple[str, int]] = field(default_factory=set)
+    """Node names and ports. They are in the store, like the values."""
     waits: set[Wait] = field(default_factory=set)
     """Those of the current round."""
     is_undisturbed: bool = True
     """Whether no event so far may cost a lock or a lease."""
+    has_moved_node: bool = False
     is_store_down: bool = False
     cut_off: set[str] = field(default_factory=set)
     greeters: dict[str, str] = field(default_factory=dict)
@@ -89,7 +96,9 @@ class Record:
     def registrations(self, service: str) -> list[Registration]:
         return sorted({
             WEB: [
-                Registration(f"{node.address}:{port}", node.status(port), node.name)
+                Registration(
+                    f"{node.address}:{port}", "maintenance" if (node.name, port) in self.drains else node.status(port),
+                    node.name)
                 for node in self.nodes.values() for port in node.services],
             SHOP: [Registration(instance.address) for instance in self.instances.values()],
             WORKER: [Registration(WORKER_ADDRESS)],

@@ -87,10 +87,10 @@ class Trial:
         await asyncio.sleep(step.delay_seconds)
         await step.event.act(self._system, Random(step.seed))
 
-    async def _look(self, asks_dns: bool) -> View:
-        self._last = view = await observe(self._system, asks_dns)
+    async def _look(self, asks_srv: bool) -> View:
+        self._last = view = await observe(self._system, asks_srv)
         self._claims.add(time.monotonic(), list(oracle.false_claims(self._record, view)))
-        findings = [*oracle.falling_tokens(view), *oracle.spreading_values(view)]
+        findings = [*oracle.falling_tokens(view), *oracle.spreading_values(view), *oracle.wrong_answers(view)]
         # A slow machine can lose a lease at any time.
         if self._first and self._has_goal:
             findings += oracle.needless_losses(self._record, self._first, view)
@@ -100,13 +100,13 @@ class Trial:
     async def _watch(self) -> None:
         while True:
             await asyncio.sleep(POLL_SECONDS)
-            await self._look(asks_dns=False)
+            await self._look(asks_srv=False)
 
     async def _recover(self, has_goal: bool, may_stop_change: bool = False) -> Recovery:
         recovery, start = Recovery(self._record, has_goal), time.monotonic()
         while True:
             seconds = time.monotonic() - start
-            view = await self._look(asks_dns=True)
+            view = await self._look(asks_srv=True)
             recovery.add(seconds, oracle.differences(self._record, view))
             if recovery.is_over:
                 break

@@ -12,7 +12,7 @@ from drill.lifecycle.record import ROLLING, WORKER_ADDRESS, Instance, Node, Reco
 from drill.lifecycle.store import Key
 from drill.lifecycle.timing import Claims, Recovery
 
-VALUES = {"/shop/release": "new", "site/banner": "new", "/files/main": "new"}
+VALUES = {"/shop/release": "new", "site/banner": "new", "/files/main": "new", "unit/listen": "new"}
 RECORD = Record(VALUES, {"a": Node("a", "host", {1: Service(True)})}, {"s": Instance("s", "host:2")})
 
 
@@ -30,7 +30,7 @@ def right_view():
     status = {
         "node": "a", "store": "reachable", "faults": [], "templates": [{"state": "up to date"}],
         "services": [{"address": "host:1", "status": "passing", "registered": True}]}
-    agent = AgentView(status, dict(answers), dict(answers), ["host:1"], dict(answers), ["host"])
+    agent = AgentView(status, dict(answers), dict(answers), ["host:1"], dict(answers), ["host"], [], "new", [])
     starts = [Start("s", 1, "new", True), Start("worker", 2, "none", True), Start("job-1", 3, "7", True)]
     return View(keys, {"a": agent}, {"main": "new"}, starts, {}, [])
 
@@ -38,7 +38,7 @@ def right_view():
 def subjects(view, record=RECORD):
     return [finding.subject for finding in (
         *oracle.differences(record, view), *oracle.false_claims(record, view), *oracle.falling_tokens(view),
-        *oracle.spreading_values(view),
+        *oracle.spreading_values(view), *oracle.wrong_answers(view),
         *oracle.needless_losses(record, right_view(), view))]
 
 
@@ -64,6 +64,10 @@ DAMAGE = {
     "a, blocking query, site/banner": lambda view: view.agents["a"].blocking.update({"site/banner": ["old"]}),
     "a, SRV, db": lambda view: view.agents["a"].srv.update(db=["host:3"]),
     "a, A, web": lambda view: view.agents["a"].hosts.clear(),
+    "a, AAAA": lambda view: view.agents["a"].ipv6.append("response code 2"),
+    "a, indexes": lambda view: view.agents["a"].reused_indexes.append("web at index 5"),
+    "a, unit": lambda view: setattr(view.agents["a"], "unit", "old"),
+    "a leaves its unit down": lambda view: setattr(view.agents["a"], "unit", "down"),
     "a, watcher of all checks": lambda view: view.agents["a"].routed.clear(),
     "a, status": lambda view: view.agents["a"].status.update(store="denied"),
     "a, status of its file": lambda view: view.agents["a"].status["templates"][0].update(state="may be stale"),
@@ -89,6 +93,10 @@ class Oracle(unittest.TestCase):
                 view = right_view()
                 damage(view)
                 self.assertIn(subject, subjects(view))
+
+    def test_lost_drain(self):
+        record = Record(VALUES, RECORD.nodes, RECORD.instances, drains={("a", 1)})
+        self.assertLessEqual({"registrations of web", "a, SRV, web"}, set(subjects(right_view(), record)))
 
     def test_unnoticed_cut(self):
         record = Record(VALUES, RECORD.nodes, RECORD.instances, cut_off={"a"})
