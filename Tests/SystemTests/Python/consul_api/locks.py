@@ -187,6 +187,7 @@ def restarts(martlet):
     martlet.stop("store")
     martlet.restore(backup)
     martlet.start_store()
+    assert wait_for(lambda: a.get("session/list").status == 200)
     for path, index in indexes.items():
         restored = a.block(path, index).result()
         assert restored.json[0]["Value"] == "Z29vZA==" and restored.index != index, path
