@@ -93,7 +93,7 @@ final class DrillTests {
     @Test("running clients recover from the events of two short seeds", .needs(.openssl))
     func lifeCycle() throws {
         let result = try drill(
-            ["life-cycle", "--seeds", "3-4", "--length", "2", "--jobs", "2"],
+            ["life-cycle", "--seeds", "5-6", "--length", "2", "--jobs", "2"],
             programs: server.deletingLastPathComponent())
         #expect(result.code == 0, "\(result.output)\(result.errors)")
     }
