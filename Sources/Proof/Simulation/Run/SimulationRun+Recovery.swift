@@ -227,8 +227,9 @@ extension SimulationRun {
         withdrawCopies()
         var reachable: [Int] = []
         for member in members where !healed.contains(member.position) {
+            // The simulator drops a corrupt member's snapshots, so it must not go on leading.
             if scenario.disk.fillsEveryMicroseconds > 0, faults.random.chance(500),
-                !isStaging(member)
+                !isStaging(member), !member.isCorrupt
             {
                 // Its only fault is that its disk stays full.
                 member.disk.capacity = member.disk.usedBytes
