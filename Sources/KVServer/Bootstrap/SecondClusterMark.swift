@@ -35,7 +35,7 @@ struct SecondClusterMark: SealedRecord {
         -> StartupError?
     {
         guard let mark = try read(from: &disk),
-            try StartRecord.load(from: &disk).startIDs.last == mark.start
+            try StartRecord.load(from: &disk).startIDs.last ?? 0 == mark.start
         else { return nil }
         return .directory(
             "the last run stopped, and this member stays stopped: \(mark.error.cause)",

@@ -93,7 +93,7 @@ struct HealthProbe: Sendable {
         do throws(KVClientError) {
             return try await client.status(at: 0)
         } catch {
-            guard case .refused = error.kind else { throw error }
+            guard error.isRequestRejected else { throw error }
             return nil
         }
     }
