@@ -15,7 +15,7 @@ extension Replica {
         }
         guard admitPendingRequest(request) else { return }
         do throws(EtcdError) {
-            guard !request.kind.needsReadRound || node.store.auth.isPristine else {
+            guard !request.kind.needsReadRound || node.mayAuthorizeWithoutRound else {
                 return awaitRound(request)
             }
             try node.authorize(request)

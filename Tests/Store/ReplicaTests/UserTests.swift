@@ -281,6 +281,25 @@ struct UserTests {
         }
     }
 
+    @Test(
+        "a follower that has applied no user yet does not forward a stranger's membership request")
+    func membershipAtLaggingFollower() throws {
+        let cluster = try TestCluster(size: 3, seed: 27)
+        cluster.run(microseconds: 3_000_000)
+        let leader = try #require(cluster.leaderPosition)
+        let follower = (leader + 1) % 3
+        cluster.cut = [[leader, follower]]
+        let root = AuthState.root
+        for change: AuthChange in [
+            .addUser(root, passwordHash: [1]), .grantRole(root, user: root), .enable,
+        ] { try cluster.run(change, on: leader, microseconds: 40_000) }
+        let call = cluster.call(.member(.remove), [8, UInt8(follower + 1)], on: follower)
+        cluster.cut = []
+        cluster.run(microseconds: 3_000_000)
+        #expect(cluster.error(call) == .userNameEmpty)
+        #expect(cluster.nodes[leader].status?.members.count == 3)
+    }
+
     @Test("only root may change members, request hashes or move the leader")
     func maintenance() throws {
         let (cluster, leader, _) = try cluster(seed: 26)

@@ -16,6 +16,15 @@ extension NodeState {
                 """)
     }
 
+    /// Whether a cluster without users can spare a membership request its read round, so that it
+    /// fails quickly without a quorum. Only a leader that has applied its own term knows that there
+    /// are none, and a follower that cannot forward refuses the request anyway.
+    var mayAuthorizeWithoutRound: Bool {
+        guard store.auth.isPristine else { return false }
+        if core.isLeader { return store.appliedTerm == core.term }
+        return core.leader == nil || !canForward || isBehind
+    }
+
     /// Checks the caller against this member's state, which may be stale.
     func authorize(_ request: ClientRequest) throws(EtcdError) {
         guard store.isAuthEnabled else { return }
