@@ -24,7 +24,9 @@ extension ConnectionPool {
         var metadata = token.map { [(name: "token", value: $0)] } ?? []
         // Without this, a member in a minority partition would block the request indefinitely.
         if method.mayWaitLong || requiresLeader { metadata.append(("hasleader", "true")) }
-        if let reason, effect == .writes { metadata.append(("martlet-reason", reason)) }
+        if let reason, effect == .writes {
+            metadata += [("martlet-reason", reason), ChangeScope.metadata]
+        }
         var request = GRPCRequest(
             path: method.path, metadata: metadata,
             timeoutNanoseconds: max(TimeAmount(remaining).nanoseconds, 1))

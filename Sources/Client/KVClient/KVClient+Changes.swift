@@ -17,12 +17,20 @@ package struct ChangeLog {
     private var page: ArraySlice<Etcd.ChangeRecord> = []
     /// As in `ChangeHistory`; known after the first call of `nextRevision`.
     package private(set) var truncatedRevisions: [Int64] = []
+    /// Changes before this revision may have been discarded; known at the same time.
+    package private(set) var oldestRevision: Int64 = 0
 
-    /// - Parameter ranges: the keys to list, as far as the caller may read them.
-    package init(_ client: KVClient, ranges: [KeyRange]) {
+    /// - Parameters:
+    ///   - ranges: the keys to list, as far as the caller may read them; empty for all keys.
+    ///   - newest: the revision to start with, or 0 for the current one.
+    package init(
+        _ client: KVClient, ranges: [KeyRange], from newest: Int64 = 0, keysOnly: Bool = false
+    ) {
         self.client = client
         request = .with {
-            $0.limit = Self.pageChanges
+            $0.limit = keysOnly ? 0 : Self.pageChanges
+            $0.revision = newest
+            $0.keysOnly = keysOnly
             $0.ranges = ranges.map { range in
                 .with { ($0.key, $0.rangeEnd) = (Data(range.start), Data(range.end)) }
             }
@@ -44,6 +52,7 @@ package struct ChangeLog {
             let response: Martletpb_ChangesResponse = try await client.call(
                 .changes, next, effect: .reads)
             truncatedRevisions = response.truncatedRevisions
+            oldestRevision = response.beginning
             (next.revision, next.fromKey) = (response.nextRevision, response.nextKey)
             (page, request) = (response.changes[...], next.revision > 0 ? next : nil)
         }
@@ -51,6 +60,23 @@ package struct ChangeLog {
 }
 
 extension KVClient {
+    /// The note of a revision; nil if the change history has no key of it that the caller may read.
+    package func changeNote(at revision: Int64) async throws(KVClientError) -> Etcd.ChangeNote? {
+        var request = Martletpb_ChangesRequest()
+        request.revision = revision
+        request.limit = 1
+        request.keysOnly = true
+        do throws(KVClientError) {
+            let response: Martletpb_ChangesResponse = try await call(
+                .changes, request, effect: .reads)
+            return response.changes.first { $0.kv.modRevision == revision }?.note
+        } catch {
+            // Servers other than Martlet have no change history.
+            guard error.kind == .refused(.unimplemented) else { throw error }
+            return nil
+        }
+    }
+
     /// Removes a key's old values from the change history on all members. Requires the root role.
     ///
     /// The revision history holds them until it is compacted.

@@ -26,12 +26,7 @@ extension KVClient {
         var options = WatchOptions(range)
         options.startRevision = 1
         let watch = watch(options)
-        let asking = Task {
-            while !Task.isCancelled {
-                await watch.requestProgress()
-                try await Task.sleep(for: Self.progressRequestInterval)
-            }
-        }
+        let asking: Task<Void, any Error> = Self.keepRequestingProgress(of: watch)
         defer { asking.cancel() }
         var delivered: Int64 = 0
         while delivered < history.revision {
@@ -50,6 +45,46 @@ extension KVClient {
         }
         await watch.cancel()
         return history
+    }
+
+    /// The events of one past revision, with the values that they replaced. Nil if those are
+    /// compacted.
+    package func events(at revision: Int64, in range: KeyRange) async throws(KVClientError)
+        -> [Etcd.Event]?
+    {
+        var options = WatchOptions(range)
+        // The replaced values need the revision before.
+        options.startRevision = max(revision - 1, 1)
+        options.previousValues = true
+        let watch = watch(options)
+        let asking: Task<Void, any Error> = Self.keepRequestingProgress(of: watch)
+        defer { asking.cancel() }
+        var found: [Etcd.Event]? = []
+        var delivered: Int64 = 0
+        while delivered < revision, found != nil {
+            switch try await watch.next() {
+            case .established: break
+            case .events(let events, _):
+                found? += events.filter { $0.kv.modRevision == revision }
+                delivered = events.last?.kv.modRevision ?? delivered
+            case .progress(let reached): delivered = reached
+            case .compacted: found = nil
+            case .interrupted(let error):
+                await watch.cancel()
+                throw error
+            }
+        }
+        await watch.cancel()
+        return found
+    }
+
+    private static func keepRequestingProgress(of watch: Watch) -> Task<Void, any Error> {
+        Task {
+            while !Task.isCancelled {
+                await watch.requestProgress()
+                try await Task.sleep(for: progressRequestInterval)
+            }
+        }
     }
 
     /// The values that were current at the compaction revision and written before it, as events.

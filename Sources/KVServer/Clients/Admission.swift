@@ -54,11 +54,24 @@ final class Admission {
             throw rejection
         }
         if let reason = head.reason {
-            guard reason.utf8.count <= EntryExtras.maximumReasonBytes else {
-                throw RequestFailure(.reasonTooLong(reason.utf8.count))
-            }
-            connection.session.record(reason: reason, on: stream)
+            connection.session.record(try Self.extras(reason: reason, head), on: stream)
         }
+    }
+
+    /// What the change history records of a manual change.
+    @inline(never)
+    private static func extras(reason: String, _ head: RequestHead) throws(RequestFailure)
+        -> EntryExtras
+    {
+        guard reason.utf8.count <= EntryExtras.maximumReasonBytes else {
+            throw RequestFailure(.reasonTooLong(reason.utf8.count))
+        }
+        var extras = EntryExtras(reason: Array(reason.utf8))
+        if let header = head.fields.first(name: ChangeIdentity.header) {
+            extras.identity = ChangeIdentity(header: header)
+            guard extras.identity != nil else { throw RequestFailure(.malformedIdentity) }
+        }
+        return extras
     }
 
     /// Admits a message, unless the memory budget has no other way to slow its connection down.
@@ -77,6 +90,10 @@ final class Admission {
 }
 
 extension EtcdError {
+    fileprivate static let malformedIdentity = EtcdError(
+        code: .invalidArgument,
+        message: "martlet: the martlet-change metadata is malformed; send id=NUMBER, or omit it")
+
     fileprivate static func reasonTooLong(_ count: Int) -> EtcdError {
         EtcdError(
             code: .invalidArgument,

@@ -102,9 +102,9 @@ final class ClientSession {
         }
     }
 
-    /// Records the reason that the client gave for the change in a unary request.
-    func record(reason: String, on stream: StreamID) {
-        reasons[stream] = EntryExtras(reason: Array(reason.utf8)).encode()
+    /// Records the reason and identity that the client gave for the change in a unary request.
+    func record(_ extras: EntryExtras, on stream: StreamID) {
+        reasons[stream] = extras.encode()
     }
 
     /// Returns and removes the encoded reason for a stream's change. It is empty for an automated

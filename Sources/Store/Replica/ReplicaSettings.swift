@@ -98,6 +98,9 @@ public struct ReplicaSettings: Sendable {
         if supportedVersion < ClusterVersionRecord.versionWithTokenRevocation {
             abilities.subtract([.revokesTokens, .supportsStepDown, .reportsApplied])
         }
+        if supportedVersion < ClusterVersionRecord.versionWithChangeIdentity {
+            abilities.remove(.recordsChangeIdentity)
+        }
         return PeerProfile(
             features: abilities, quotaBytes: store.quotaBytes, versionLimit: versionLimit)
     }

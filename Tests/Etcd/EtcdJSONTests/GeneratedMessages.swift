@@ -120,6 +120,7 @@ let generatedMessages: [any Message.Type] = [
     V3lockpb_LockResponse.self,
     V3lockpb_UnlockRequest.self,
     V3lockpb_UnlockResponse.self,
+    Martletpb_ChangeIdentity.self,
     Martletpb_ChangeNote.self,
     Martletpb_KeptChange.self,
     Martletpb_HistoryRequest.self,

@@ -9,6 +9,7 @@ package enum MessageName: Int, CaseIterable, Sendable {
     case role
     case keyValue
     case event
+    case changeIdentity
     case changeNote
     case keptChange
     case historyRequest
@@ -183,12 +184,19 @@ extension MessageShape {
             FieldShape(2, "kv", .message(.keyValue)),
             FieldShape(3, "prev_kv", .message(.keyValue)),
         ]),
+        MessageShape("martletpb.ChangeIdentity", [
+            FieldShape(1, "id", .int64),
+            FieldShape(2, "after", .int64),
+            FieldShape(3, "reverts", .int64),
+            FieldShape(4, "finished", .bool),
+        ]),
         MessageShape("martletpb.ChangeNote", [
             FieldShape(1, "time", .int64),
             FieldShape(2, "user", .string),
             FieldShape(3, "address", .string),
             FieldShape(4, "reason", .string),
             FieldShape(5, "automatic", .bool),
+            FieldShape(6, "identity", .message(.changeIdentity)),
         ]),
         MessageShape("martletpb.KeptChange", [
             FieldShape(1, "kv", .message(.keyValue)),

@@ -27,6 +27,24 @@ fileprivate nonisolated struct _GeneratedWithProtocGenSwiftVersion: SwiftProtobu
   typealias Version = _2
 }
 
+public nonisolated struct Martletpb_ChangeIdentity: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var id: Int64 = 0
+
+  public var after: Int64 = 0
+
+  public var reverts: Int64 = 0
+
+  public var finished: Bool = false
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
 public nonisolated struct Martletpb_ChangeNote: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -42,9 +60,20 @@ public nonisolated struct Martletpb_ChangeNote: Sendable {
 
   public var automatic: Bool = false
 
+  public var identity: Martletpb_ChangeIdentity {
+    get {_identity ?? Martletpb_ChangeIdentity()}
+    set {_identity = newValue}
+  }
+  /// Returns true if `identity` has been explicitly set.
+  public var hasIdentity: Bool {self._identity != nil}
+  /// Clears the value of `identity`. Subsequent reads from it will return its default value.
+  public mutating func clearIdentity() {self._identity = nil}
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
+
+  fileprivate var _identity: Martletpb_ChangeIdentity? = nil
 }
 
 public nonisolated struct Martletpb_KeptChange: @unchecked Sendable {
@@ -312,35 +341,59 @@ public nonisolated struct Martletpb_PendingWill: Sendable {
   fileprivate var _note: Martletpb_ChangeNote? = nil
 }
 
-public nonisolated struct Martletpb_EndedWill: Sendable {
+public nonisolated struct Martletpb_EndedWill: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  public var lease: Int64 = 0
+  public var lease: Int64 {
+    get {_storage._lease}
+    set {_uniqueStorage()._lease = newValue}
+  }
 
   public var note: Martletpb_ChangeNote {
-    get {_note ?? Martletpb_ChangeNote()}
-    set {_note = newValue}
+    get {_storage._note ?? Martletpb_ChangeNote()}
+    set {_uniqueStorage()._note = newValue}
   }
   /// Returns true if `note` has been explicitly set.
-  public var hasNote: Bool {self._note != nil}
+  public var hasNote: Bool {_storage._note != nil}
   /// Clears the value of `note`. Subsequent reads from it will return its default value.
-  public mutating func clearNote() {self._note = nil}
+  public mutating func clearNote() {_uniqueStorage()._note = nil}
 
-  public var outcome: Martletpb_EndedWill.Outcome = .carriedOut
+  public var outcome: Martletpb_EndedWill.Outcome {
+    get {_storage._outcome}
+    set {_uniqueStorage()._outcome = newValue}
+  }
 
-  public var time: Int64 = 0
+  public var time: Int64 {
+    get {_storage._time}
+    set {_uniqueStorage()._time = newValue}
+  }
 
-  public var revision: Int64 = 0
+  public var revision: Int64 {
+    get {_storage._revision}
+    set {_uniqueStorage()._revision = newValue}
+  }
 
-  public var restoredCount: Int64 = 0
+  public var restoredCount: Int64 {
+    get {_storage._restoredCount}
+    set {_uniqueStorage()._restoredCount = newValue}
+  }
 
-  public var leftKeys: [Data] = []
+  public var leftKeys: [Data] {
+    get {_storage._leftKeys}
+    set {_uniqueStorage()._leftKeys = newValue}
+  }
 
-  public var leftCount: Int64 = 0
+  public var leftCount: Int64 {
+    get {_storage._leftCount}
+    set {_uniqueStorage()._leftCount = newValue}
+  }
 
-  public var failure: String = String()
+  public var failure: String {
+    get {_storage._failure}
+    set {_uniqueStorage()._failure = newValue}
+  }
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -384,7 +437,7 @@ public nonisolated struct Martletpb_EndedWill: Sendable {
 
   public init() {}
 
-  fileprivate var _note: Martletpb_ChangeNote? = nil
+  fileprivate var _storage = _StorageClass.defaultInstance
 }
 
 public nonisolated struct Martletpb_WillsResponse: Sendable {
@@ -567,9 +620,54 @@ public nonisolated struct Martletpb_PurgeResponse: Sendable {
 
 fileprivate nonisolated let _protobuf_package = "martletpb"
 
+nonisolated extension Martletpb_ChangeIdentity: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".ChangeIdentity"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}after\0\u{1}reverts\0\u{1}finished\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularInt64Field(value: &self.id) }()
+      case 2: try { try decoder.decodeSingularInt64Field(value: &self.after) }()
+      case 3: try { try decoder.decodeSingularInt64Field(value: &self.reverts) }()
+      case 4: try { try decoder.decodeSingularBoolField(value: &self.finished) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.id != 0 {
+      try visitor.visitSingularInt64Field(value: self.id, fieldNumber: 1)
+    }
+    if self.after != 0 {
+      try visitor.visitSingularInt64Field(value: self.after, fieldNumber: 2)
+    }
+    if self.reverts != 0 {
+      try visitor.visitSingularInt64Field(value: self.reverts, fieldNumber: 3)
+    }
+    if self.finished != false {
+      try visitor.visitSingularBoolField(value: self.finished, fieldNumber: 4)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Martletpb_ChangeIdentity, rhs: Martletpb_ChangeIdentity) -> Bool {
+    if lhs.id != rhs.id {return false}
+    if lhs.after != rhs.after {return false}
+    if lhs.reverts != rhs.reverts {return false}
+    if lhs.finished != rhs.finished {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
 nonisolated extension Martletpb_ChangeNote: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ChangeNote"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}time\0\u{1}user\0\u{1}address\0\u{1}reason\0\u{1}automatic\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}time\0\u{1}user\0\u{1}address\0\u{1}reason\0\u{1}automatic\0\u{1}identity\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -582,12 +680,17 @@ nonisolated extension Martletpb_ChangeNote: SwiftProtobuf.Message, SwiftProtobuf
       case 3: try { try decoder.decodeSingularStringField(value: &self.address) }()
       case 4: try { try decoder.decodeSingularStringField(value: &self.reason) }()
       case 5: try { try decoder.decodeSingularBoolField(value: &self.automatic) }()
+      case 6: try { try decoder.decodeSingularMessageField(value: &self._identity) }()
       default: break
       }
     }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
     if self.time != 0 {
       try visitor.visitSingularInt64Field(value: self.time, fieldNumber: 1)
     }
@@ -603,6 +706,9 @@ nonisolated extension Martletpb_ChangeNote: SwiftProtobuf.Message, SwiftProtobuf
     if self.automatic != false {
       try visitor.visitSingularBoolField(value: self.automatic, fieldNumber: 5)
     }
+    try { if let v = self._identity {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 6)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -612,6 +718,7 @@ nonisolated extension Martletpb_ChangeNote: SwiftProtobuf.Message, SwiftProtobuf
     if lhs.address != rhs.address {return false}
     if lhs.reason != rhs.reason {return false}
     if lhs.automatic != rhs.automatic {return false}
+    if lhs._identity != rhs._identity {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1081,71 +1188,123 @@ nonisolated extension Martletpb_EndedWill: SwiftProtobuf.Message, SwiftProtobuf.
   public static let protoMessageName: String = _protobuf_package + ".EndedWill"
   public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}lease\0\u{1}note\0\u{1}outcome\0\u{1}time\0\u{1}revision\0\u{3}restored_count\0\u{3}left_keys\0\u{3}left_count\0\u{1}failure\0")
 
+  fileprivate class _StorageClass {
+    var _lease: Int64 = 0
+    var _note: Martletpb_ChangeNote? = nil
+    var _outcome: Martletpb_EndedWill.Outcome = .carriedOut
+    var _time: Int64 = 0
+    var _revision: Int64 = 0
+    var _restoredCount: Int64 = 0
+    var _leftKeys: [Data] = []
+    var _leftCount: Int64 = 0
+    var _failure: String = String()
+
+      // This property is used as the initial default value for new instances of the type.
+      // The type itself is protecting the reference to its storage via CoW semantics.
+      // This will force a copy to be made of this reference when the first mutation occurs;
+      // hence, it is safe to mark this as `nonisolated(unsafe)`.
+      static nonisolated(unsafe) let defaultInstance = _StorageClass()
+
+    private init() {}
+
+    init(copying source: _StorageClass) {
+      _lease = source._lease
+      _note = source._note
+      _outcome = source._outcome
+      _time = source._time
+      _revision = source._revision
+      _restoredCount = source._restoredCount
+      _leftKeys = source._leftKeys
+      _leftCount = source._leftCount
+      _failure = source._failure
+    }
+  }
+
+  fileprivate mutating func _uniqueStorage() -> _StorageClass {
+    if !isKnownUniquelyReferenced(&_storage) {
+      _storage = _StorageClass(copying: _storage)
+    }
+    return _storage
+  }
+
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    while let fieldNumber = try decoder.nextFieldNumber() {
-      // The use of inline closures is to circumvent an issue where the compiler
-      // allocates stack space for every case branch when no optimizations are
-      // enabled. https://github.com/apple/swift-protobuf/issues/1034
-      switch fieldNumber {
-      case 1: try { try decoder.decodeSingularInt64Field(value: &self.lease) }()
-      case 2: try { try decoder.decodeSingularMessageField(value: &self._note) }()
-      case 3: try { try decoder.decodeSingularEnumField(value: &self.outcome) }()
-      case 4: try { try decoder.decodeSingularInt64Field(value: &self.time) }()
-      case 5: try { try decoder.decodeSingularInt64Field(value: &self.revision) }()
-      case 6: try { try decoder.decodeSingularInt64Field(value: &self.restoredCount) }()
-      case 7: try { try decoder.decodeRepeatedBytesField(value: &self.leftKeys) }()
-      case 8: try { try decoder.decodeSingularInt64Field(value: &self.leftCount) }()
-      case 9: try { try decoder.decodeSingularStringField(value: &self.failure) }()
-      default: break
+    _ = _uniqueStorage()
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      while let fieldNumber = try decoder.nextFieldNumber() {
+        // The use of inline closures is to circumvent an issue where the compiler
+        // allocates stack space for every case branch when no optimizations are
+        // enabled. https://github.com/apple/swift-protobuf/issues/1034
+        switch fieldNumber {
+        case 1: try { try decoder.decodeSingularInt64Field(value: &_storage._lease) }()
+        case 2: try { try decoder.decodeSingularMessageField(value: &_storage._note) }()
+        case 3: try { try decoder.decodeSingularEnumField(value: &_storage._outcome) }()
+        case 4: try { try decoder.decodeSingularInt64Field(value: &_storage._time) }()
+        case 5: try { try decoder.decodeSingularInt64Field(value: &_storage._revision) }()
+        case 6: try { try decoder.decodeSingularInt64Field(value: &_storage._restoredCount) }()
+        case 7: try { try decoder.decodeRepeatedBytesField(value: &_storage._leftKeys) }()
+        case 8: try { try decoder.decodeSingularInt64Field(value: &_storage._leftCount) }()
+        case 9: try { try decoder.decodeSingularStringField(value: &_storage._failure) }()
+        default: break
+        }
       }
     }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    // The use of inline closures is to circumvent an issue where the compiler
-    // allocates stack space for every if/case branch local when no optimizations
-    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
-    // https://github.com/apple/swift-protobuf/issues/1182
-    if self.lease != 0 {
-      try visitor.visitSingularInt64Field(value: self.lease, fieldNumber: 1)
-    }
-    try { if let v = self._note {
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
-    } }()
-    if self.outcome != .carriedOut {
-      try visitor.visitSingularEnumField(value: self.outcome, fieldNumber: 3)
-    }
-    if self.time != 0 {
-      try visitor.visitSingularInt64Field(value: self.time, fieldNumber: 4)
-    }
-    if self.revision != 0 {
-      try visitor.visitSingularInt64Field(value: self.revision, fieldNumber: 5)
-    }
-    if self.restoredCount != 0 {
-      try visitor.visitSingularInt64Field(value: self.restoredCount, fieldNumber: 6)
-    }
-    if !self.leftKeys.isEmpty {
-      try visitor.visitRepeatedBytesField(value: self.leftKeys, fieldNumber: 7)
-    }
-    if self.leftCount != 0 {
-      try visitor.visitSingularInt64Field(value: self.leftCount, fieldNumber: 8)
-    }
-    if !self.failure.isEmpty {
-      try visitor.visitSingularStringField(value: self.failure, fieldNumber: 9)
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every if/case branch local when no optimizations
+      // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+      // https://github.com/apple/swift-protobuf/issues/1182
+      if _storage._lease != 0 {
+        try visitor.visitSingularInt64Field(value: _storage._lease, fieldNumber: 1)
+      }
+      try { if let v = _storage._note {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
+      } }()
+      if _storage._outcome != .carriedOut {
+        try visitor.visitSingularEnumField(value: _storage._outcome, fieldNumber: 3)
+      }
+      if _storage._time != 0 {
+        try visitor.visitSingularInt64Field(value: _storage._time, fieldNumber: 4)
+      }
+      if _storage._revision != 0 {
+        try visitor.visitSingularInt64Field(value: _storage._revision, fieldNumber: 5)
+      }
+      if _storage._restoredCount != 0 {
+        try visitor.visitSingularInt64Field(value: _storage._restoredCount, fieldNumber: 6)
+      }
+      if !_storage._leftKeys.isEmpty {
+        try visitor.visitRepeatedBytesField(value: _storage._leftKeys, fieldNumber: 7)
+      }
+      if _storage._leftCount != 0 {
+        try visitor.visitSingularInt64Field(value: _storage._leftCount, fieldNumber: 8)
+      }
+      if !_storage._failure.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._failure, fieldNumber: 9)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Martletpb_EndedWill, rhs: Martletpb_EndedWill) -> Bool {
-    if lhs.lease != rhs.lease {return false}
-    if lhs._note != rhs._note {return false}
-    if lhs.outcome != rhs.outcome {return false}
-    if lhs.time != rhs.time {return false}
-    if lhs.revision != rhs.revision {return false}
-    if lhs.restoredCount != rhs.restoredCount {return false}
-    if lhs.leftKeys != rhs.leftKeys {return false}
-    if lhs.leftCount != rhs.leftCount {return false}
-    if lhs.failure != rhs.failure {return false}
+    if lhs._storage !== rhs._storage {
+      let storagesAreEqual: Bool = withExtendedLifetime((lhs._storage, rhs._storage)) { (_args: (_StorageClass, _StorageClass)) in
+        let _storage = _args.0
+        let rhs_storage = _args.1
+        if _storage._lease != rhs_storage._lease {return false}
+        if _storage._note != rhs_storage._note {return false}
+        if _storage._outcome != rhs_storage._outcome {return false}
+        if _storage._time != rhs_storage._time {return false}
+        if _storage._revision != rhs_storage._revision {return false}
+        if _storage._restoredCount != rhs_storage._restoredCount {return false}
+        if _storage._leftKeys != rhs_storage._leftKeys {return false}
+        if _storage._leftCount != rhs_storage._leftCount {return false}
+        if _storage._failure != rhs_storage._failure {return false}
+        return true
+      }
+      if !storagesAreEqual {return false}
+    }
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

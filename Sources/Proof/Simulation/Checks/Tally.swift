@@ -14,6 +14,7 @@ public enum Check: Int, CaseIterable, Sendable {
     // Responses.
     case writes, reads, rejections, permissions, denials, leaseExpiry, leaseKeys, watchResponses
     case watchCompleteness, orderSearch, purges, extensionPermissions, cancellation, backups
+    case forbiddenRequests, changeIdentities
     // Locks.
     case lockGrants, lockTenure, lockCleanUp, lockJoins, lockProgress
     // Availability.

@@ -45,6 +45,9 @@ struct Clients {
         let usersFloor: Int
     }
     var extensionReads: [RequestID: ExtensionRead] = [:]
+    var forbiddenRequests: [RequestID: ForbiddenRequest] = [:]
+    /// The last entry that may have changed users or roles.
+    var lastAuthIndex: LogIndex
     /// The backups in progress, with the revision that had been acknowledged when each began.
     var backups: [RequestID: Int64] = [:]
     /// The membership requests in flight, with their deadlines.
@@ -57,6 +60,7 @@ struct Clients {
     init(scenario: Scenario, random: RandomStream) {
         work = scenario.work
         self.random = random
+        lastAuthIndex = scenario.genesis.position.index
         loginRandom = random.forked(2)
         let shortest =
             Int(scenario.settings.raft.electionTimeoutMicroseconds * 3 / 2 / 1_000_000) + 1

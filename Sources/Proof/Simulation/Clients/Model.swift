@@ -64,6 +64,8 @@ struct Model {
     private(set) var leaseEnds: Set<Int64> = []
     /// The revision after the last entry that deleted a validation rule.
     private(set) var ruleDeletion: Int64 = 0
+    /// What the change history must say of each revision, if it retains it.
+    private(set) var identities: [Int64: ChangeIdentity] = [:]
     /// The last wills and unconfirmed changes.
     var wills = WillModel()
     /// The granted TTL of each lease, in seconds.
@@ -458,7 +460,16 @@ struct Model {
     /// Applies a committed entry.
     mutating func apply(_ envelope: Envelope, term: UInt64) throws -> Outcome {
         let before = rules
+        let first: Int64 = revision + 1
         let outcome = try perform(envelope, term: term)
+        if clusterVersion >= ClusterVersionRecord.versionWithChangeIdentity, revision >= first,
+            EntryExtras(decoding: envelope.extras).reason != nil,
+            let request = SimulatedRequest.id(inBody: envelope.body)
+        {
+            for written in first...revision {
+                identities[written] = SimulatedRequest.identity(of: request)
+            }
+        }
         if before.contains(where: { value($0.key, at: revision) == nil }) {
             ruleDeletion = revision
         }

@@ -61,6 +61,23 @@ struct SimulatedRequest {
     /// The protobuf field number that carries the request's ID.
     static let idField: UInt32 = 1_000
 
+    /// The identity that a manual request with this ID carries. Older clients send none.
+    static func identity(of id: SimulatedRequestID) -> ChangeIdentity? {
+        guard id % 5 != 0 else { return nil }
+        var identity = ChangeIdentity(id: Int64(id / 2 + 1))
+        identity.after = Int64(id % 7)
+        identity.reverts = Int64(id % 3)
+        identity.isFinished = id % 2 == 0
+        return identity
+    }
+
+    var extras: [UInt8] {
+        guard isManual else { return [] }
+        var extras = EntryExtras(reason: [])
+        extras.identity = Self.identity(of: id)
+        return extras.encode()
+    }
+
     /// Whether the request creates a log entry.
     var isWrite: Bool {
         switch operation {

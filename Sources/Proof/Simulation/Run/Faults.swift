@@ -26,6 +26,7 @@ enum FaultKind: CaseIterable {
     case extensionRead
     case backup
     case brokenForward
+    case forbiddenRequest
 }
 
 /// Draws the times of faults.
@@ -56,7 +57,9 @@ struct Faults {
         case .clockJump: mean = scenario.machine.jumps ? 10_000_000 : 0
         case .fullDisk: mean = scenario.disk.failuresPerMillion > 0 ? 20_000_000 : 0
         case .removal, .brokenForward: mean = 0
-        case .extensionRead: mean = scenario.work.hasUsers ? 500_000 : 0
+        case .extensionRead where scenario.work.hasUsers: mean = 500_000
+        case .extensionRead: mean = scenario.work.reasonPermille > 0 ? 4_000_000 : 0
+        case .forbiddenRequest: mean = scenario.work.hasUsers ? 200_000 : 0
         case .backup: mean = scenario.work.backupEveryMicroseconds
         case .lostResponses: mean = scenario.network.lostResponsesEveryMicroseconds
         case .fork: mean = scenario.network.forksEveryMicroseconds
@@ -106,6 +109,7 @@ extension SimulationRun {
         case .hungDisk: hangDisk()
         case .purge: purgeHistory()
         case .extensionRead: readExtension()
+        case .forbiddenRequest: sendForbiddenRequest()
         case .backup: takeBackup()
         case .brokenForward: breakForwards()
         case .memoryPressure: applyPressure()

@@ -61,7 +61,7 @@ extension SimulationRun {
         let requests: [ClientRequest] = batch.map { call in
             var request = ClientRequest(
                 id: call.id, kind: call.kind, body: call.body, principal: call.principal,
-                extras: call.isManual ? EntryExtras(reason: []).encode() : [],
+                extras: call.extras,
                 timeoutMicroseconds: call.timeoutMicroseconds)
             request.client = Self.client(ofSession: call.session)
             return request
@@ -137,6 +137,7 @@ extension SimulationRun {
             return guarded { () throws(Violation) in
                 try checkPurge(request, result)
                 try checkExtensionRead(request, result)
+                try checkForbiddenRequest(request, result)
                 try checkBackup(request, result, at: member)
             }
         }

@@ -6,7 +6,8 @@ import RaftCore
 import Replica
 
 /// Purges and the reads of the API extensions, by every kind of user. The model has no change
-/// history, so it checks only permissions. The state hashes verify that members purge alike.
+/// history, so it checks only permissions and identities. The state hashes verify that members
+/// purge alike.
 extension SimulationRun {
     func readExtension() {
         guard let member = faults.random.pick(runningMembers),
@@ -33,14 +34,17 @@ extension SimulationRun {
         guard let read = clients.extensionReads.removeValue(forKey: request),
             case .success(let message) = result
         else { return }
-        let keys: [Data]? =
-            if read.kind == .history {
-                try? Martletpb_HistoryResponse(serializedBytes: message).changes.map(\.kv.key)
-            } else if read.kind == .changes {
-                try? Martletpb_ChangesResponse(serializedBytes: message).changes.map(\.kv.key)
-            } else {
-                try? Martletpb_WillsResponse(serializedBytes: message).pending.flatMap(\.keys)
-            }
+        let keys: [Data]?
+        if read.kind == .wills {
+            keys = try? Martletpb_WillsResponse(serializedBytes: message).pending.flatMap(\.keys)
+        } else {
+            let changes: [Martletpb_KeptChange]? =
+                read.kind == .history
+                ? try? Martletpb_HistoryResponse(serializedBytes: message).changes
+                : try? Martletpb_ChangesResponse(serializedBytes: message).changes
+            for change in changes ?? [] { try checkIdentity(of: change) }
+            keys = changes?.map(\.kv.key)
+        }
         let needs: [UserModel.Need] = (keys ?? []).map { .keys(.read, Array($0), []) }
         if !needs.isEmpty { Check.extensionPermissions.decided() }
         guard keys != nil,
@@ -48,6 +52,20 @@ extension SimulationRun {
         else {
             throw Violation("ExtensionPermissions", "\(read.kind) shows keys without permission")
         }
+    }
+
+    private func checkIdentity(of change: Martletpb_KeptChange) throws(Violation) {
+        let revision: Int64 = change.kv.modRevision
+        var expected = Martletpb_ChangeIdentity()
+        if let identity = clients.oracle.model.identities[revision] {
+            Check.changeIdentities.decided()
+            expected.id = identity.id
+            expected.after = identity.after
+            expected.reverts = identity.reverts
+            expected.finished = identity.isFinished
+        }
+        guard change.note.identity != expected else { return }
+        throw Violation("ChangeIdentities", "revision \(revision) has the wrong identity")
     }
 
     func purgeHistory() {

@@ -9,6 +9,7 @@ public struct EntryExtras: Equatable, Sendable {
         case reason = 1
         case address = 2
         case checkedRules = 3
+        case identity = 4
     }
 
     /// The maximum length of a reason, in bytes.
@@ -22,6 +23,8 @@ public struct EntryExtras: Equatable, Sendable {
     /// The revision of the newest validation rule that the request was checked against; 0 if there
     /// were no rules.
     public var ruleRevision: Int64
+    /// The command that a manual change belongs to.
+    public var identity: ChangeIdentity?
 
     /// Creates extras; omitted items are not encoded.
     public init(reason: [UInt8]? = nil, address: [UInt8] = [], ruleRevision: Int64 = 0) {
@@ -46,6 +49,11 @@ public struct EntryExtras: Equatable, Sendable {
             part.append(littleEndian: ruleRevision)
             append(.checkedRules, part)
         }
+        if let identity {
+            var part: [UInt8] = []
+            identity.append(to: &part)
+            append(.identity, part)
+        }
         return bytes
     }
 
@@ -65,6 +73,10 @@ public struct EntryExtras: Equatable, Sendable {
             case .reason: reason = part
             case .address: address = part
             case .checkedRules: ruleRevision = part.count == 8 ? part.integer(at: 0) : 0
+            case .identity:
+                identity = try? part[...].parsed { reader throws(MalformedBytes) in
+                    try ChangeIdentity(&reader)
+                }
             case nil: break
             }
         }

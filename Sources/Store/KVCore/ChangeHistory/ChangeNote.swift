@@ -14,14 +14,18 @@ public struct ChangeNote: Equatable, Sendable {
     /// Whether an application or an expiring lease made the change. Recorded from cluster version
     /// 6.
     public var isAutomatic = false
+    /// The command that made a manual change. Recorded from cluster version 8.
+    public var identity: ChangeIdentity?
 
     /// The bit of the stored time that holds `isAutomatic`.
     private static let automaticBit: UInt64 = 1 << 63
+    /// The bit of the stored time that is set if an identity follows.
+    private static let identityBit: UInt64 = 1 << 62
 
     /// Creates an empty note.
     public init() {}
 
-    /// Creates a note from an entry's envelope.
+    /// Creates a note from an entry's envelope, without an identity.
     init(of envelope: Envelope) {
         let extras = EntryExtras(decoding: envelope.extras)
         (time, user) = (envelope.time, [UInt8](envelope.user))
@@ -29,23 +33,29 @@ public struct ChangeNote: Equatable, Sendable {
     }
 
     /// Appends the time as u64, then the user, address and reason, each prefixed with its length
-    /// u16.
+    /// u16, and then the identity if there is one.
     func append(to bytes: inout [UInt8]) {
-        bytes.append(littleEndian: isAutomatic ? time | Self.automaticBit : time)
+        var stored: UInt64 = time & ~Self.identityBit
+        if isAutomatic { stored |= Self.automaticBit }
+        if identity != nil { stored |= Self.identityBit }
+        bytes.append(littleEndian: stored)
         for part in [user, address, reason] {
             bytes.append(littleEndian: UInt16(part.count))
             bytes += part
         }
+        identity?.append(to: &bytes)
     }
 
     init(_ reader: inout ByteReader) throws(MalformedBytes) {
         let stored = try reader.integer(UInt64.self)
-        (time, isAutomatic) = (stored & ~Self.automaticBit, stored & Self.automaticBit != 0)
+        time = stored & ~(Self.automaticBit | Self.identityBit)
+        isAutomatic = stored & Self.automaticBit != 0
         func text(_ reader: inout ByteReader) throws(MalformedBytes) -> [UInt8] {
             [UInt8](try reader.bytes(Int(try reader.integer(UInt16.self))))
         }
         user = try text(&reader)
         address = try text(&reader)
         reason = try text(&reader)
+        if stored & Self.identityBit != 0 { identity = try ChangeIdentity(&reader) }
     }
 }

@@ -9,6 +9,14 @@ extension ChangeNote {
             WireWriter.appendString(field, String(decoding: text, as: UTF8.self), to: &out)
         }
         WireWriter.appendBool(5, isAutomatic, to: &out)
+        if let identity {
+            let nested = WireWriter.beginMessage(6, to: &out)
+            WireWriter.appendInt64(1, identity.id, to: &out)
+            WireWriter.appendInt64(2, identity.after, to: &out)
+            WireWriter.appendInt64(3, identity.reverts, to: &out)
+            WireWriter.appendBool(4, identity.isFinished, to: &out)
+            WireWriter.endMessage(nested, to: &out)
+        }
         WireWriter.endMessage(message, to: &out)
     }
 }

@@ -49,9 +49,21 @@ extension Store {
         let envelope = Envelope(redecoding: entry)
         let isManual = envelope.hasReason
         guard isManual || !extensionState.reservedKeys.retainedPrefixes.isEmpty else { return }
-        var note = ChangeNote(of: envelope)
+        var note = changeNote(of: envelope)
         note.isAutomatic = !isManual && marksAutomaticChanges
         recordChanges(since: revision, isManual: isManual, note)
+    }
+
+    /// The note for an entry's changes. Older members skip an identity, so it waits for the cluster
+    /// version.
+    func changeNote(of envelope: Envelope) -> ChangeNote {
+        var note = ChangeNote(of: envelope)
+        if envelope.hasReason,
+            versionRecord.clusterVersion >= ClusterVersionRecord.versionWithChangeIdentity
+        {
+            note.identity = EntryExtras(decoding: envelope.extras).identity
+        }
+        return note
     }
 
     /// Whether retained changes distinguish automatic from manual ones.

@@ -21,8 +21,10 @@ public struct ClusterVersionRecord: Equatable, Sendable {
     public static let versionWithPurgeAndDocumentRules: UInt32 = 6
     /// The first version in which disabling authentication invalidates all tokens.
     public static let versionWithTokenRevocation: UInt32 = 7
+    /// The first version in which the change history records a `ChangeIdentity`.
+    public static let versionWithChangeIdentity: UInt32 = 8
     /// The highest cluster version that this release supports.
-    public static let newestVersion = versionWithTokenRevocation
+    public static let newestVersion = versionWithChangeIdentity
 
     /// The cluster version, which determines the permitted entry kinds and their semantics. It
     /// never decreases.

@@ -151,7 +151,7 @@ extension Store {
             lease: lease, note: will.note, outcome: .carriedOut, time: envelope.time, revision: 0)
         // The lease has either expired or been revoked by a client.
         let isExpired = envelope.kind == .leaseExpiry
-        var note = isExpired ? will.note : ChangeNote(of: envelope)
+        var note = isExpired ? will.note : changeNote(of: envelope)
         note.time = envelope.time
         note.isAutomatic = isExpired && marksAutomaticChanges
         if !will.changes.isEmpty {

@@ -136,15 +136,20 @@ public struct PeerFeatures: OptionSet, Equatable, Sendable {
     public static let supportsStepDown: PeerFeatures = PeerFeatures(rawValue: 512)
     /// The member exchanges applied indexes, which tell a follower that it is behind.
     public static let reportsApplied: PeerFeatures = PeerFeatures(rawValue: 1_024)
+    /// The member supports cluster version 8.
+    public static let recordsChangeIdentity = PeerFeatures(rawValue: 2_048)
     /// All features of this release.
     public static let all: PeerFeatures = [
         .changesMembers, .supportsClusterVersion, .echoes, .supportsUsers, .supportsChangeHistory,
         .checksIndirectPermissions, .purgesAndValidatesDocuments, .supportsPlacement,
-        .revokesTokens, .supportsStepDown, .reportsApplied,
+        .revokesTokens, .supportsStepDown, .reportsApplied, .recordsChangeIdentity,
     ]
 
     /// The highest cluster version that the member supports.
     public var clusterVersion: UInt32 {
+        if contains(.recordsChangeIdentity) {
+            return ClusterVersionRecord.versionWithChangeIdentity
+        }
         if contains(.revokesTokens) { return ClusterVersionRecord.versionWithTokenRevocation }
         if contains(.purgesAndValidatesDocuments) {
             return ClusterVersionRecord.versionWithPurgeAndDocumentRules
