@@ -3,7 +3,8 @@
 # back, all three with the cluster version held, all back, and all three for good. If that raises the
 # cluster version, the release must be rejected from then on. Every acknowledged write must be there
 # in the end, and all members must hold the same data. While the version is held, an agent goes up,
-# back and up on one state directory.
+# back and up on one state directory. For 0.6.0, a second cluster is upgraded with a stopped change
+# and an interrupted undo.
 # Each build takes about 10 minutes the first time.
 #   Scripts/upgrade-test.sh [--bin DIR] [--base-port PORT] [COMMIT[=DIR]...]
 # COMMIT selects a release (default: all), and DIR is a directory with its prebuilt programs.
@@ -40,6 +41,7 @@ folder=$PWD/.build-upgrade
 prepare() {
     local built=${prebuilt[$1]-$folder/$1} programs=(kvserver kvagent) program
     [ "$1" != 00d0c9c ] || programs=(kvserver)
+    [ "$1" != 3b482b6 ] || programs+=(kvctl)
     rm -rf "$folder/released"
     mkdir -p "$folder/released"
     if [ -z "${prebuilt[$1]-}" ] && [ ! -e "$built/${programs[-1]}" ]; then
@@ -172,4 +174,7 @@ newest=$(newest_version)
 for release in "${releases[@]}"; do
     prepare "$release"
     upgrade_from "$release"
+    if [ "$release" = 3b482b6 ]; then
+        python3 -B Tests/SystemTests/Python/change_upgrade.py "${prebuilt[$release]-$folder/$release}" "$new"
+    fi
 done

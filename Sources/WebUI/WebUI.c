@@ -58,6 +58,9 @@ static const unsigned char editor_js[] = {
 static const unsigned char effects_js[] = {
 #embed "Files/effects.js"
 };
+static const unsigned char events_js[] = {
+#embed "Files/events.js"
+};
 static const unsigned char follow_js[] = {
 #embed "Files/follow.js"
 };
@@ -157,6 +160,9 @@ static const unsigned char services_js[] = {
 static const unsigned char spans_js[] = {
 #embed "Files/spans.js"
 };
+static const unsigned char undo_js[] = {
+#embed "Files/undo.js"
+};
 static const unsigned char validation_js[] = {
 #embed "Files/validation.js"
 };
@@ -194,6 +200,7 @@ static const martlet_web_asset assets[] = {
     ASSET(dom, js),
     ASSET(editor, js),
     ASSET(effects, js),
+    ASSET(events, js),
     ASSET(follow, js),
     ASSET(gateway, js),
     ASSET(history, js),
@@ -227,6 +234,7 @@ static const martlet_web_asset assets[] = {
     ASSET(search, js),
     ASSET(services, js),
     ASSET(spans, js),
+    ASSET(undo, js),
     ASSET(validation, js),
     ASSET(value, js),
     ASSET(valuecheck, js),

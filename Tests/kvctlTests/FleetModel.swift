@@ -23,6 +23,8 @@ final class FleetModel {
         var isTerminating = false
         /// Its supervisor does not start it again.
         var isRetired = false
+        /// It fails its readiness check whatever its values are.
+        var isSick = false
         var hasLease = true
         /// While kvctl is frozen, the events that await it.
         var backlog: [State.Event]?
@@ -75,6 +77,12 @@ final class FleetModel {
 
     func runsNewest(_ instance: Instance) -> Bool {
         instance.values == store.version(instance.prefixes).values
+    }
+
+    /// The shared value that a new instance would start with.
+    var provenValue: Value {
+        store.version([FleetStore.shared]) { store.keys.startingPoint(of: $0)?.revision }.values
+            .behavior
     }
 
     var trace: String { log.suffix(150).map { "\($0.time) \($0.text())\n" }.joined() }
@@ -258,6 +266,9 @@ final class FleetModel {
     private func apply(_ write: Application.Write, of instance: Instance) -> Bool? {
         guard instance.hasLease else { return nil }
         guard store.apply(write) else { return false }
+        if instance.isSick, write.failure != write.basis.failure, write.failure != nil {
+            violations.append("\(now): the sick instance \(instance.id) records a failure")
+        }
         let (status, revision) = (write.status, store.keys.revision)
         record(
             "revision \(revision): \(write.id) \(status.state) at \(status.revision), available \(status.available), failure \(write.failure?.revision ?? 0) \(write.proven.compactMap(\.record))"
@@ -375,7 +386,7 @@ final class FleetModel {
         instance.history.append(value)
         func check(after delay: Int) {
             inProgram(instance, after: delay) {
-                instance.isServing = value != .hangs
+                instance.isServing = value != .hangs && !instance.isSick
                 check(after: 2_500)
                 if self.policy.checksReadiness {
                     self.step(instance, .checked(passed: instance.isServing))

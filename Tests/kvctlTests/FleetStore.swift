@@ -18,6 +18,7 @@ struct FleetStore {
         let prefixes: [Data]
         let layers: [Value]
 
+        var ignoredKeys: Set<Data> { [] }
         var behavior: Value { layers.first { !$0.isGood } ?? layers[0] }
 
         func changedPrefixes(since other: Values) -> [Data] {

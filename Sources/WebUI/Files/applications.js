@@ -5,9 +5,10 @@ import { button, el } from './dom.js';
 import { call } from './gateway.js';
 import { mayRead, mayWrite, readPermitted } from './permissions.js';
 import { appsPrefix } from './reserved.js';
-import { confirmAndRollBack } from './revert.js';
+import { confirmAndUndo } from './revert.js';
 import { readRecord } from './rollouts.js';
 import { prefixSpan } from './spans.js';
+import { readSuspects } from './undo.js';
 
 const keysRead = 10000;
 
@@ -66,6 +67,22 @@ async function retry({ root }) {
 }
 
 /**
+ * @param {Application} application
+ * @param {Uint8Array} prefix
+ * @param {number} proven
+ * @returns {Promise<string | false>}
+ */
+async function undo({ instances, failure }, prefix, proven) {
+  const { signal } = new AbortController();
+  // Invalid values have no failure record, and are newer than any that is left.
+  const objector = instances.find(({ reason, invalid }) => reason && (invalid || !failure));
+  const evidence = objector
+    ? { after: proven, through: objector.seen ?? Infinity, ignored: objector.ignored ?? [] }
+    : { after: Math.max(proven, failure.goodRevision ?? 0), through: failure.revision ?? Infinity, ignored: failure.ignored ?? [] };
+  return await confirmAndUndo(await readSuspects(prefix, evidence, signal), signal) > 0 && 'The change is undone.';
+}
+
+/**
  * Which instance runs which revision, and why a change has stopped.
  * @param {Application} application
  * @param {{address: Function}} page
@@ -74,8 +91,9 @@ async function retry({ root }) {
 export function applicationView(application, page, act) {
   const { name, root, instances, changed } = application;
   const cause = obstacleOf(application);
+  const availability = ({ available, unhealthy }) => (available ? 'yes' : unhealthy ? 'no, unhealthy or starting' : 'no');
   const rows = instances.map((each) =>
-    [each.name, each.revision, each.state === 'stopped' ? 'held' : each.state, each.available ? 'yes' : 'no'].map(String));
+    [each.name, each.revision, each.state === 'stopped' ? 'held' : each.state, availability(each)].map(String));
   return [
     el('h2', {}, `Application ${name}`),
     cause && [
@@ -84,7 +102,7 @@ export function applicationView(application, page, act) {
         changed.filter(({ prefix }) => cause.prefixes?.includes?.(toBase64(prefix)) ?? true).map(({ prefix, revision }) => [
           el('a', { href: page.address('changes', { in: prefix }) }, `Recorded changes of ${keyText(prefix)}, good until revision ${revision}`),
           mayRead(prefixSpan(prefix)) && mayWrite(prefixSpan(prefix)) && button('Undo …',
-            () => act(async () => await confirmAndRollBack(prefix, revision) > 0 && 'The change is undone.'),
+            () => act(() => undo(application, prefix, revision)),
             { 'aria-label': `Undo the change of ${keyText(prefix)}` }),
         ]),
         mayWrite(prefixSpan(root)) && button('Retry', () => act(() => retry(application)))),

@@ -1,6 +1,6 @@
 // Reads the change history newest first, a page at a time. The server omits unreadable keys.
 
-import { concat, prefixEnd } from './bytes.js';
+import { concat, prefixEnd, toBase64 } from './bytes.js';
 import { call } from './gateway.js';
 import { changeOf } from './memory.js';
 import { classify, instancesPrefix, reserved, rolloutsPrefix } from './reserved.js';
@@ -8,6 +8,8 @@ import { prefixSpan, toRange, union, within } from './spans.js';
 
 /** A response may be short or empty. One page follows at most this many of them. */
 const maxRequests = 200;
+/** A larger command continues on the next page. */
+const maxCommandKeys = 2_000;
 /** All keys but the bookkeeping of rollouts, for which their records stand. */
 const listed = [
   { start: Uint8Array.of(0), end: instancesPrefix }, { start: prefixEnd(instancesPrefix), end: rolloutsPrefix },
@@ -35,6 +37,64 @@ export async function readChanges(spans, cursor, { limit, keysOnly = false, olde
   return { changes, next };
 }
 
+/**
+ * Equal for the records of one command. An ID groups only one user's revisions.
+ * @param {{revision: number, note: object}} change
+ * @returns {string}
+ */
+export const commandOf = ({ revision, note: { identity, user } }) =>
+  (Number(identity?.after) < revision ? JSON.stringify([user, identity.id, identity.after]) : String(revision));
+
+/**
+ * Groups changes, newest first, by their command. A change can be undone twice with one identity, so the last
+ * revision of an undo begins a new group.
+ * @param {object[]} changes
+ * @returns {object[][]}
+ */
+export function byCommand(changes) {
+  const groups = [];
+  const open = new Map();
+  for (const change of changes) {
+    const group = open.get(commandOf(change));
+    if (group && (!change.note.identity?.finished || group.at(-1).revision === change.revision)) {
+      group.push(change);
+    } else {
+      groups.push([change]);
+      open.set(commandOf(change), groups.at(-1));
+    }
+  }
+  return groups;
+}
+
+/**
+ * Such as `revision 7`.
+ * @param {{revision: number}[]} command Newest first.
+ * @returns {string}
+ */
+export function revisionsText(command) {
+  const [first, last] = [command.at(-1).revision, command[0].revision];
+  return first === last ? `revision ${last}` : `revisions ${first} to ${last}`;
+}
+
+/**
+ * Extends a page that ends within a command.
+ * @param {{changes: object[], next: object | null}} page
+ * @param {object[]} spans
+ * @param {AbortSignal | null} signal
+ */
+async function completeLastCommand(page, spans, signal) {
+  const last = page.changes.at(-1);
+  if (!page.next || !last?.note.identity) return;
+  const oldest = Math.min(Number(last.note.identity.after ?? Infinity) + 1, last.revision);
+  if (Number(page.next.revision) < oldest) return;
+  const rest = await readChanges(spans, page.next, { limit: maxCommandKeys, keysOnly: true, oldest }, signal);
+  const count = rest.changes.findLastIndex((change) => commandOf(change) === commandOf(last)) + 1;
+  if (count === 0) return;
+  page.changes.push(...rest.changes.slice(0, count));
+  const { revision, key } = page.changes.at(-1);
+  page.next = { revision: String(revision), from_key: toBase64(concat(key, Uint8Array.of(0))) };
+}
+
 export const truncationText = (revision) =>
   `Revision ${revision} changed too many keys for the change history, which lists only some of them.`;
 
@@ -45,6 +105,7 @@ export async function readPage(prefix, cursor, limit, signal) {
     ...[reserved.rule, reserved.retention, reserved.rollout].map((start) => prefixSpan(concat(start, prefix))),
   ]);
   const page = await readChanges(spans, cursor, { limit, keysOnly: true }, signal);
+  await completeLastCommand(page, spans, signal);
   const isRollout = ({ key }) => classify(key).kind === 'rollout';
   const records = page.changes.filter(isRollout);
   if (records.length === 0) return page;

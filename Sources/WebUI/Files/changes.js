@@ -6,8 +6,10 @@ import { changeRows, heads } from './changetable.js';
 import { button, el, emptyHint, failure, plural, say, show } from './dom.js';
 import { call } from './gateway.js';
 import { PendingList } from './pendinglist.js';
-import { confirmAndRevert } from './revert.js';
+import { confirmAndRevert, confirmAndUndo } from './revert.js';
 import { RolloutList } from './rolloutlist.js';
+import { prefixSpan } from './spans.js';
+import { readCommand } from './undo.js';
 
 const changesAtOnce = 50;
 const refreshMilliseconds = 5_000;
@@ -99,7 +101,12 @@ class ChangesView {
     try {
       const { changes, next } = await readPage(this.folder, this.#cursors.at(-1), changesAtOnce, signal);
       signal.throwIfAborted();
-      show(this.rows, changeRows(changes, { page: this.page, signal, revert: (change) => this.revert(change) }));
+      show(this.rows, changeRows(changes, {
+        page: this.page, signal,
+        revert: (change) => this.revert((ending) => confirmAndRevert(change, ending)),
+        undo: (change) => this.revert(async (ending) =>
+          confirmAndUndo([await readCommand(change, [prefixSpan(this.folder)], ending)], ending)),
+      }));
       const count = this.#cursors.length;
       show(this.foot, changes.length === 0 && !next && count === 1
         ? emptyHint('The change history has no changes here that you may read. By default, it retains only manual changes.',
@@ -118,10 +125,11 @@ class ChangesView {
     this.rows.querySelector('button')?.focus();
   }
 
-  async revert(change) {
+  /** @param {(signal: AbortSignal) => Promise<number>} dialog Returns the number of keys written. */
+  async revert(dialog) {
     show(this.problem);
     try {
-      const count = await confirmAndRevert(change, this.#ending.signal);
+      const count = await dialog(this.#ending.signal);
       if (count === 0) return;
       say(`Reverted ${plural(count, 'key')}.`);
     } catch (error) {

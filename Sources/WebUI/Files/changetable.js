@@ -1,9 +1,9 @@
 // The rows of the Changes view. Reserved keys appear as events of rules and rollouts.
 
 import { prose } from './bidi.js';
-import { concat, keyText } from './bytes.js';
-import { readChanges, truncationText } from './changelog.js';
-import { button, el, failure } from './dom.js';
+import { concat, keyText, startsWith } from './bytes.js';
+import { byCommand, readChanges, revisionsText, truncationText } from './changelog.js';
+import { button, el, failure, plural } from './dom.js';
 import { parentOf } from './listing.js';
 import { authorOf } from './notes.js';
 import { mayEdit } from './permissions.js';
@@ -65,8 +65,12 @@ async function details(listed, { page, signal, revert }) {
   ];
 }
 
-function row(change, event, context) {
-  const { key, revision, note } = change;
+/**
+ * @param {{note: object, event: string, subject: HTMLElement, revisions: string, title: string}} summary
+ * @param {() => Promise<unknown>} expand
+ * @returns {HTMLElement}
+ */
+function row({ note, event, subject, revisions, title }, expand) {
   const cell = el('td', { colspan: heads.length });
   const expansion = el('tr', { class: 'expansion' }, cell);
   const toggle = button('Details', async () => {
@@ -75,22 +79,61 @@ function row(change, event, context) {
     if (!isOpen) return expansion.remove();
     line.after(expansion);
     cell.replaceChildren('Loading …');
-    cell.replaceChildren(el('div', {}, await details(change, context).catch(failure)));
-  }, { 'aria-expanded': 'false', 'aria-label': `Details of ${nameOf(key)} at revision ${revision}` });
-  const isKey = classify(key).kind === 'key';
+    cell.replaceChildren(el('div', {}, await expand().catch(failure)));
+  }, { 'aria-expanded': 'false', 'aria-label': `Details of ${title}` });
   const line = el('tr', {},
     el('td', { class: 'figure' }, note.time && new Date(Number(note.time)).toLocaleString()),
     el('td', { title: note.address }, prose(authorOf(note)),
       note.automatic && el('span', { class: 'quiet' }, ' (automatic)')),
-    el('td', { class: event === 'deleted' && 'bad' }, event),
-    el('td', { class: isKey ? 'key' : 'event' }, isKey ? keyText(key) : nameOf(key)),
-    el('td', { class: 'reason' }, prose(note.reason)), el('td', { class: 'figure' }, String(revision)),
+    el('td', { class: event === 'deleted' && 'bad' }, event), subject,
+    el('td', { class: 'reason' }, prose(note.reason)), el('td', { class: 'figure' }, revisions),
     el('td', {}, toggle));
   return line;
 }
 
-/** `context` has the `page`, an abort `signal`, and `revert`, which is called with a change. */
-export const changeRows = (changes, context) => changes.map((change) => {
+/** @param {{key: Uint8Array}} change */
+const isKey = ({ key }) => classify(key).kind === 'key';
+
+/**
+ * @param {object} change
+ * @param {object[]} changes Those of its page.
+ * @param {object} context
+ */
+function keyRow(change, changes, context) {
+  const { key, revision, note } = change;
   const event = eventOf(change, changes);
-  return event && row(change, event, context);
+  const subject = isKey(change) ? el('td', { class: 'key' }, keyText(key)) : el('td', { class: 'event' }, nameOf(key));
+  return event && row({ note, event, subject, revisions: String(revision), title: `${nameOf(key)} at revision ${revision}` },
+    () => details(change, context));
+}
+
+/**
+ * One row for the keys of a command, such as an import.
+ * @param {object[]} command
+ * @param {object} context
+ */
+function commandRow(command, context) {
+  const [{ key, note }] = command;
+  const isCommon = (start) => command.every((change) => startsWith(change.key, start));
+  const prefix = key.subarray(0, key.findLastIndex((byte, index) => byte === 0x2f && isCommon(key.subarray(0, index + 1))) + 1);
+  const events = new Set(command.map((change) => eventOf(change, command)));
+  const title = revisionsText(command);
+  return row({
+    note, title, event: events.size === 1 ? [...events][0] : 'changed', revisions: title.replace(/^\S+ /, ''),
+    subject: el('td', { class: 'event' }, plural(command.length, 'key'), prefix.length > 0 && ` under ${keyText(prefix)}`),
+  }, async () => [
+    command.every((change) => mayEdit(change.key)) &&
+      el('div', { class: 'actions' }, button('Undo …', () => context.undo(command[0]))),
+    el('table', {}, el('tbody', {}, command.map((change) => keyRow(change, command, context)))),
+  ]);
+}
+
+/** `context` has the `page`, an abort `signal`, and `revert` and `undo`, which are called with a change. */
+export const changeRows = (changes, context) => byCommand(changes).map((command) => {
+  const keys = command.filter(isKey);
+  const isMerged = keys.length > 1 && Boolean(command[0].note.identity);
+  return [
+    isMerged && commandRow(keys, context),
+    command.filter((change) => !isMerged || !isKey(change)).map((change) => keyRow(change, changes, context)),
+  ];
 });

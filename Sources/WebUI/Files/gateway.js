@@ -81,6 +81,21 @@ async function readBody(response, maxBytes) {
   return JSON.parse(text);
 }
 
+/** The ID of a new change. */
+export const newChangeID = () => String((crypto.getRandomValues(new BigUint64Array(1))[0] >> 2n) + 1n);
+
+/**
+ * @param {string | {reason: string, identity: object}} note A reason alone makes a change of one revision.
+ * @returns {Record<string, string>}
+ */
+function noteHeaders(note) {
+  const { reason, identity } = typeof note === 'string' ? { reason: note, identity: { id: newChangeID() } } : note;
+  return {
+    'grpc-metadata-martlet-reason': encodeURIComponent(reason),
+    'grpc-metadata-martlet-change': Object.entries(identity).map((pair) => pair.join('=')).join(';'),
+  };
+}
+
 async function callOnce(method, request, signal, token, reason = null, maxBytes = Infinity) {
   const limit = AbortSignal.timeout(answerLimitMilliseconds);
   let response;
@@ -92,8 +107,7 @@ async function callOnce(method, request, signal, token, reason = null, maxBytes 
       headers: {
         'content-type': 'application/json', 'x-martlet-request': '1',
         ...(token && { authorization: token }),
-        ...(reason !== null &&
-          { 'grpc-metadata-martlet-reason': encodeURIComponent(reason) }),
+        ...(reason !== null && noteHeaders(reason)),
       },
       body: JSON.stringify(request),
       signal: signal ? AbortSignal.any([signal, limit]) : limit,

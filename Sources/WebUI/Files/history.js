@@ -5,7 +5,8 @@
 // the beginning names them.
 
 import { toBase64 } from './bytes.js';
-import { CallError, codes, converse } from './gateway.js';
+import { pastEvents } from './events.js';
+import { codes } from './gateway.js';
 import { button, el, failure, size } from './dom.js';
 import { readKey } from './listing.js';
 import { keptPage } from './memory.js';
@@ -15,37 +16,11 @@ import { comparison } from './value.js';
 const versionsAtOnce = 20;
 const bytesAtOnce = 2_000_000;
 const maxDeletions = 10_000;
-/** A member passes over a question for its progress while a watch still reads the past. */
-const questionPauseMilliseconds = 30;
 
 /** The revisions at which a key was deleted, newest first; null if there are too many. */
 async function deletionsOf(key, signal) {
-  const revisions = [];
-  let send;
-  let asking;
-  const begin = (revision) => send({
-    create_request: { key: toBase64(key), start_revision: revision, filters: ['NOPUT'] },
-  });
-  const opened = (sender) => {
-    send = sender;
-    begin('1');
-    asking = setInterval(() => send({ progress_request: {} }), questionPauseMilliseconds);
-  };
-  try {
-    return await converse('watch', signal, opened, (answer) => {
-      for (const event of answer.events ?? []) revisions.unshift(Number(event.kv.mod_revision));
-      if (revisions.length > maxDeletions) return null;
-      if (answer.canceled && !answer.compact_revision) {
-        throw new CallError(answer.cancel_reason, codes.unavailable);
-      }
-      if (answer.canceled) begin(answer.compact_revision);
-      // Progress is told when nothing is left to be read.
-      else if (!answer.events && !answer.created) return revisions;
-      return undefined;
-    });
-  } finally {
-    clearInterval(asking);
-  }
+  const events = await pastEvents({ key: toBase64(key), start_revision: '1', filters: ['NOPUT'] }, maxDeletions, signal);
+  return events && events.map(({ kv }) => Number(kv.mod_revision)).reverse();
 }
 
 /**

@@ -2,7 +2,7 @@
 // and why, and what was there before.
 
 import { fromBase64, isEqual, keyText, prefixRange, toBase64 } from './bytes.js';
-import { call, codes } from './gateway.js';
+import { call, codes, newChangeID } from './gateway.js';
 
 const pairsAtOnce = '1000';
 /** More keys at once are for `kvctl rollback`. */
@@ -161,14 +161,20 @@ export function partsOf(steps) {
 
 /**
  * Changes keys, unless somebody has changed one of them since they were read. Each transaction has the
- * conditions `also.compare`, and the last one does `also.success`, too.
+ * conditions `also.compare`, and the last one does `also.success`, too. They are one change in the history; for an
+ * undo, `also.reverts` is a revision of the change that it reverts.
  */
-export async function carryOut(steps, reason, also = { compare: [], success: [] }) {
+export async function carryOut(steps, reason, also = {}) {
+  const { compare = [], success = [], reverts = 0 } = also;
+  const parts = partsOf(steps);
+  const after = parts.length > 1 ? (await call('kv/txn')).header.revision : 0;
+  const id = newChangeID();
   let start = 0;
-  for (const part of partsOf(steps)) {
+  for (const part of parts) {
     const end = start + part.length;
+    const identity = { id, after, reverts, finished: Number(reverts > 0 && end === steps.length) };
     const answer = await call('kv/txn', {
-      compare: [...also.compare, ...part.map(({ key, now }) => ({
+      compare: [...compare, ...part.map(({ key, now }) => ({
         key: toBase64(key), target: 'MOD', result: 'EQUAL', mod_revision: now?.mod_revision ?? '0',
       }))],
       success: [...part.map(({ key, now, then }) => (then
@@ -178,8 +184,8 @@ export async function carryOut(steps, reason, also = { compare: [], success: [] 
           ignore_lease: Number(now?.lease ?? 0) > 0,
         } }
         : { request_delete_range: { key: toBase64(key) } })),
-      ...(end === steps.length ? also.success : [])],
-    }, null, reason);
+      ...(end === steps.length ? success : [])],
+    }, null, { reason, identity });
     if (!answer.succeeded) {
       throw new Error('A key was modified concurrently. ' + (start
         ? `${start} of ${steps.length} keys were changed.` : 'Nothing was changed.'));

@@ -1,20 +1,21 @@
 // Reverts a change. The dialog starts with one key, and shows the effects of each wider scope.
 
-import { isEqual, keyText, toBase64 } from './bytes.js';
-import { readChanges, truncationText } from './changelog.js';
+import { keyText, toBase64 } from './bytes.js';
+import { readChanges, revisionsText, truncationText } from './changelog.js';
 import { ask, el, failure, plural, show } from './dom.js';
 import { effectsLabel, effectsOf, effectsView } from './effects.js';
 import { call } from './gateway.js';
 import { parentOf } from './listing.js';
 import { carryOut, pairOf, wayBack } from './memory.js';
+import { authorOf } from './notes.js';
 import { mayEdit, mayRead, mayWrite } from './permissions.js';
 import { classify, nameOf } from './reserved.js';
 import { prefixSpan } from './spans.js';
+import { isRevertible, isSame, knowsOldValue, readCommand } from './undo.js';
 
-/** Larger changes are for `kvctl undo`. */
-const maxKeys = 1000;
+/** Of a revision, to decide whether to offer all of it. */
+const keysSampled = 1000;
 const keysPerRead = 50;
-const isSame = (left, right) => (left && right ? isEqual(left.value, right.value) : !left && !right);
 
 async function presentPairs(changes, signal) {
   const pairs = [];
@@ -32,11 +33,11 @@ async function planFor(changes, signal) {
   const present = await presentPairs(changes, signal);
   for (const [index, { key, kv, before }] of changes.entries()) {
     const now = present[index];
-    if (!before && kv?.version !== '1') {
+    if (!knowsOldValue({ kv, before })) {
       plan.unknown += 1;
     } else if (now?.lease || before?.lease) {
       plan.leased += 1;
-    } else if (!isSame(now, before)) {
+    } else if (!isSame(now, before) && !isSame(kv, before)) {
       plan.steps.push({ key, now, then: before });
       if (!isSame(now, kv)) plan.overwritten += 1;
     }
@@ -44,14 +45,19 @@ async function planFor(changes, signal) {
   return plan;
 }
 
-/** The readable changes of one revision. */
-async function wholeRevision(revision, keysOnly, limit, signal) {
-  const cursor = { revision: String(revision) };
-  const { changes } = await readChanges([], cursor, { limit, keysOnly, oldest: revision }, signal);
-  return changes.filter((change) => change.revision === revision);
+/**
+ * As `kvctl undo`, it writes all of a command's keys or none.
+ * @param {object[]} command
+ * @param {AbortSignal | null} signal
+ */
+async function planUndo(command, signal) {
+  const plan = await planFor(command, signal);
+  if (plan.overwritten > 0) {
+    throw new Error(`Later changes have written ${plural(plan.overwritten, 'key')} of it. Undo those first.`);
+  }
+  if (plan.unknown > 0) throw new Error(`The old value of ${plural(plan.unknown, 'key')} is not retained.`);
+  return plan;
 }
-
-const isRevertible = ({ key }) => !keyText(key).startsWith('martlet/rollouts/');
 
 /**
  * @param {Uint8Array} prefix
@@ -60,24 +66,27 @@ const isRevertible = ({ key }) => !keyText(key).startsWith('martlet/rollouts/');
  */
 const prefixScope = (prefix, revision, signal) => ({
   label: `All keys under ${keyText(prefix)}, including later changes`,
+  reason: `revert to before revision ${revision}`,
   plan: async () => {
     const { unknown, ...plan } = await wayBack(prefix, revision - 1, signal);
     return { ...plan, unknown: unknown.length };
   },
 });
 
-/** `{label, plan}`, narrowest first. The whole store is never offered. */
+/** `{label, plan, reason, reverts}`, narrowest first. The whole store is never offered. */
 async function scopesOf(change, signal) {
   const { key, revision } = change;
-  const scopes = [{ label: `Only ${nameOf(key)}`, plan: () => planFor([change], signal) }];
-  const changed = (await wholeRevision(revision, true, maxKeys, signal)).filter(isRevertible);
-  if (changed.length > 1 && changed.every((other) => mayEdit(other.key))) {
-    scopes.push({ label: `All keys changed in revision ${revision}`, plan: async () => {
-      if (change.isTruncated) throw new Error(`${truncationText(revision)} Use kvctl rollback.`);
-      const changes = await wholeRevision(revision, false, maxKeys + 1, signal);
-      if (changes.length > maxKeys) throw new Error(`It has over ${plural(maxKeys, 'key')}. Use kvctl rollback.`);
-      return planFor(changes.filter(isRevertible), signal);
-    } });
+  const undo = { reason: `revert revision ${revision}`, reverts: revision };
+  const scopes = [{ ...undo, label: `Only ${nameOf(key)}`, plan: () => planFor([change], signal) }];
+  const { changes } = await readChanges([], { revision: String(revision) },
+    { limit: keysSampled, keysOnly: true, oldest: revision }, signal);
+  const changed = changes.filter((other) => other.revision === revision && isRevertible(other));
+  const hasBatches = change.note.identity?.after && !change.note.identity.reverts;
+  if ((changed.length > 1 || hasBatches) && changed.every((other) => mayEdit(other.key))) {
+    scopes.push({
+      ...undo, label: change.note.identity ? 'All keys of this change' : `All keys changed in revision ${revision}`,
+      plan: async () => planFor(await readCommand(change, [], signal), signal),
+    });
   }
   const prefix = parentOf(key);
   const span = prefixSpan(prefix);
@@ -100,22 +109,35 @@ function planView({ steps, unknown, leased, overwritten, isCompacted, truncated 
 }
 
 /** Asks, and reverts. Returns the number of keys written. */
-export const confirmAndRevert = async (change, signal) => confirmScope(await scopesOf(change, signal), change.revision);
+export const confirmAndRevert = async (change, signal) =>
+  confirmScope(`Revert to before revision ${change.revision}?`, await scopesOf(change, signal));
 
 /**
- * The same for all changes of a prefix after a revision.
- * @param {Uint8Array} prefix
- * @param {number} revision
- */
-export const confirmAndRollBack = (prefix, revision) => confirmScope([prefixScope(prefix, revision + 1, null)], revision + 1);
-
-/**
- * @param {{label: string, plan: Function}[]} scopes
- * @param {number} revision
+ * The same for one of some commands, newest first.
+ * @param {object[][]} commands
+ * @param {AbortSignal | null} signal
  * @returns {Promise<number>}
  */
-async function confirmScope(scopes, revision) {
-  const reason = el('input', { id: 'reason', autocomplete: 'off', placeholder: `revert revision ${revision}` });
+export function confirmAndUndo(commands, signal) {
+  const scopes = commands.filter((command) => command.length > 0).map((command) => {
+    const [{ key, revision, note }] = command;
+    const keys = command.length === 1 ? nameOf(key) : plural(command.length, 'key');
+    return {
+      label: `${keys}, ${revisionsText(command)}, by ${authorOf(note) || 'an application'}`,
+      reason: `undo ${revisionsText(command)}`, reverts: revision, plan: () => planUndo(command, signal),
+    };
+  });
+  if (scopes.length === 0) throw new Error('The history no longer has that change. Write corrected values.');
+  return confirmScope(scopes.length === 1 ? 'Undo this change?' : 'Undo one of these changes?', scopes);
+}
+
+/**
+ * @param {string} title
+ * @param {{label: string, plan: Function, reason: string, reverts?: number}[]} scopes
+ * @returns {Promise<number>}
+ */
+async function confirmScope(title, scopes) {
+  const reason = el('input', { id: 'reason', autocomplete: 'off' });
   const preview = el('div', { 'aria-live': 'polite' });
   let chosen = null;
   let steps = [];
@@ -123,6 +145,7 @@ async function confirmScope(scopes, revision) {
   async function choose(scope) {
     const action = preview.closest('dialog').querySelector('button.danger');
     chosen = scope;
+    reason.placeholder = scope.reason;
     action.disabled = true;
     action.textContent = 'Revert';
     show(preview, 'Loading …');
@@ -140,10 +163,10 @@ async function confirmScope(scopes, revision) {
 
   const choices = el('fieldset', {}, el('legend', {}, 'Scope'), scopes.map((scope, index) => el('label', {},
     el('input', { type: 'radio', name: 'scope', checked: index === 0, change: () => choose(scope) }), scope.label)));
-  const answer = ask(`Revert to before revision ${revision}?`,
+  const answer = ask(title,
     el('div', {}, choices, preview, el('label', { for: 'reason' }, 'Reason'), reason), 'Revert');
   choose(scopes[0]);
   if (!await answer) return 0;
-  await carryOut(steps, reason.value || reason.placeholder);
+  await carryOut(steps, reason.value || reason.placeholder, { reverts: chosen.reverts });
   return steps.length;
 }

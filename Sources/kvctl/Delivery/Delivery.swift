@@ -1,5 +1,6 @@
 import ClientCommand
 import FileAccess
+import FoundationEssentials
 import Settings
 
 /// Turns values into the files, the directory and the environment that a program reads.
@@ -33,6 +34,8 @@ struct Delivery {
     private(set) var directory: SyncedDirectory?
     /// The warnings about the last values, so that each is printed only once.
     private(set) var warnings: Set<String> = []
+    /// The keys of the last values that nothing reads, such as the files of inactive profiles.
+    private(set) var ignoredKeys: Set<Data> = []
 
     init(_ options: DeliveryOptions, setsEnvironment: Bool = false) {
         expansion = options.expansion
@@ -75,6 +78,8 @@ struct Delivery {
         let current = Set(found + readers.values.flatMap(\.warnings))
         for warning in current.subtracting(warnings).sorted() { Output.printError(warning) }
         warnings = current
+        let inactive: [String] = readers.values.flatMap(\.files).filter { !$0.isApplied }.map(\.key)
+        ignoredKeys = directory == nil ? Set(inactive.map { Data($0.rawBytes) }) : []
         return content
     }
 

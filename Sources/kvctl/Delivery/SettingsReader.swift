@@ -18,6 +18,9 @@ struct SettingsReader {
         "cfg", "conf", "config", "hcl", "hocon", "ini", "json5", "jsonc", "tfvars", "xml",
     ]
 
+    /// What Spring can restore of a name from its variable.
+    private static let springVariableBytes = Set("abcdefghijklmnopqrstuvwxyz0123456789.[]".utf8)
+
     private let format: SettingList.Format
     private let expansion: Expansion?
     private(set) var activeProfiles: [String] = []
@@ -29,6 +32,7 @@ struct SettingsReader {
     private(set) var omissions: [String] = []
     /// Warnings that do not depend on the format.
     private(set) var warnings: [String] = []
+    private var lostNameCauses: Set<String> = []
 
     /// Reads the prefixes, of which a later one overrides an earlier one. This fails only with
     /// `--expand`: for an invalid document, colliding names, or an unknown profile or layer.
@@ -158,6 +162,7 @@ struct SettingsReader {
                     continue
                 }
                 try settings.add(layer, format, key: key, directory: directory)
+                if self.format == .variables { warnOfLostNames(in: layer, key: key) }
             }
             for (key, plain) in plainKeys where plain.prefix == index {
                 try settings.add(key: key, name: plain.name.rawBytes, value: plain.value)
@@ -273,6 +278,23 @@ struct SettingsReader {
             }
             if told != names { list.settings[index].value = names.joined(separator: ",").rawBytes }
         }
+    }
+
+    /// Only the program knows which settings are maps, so any name that could lose counts.
+    private mutating func warnOfLostNames(in layer: DocumentLayer, key: [UInt8]) {
+        guard layer.isSpring || layer.isDotNet else { return }
+        let names: String.UTF8View = layer.settings.settings().map(\.name).joined().utf8
+        let cause: String
+        if layer.isSpring {
+            guard !names.allSatisfy(Self.springVariableBytes.contains) else { return }
+            cause = "Spring reads the keys of a map from variables without their case, - and _"
+        } else {
+            guard names.contains(where: ".[".utf8.contains) else { return }
+            cause = ".NET does not read nested settings from these variables"
+        }
+        guard lostNameCauses.insert(cause).inserted else { return }
+        warnings.append(
+            "warning: \(cause); deliver \(String(rawBytes: key)) with --dir instead of --expand")
     }
 
     private mutating func warnOfOtherFormat(_ key: [UInt8]) {

@@ -19,9 +19,9 @@ struct HistoryCommand: AsyncParsableCommand {
             discussion: """
                 Lists changes oldest first, with author, reason and a line diff for text. Changes \
                 made with kvctl, in the web UI or with a reason survive compaction: the last 50 \
-                versions of a key are retained for 90 days. To restore an old value:
+                versions of a key are retained for 90 days. To revert one change:
 
-                  kvctl rollback KEY --to REVISION
+                  kvctl undo --revision REVISION
                 """)
 
         @Argument(help: "The key.")
@@ -54,7 +54,7 @@ struct HistoryCommand: AsyncParsableCommand {
                 )
             }
             for revision in past.truncatedRevisions {
-                Output.note("kvctl: \(UnrecordedChanges.truncation(of: revision))")
+                Output.note("kvctl: \(StoredChange.truncation(of: revision))")
             }
             Output.write(globals.printer.history(past, namesKeys: prefix))
             if past.changes.isEmpty {

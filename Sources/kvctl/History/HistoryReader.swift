@@ -10,6 +10,9 @@ struct Subtree: Equatable {
     /// Whether it covers only the key itself.
     var isKey = false
 
+    /// For a printed command, which never has an empty prefix.
+    var placeholderText: String { text.isEmpty ? "PREFIX" : text.shellQuoted }
+
     /// `config` covers that key and all keys under `config/`. An argument that does not end in a
     /// letter or digit is a plain prefix.
     var ranges: [KeyRange] {
@@ -212,7 +215,7 @@ struct HistoryReader {
         state.isReconstructed = true
         for truncated in retained.truncatedRevisions where truncated > wanted {
             Output.note(
-                "kvctl: warning: \(UnrecordedChanges.truncation(of: truncated)); only a backup has "
+                "kvctl: warning: \(StoredChange.truncation(of: truncated)); only a backup has "
                     + "the other keys that it deleted")
         }
         let changes = Dictionary(grouping: retained.changes) { $0.kv.key }

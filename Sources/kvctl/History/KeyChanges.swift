@@ -6,13 +6,15 @@ struct KeyChanges {
     /// A change, and the value that it replaced.
     struct Change {
         var pair: Etcd.KeyValue
-        var before: Data?
+        var replaced: Etcd.KeyValue?
         /// The author and reason; nil for an automatic change that the change history does not
         /// retain.
         var note: Etcd.ChangeNote?
         /// The revision of the replaced value, if it is recorded.
         fileprivate var previousRevision: Int64?
 
+        var before: Data? { replaced?.value }
+        var after: Data? { isDeletion ? nil : pair.value }
         var isDeletion: Bool { pair.version == 0 }
         /// Whether the replaced value is no longer available.
         var hasUnknownPast: Bool { before == nil && pair.version != 1 }
@@ -46,6 +48,25 @@ struct KeyChanges {
         old.modRevision >= compactedRevision || change.previousRevision == old.modRevision
             || (change.pair.createRevision == old.createRevision
                 && change.pair.version == old.version + 1)
+    }
+
+    /// Groups changes by the command that made them, in the order of their first revisions.
+    static func commands(in changes: [Change]) -> [[Change]] {
+        var groups: [[Change]] = []
+        var open: [ChangeKey: Int] = [:]
+        for change in changes {
+            let revision: Int64 = change.pair.modRevision
+            let key = ChangeKey(change.note, at: revision)
+            if let index = open[key], let last = groups[index].last,
+                last.note?.identity.finished != true || last.pair.modRevision == revision
+            {
+                groups[index].append(change)
+            } else {
+                open[key] = groups.count
+                groups.append([change])
+            }
+        }
+        return groups
     }
 
     /// Merges the changes of another range.
@@ -82,7 +103,7 @@ struct KeyChanges {
         for index in changes.indices {
             let pair = changes[index].pair
             if let old = last[pair.key], old.version > 0, follows(changes[index], old) {
-                changes[index].before = old.value
+                changes[index].replaced = old
             }
             last[pair.key] = pair
         }

@@ -30,22 +30,44 @@ extension Printer {
             return Array(table.text.utf8)
         case .simple:
             var text = TextBuilder()
-            for change in past.changes {
-                let pair = change.pair
-                text.line(
-                    "revision \(pair.modRevision) "
-                        + (change.isDeletion ? "DELETE" : "PUT version \(pair.version)")
-                        + (namesKeys ? " \(cell(pair.key))" : ""))
-                if let note = change.note { text.line("  \(self.note(note))") }
-                if change.hasUnknownPast { text.line("  the previous value is not retained") }
-                for line in difference(
-                    from: change.before, to: change.isDeletion ? nil : pair.value)
-                {
-                    text.line(line)
+            for changes in KeyChanges.commands(in: past.changes) {
+                if changes.count > 1, let note = changes[0].note, note.hasIdentity {
+                    appendCommand(changes, note, to: &text)
+                    continue
+                }
+                for change in changes {
+                    text.line(headline(of: change, namesKey: namesKeys))
+                    if let note = change.note { text.line("  \(self.note(note))") }
+                    appendDifference(of: change, to: &text)
                 }
             }
             return text.bytes
         }
+    }
+
+    /// The keys of one command, under one author and reason.
+    private func appendCommand(
+        _ changes: [KeyChanges.Change], _ note: Etcd.ChangeNote, to text: inout TextBuilder
+    ) {
+        let first: Int64 = changes[0].pair.modRevision
+        let last: Int64 = changes[changes.count - 1].pair.modRevision
+        text.line("\(StoredChange.name(of: first...last)): one change of \(changes.count) keys")
+        text.line("  \(self.note(note))")
+        for change in changes {
+            text.line("  " + headline(of: change, namesKey: true))
+            appendDifference(of: change, to: &text)
+        }
+    }
+
+    private func headline(of change: KeyChanges.Change, namesKey: Bool) -> String {
+        "revision \(change.pair.modRevision) "
+            + (change.isDeletion ? "DELETE" : "PUT version \(change.pair.version)")
+            + (namesKey ? " \(cell(change.pair.key))" : "")
+    }
+
+    private func appendDifference(of change: KeyChanges.Change, to text: inout TextBuilder) {
+        if change.hasUnknownPast { text.line("  the previous value is not retained") }
+        for line in difference(from: change.before, to: change.after) { text.line(line) }
     }
 
     private static func json(_ change: KeyChanges.Change) -> JSON {
@@ -64,6 +86,9 @@ extension Printer {
                 ("user", note.user), ("address", note.address), ("reason", note.reason),
             ] where !text.isEmpty { $0.add(name, .string(text)) }
             if note.automatic { $0.add("automatic", .bool(true)) }
+            guard note.hasIdentity else { return }
+            $0.add("change", .string(String(note.identity.id)))
+            if note.identity.reverts > 0 { $0.add("reverts", note.identity.reverts) }
         }.json
     }
 

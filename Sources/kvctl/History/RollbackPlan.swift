@@ -33,6 +33,8 @@ struct RollbackPlan {
     private var changeset: Changeset<KeyWrite>
     /// The number of keys that batches are known to have written.
     private(set) var writtenCount: Int = 0
+    /// The identity of an undo. Other commands get a new one.
+    var undo: Etcd.ChangeIdentity?
 
     /// - Parameter items: the differences from the current state to the target.
     init(_ items: [StateDifference.Item], _ atomicity: AtomicOption) {
@@ -65,19 +67,24 @@ struct RollbackPlan {
     private mutating func write(_ writer: ChangeWriter, _ globals: GlobalOptions) async throws
         -> Int64
     {
+        var last: Etcd.ChangeIdentity? = undo
+        last?.finished = true
         let whole: Int64? = try await changeset.sendWhole {
-            try await Self.commit($0, writer, progress: "nothing was written")
+            try await Self.commit($0, as: last, writer, progress: "nothing was written")
         }
         if let whole { return whole }
+        let identity: Etcd.ChangeIdentity =
+            if let undo { undo } else { try await writer.client.identityForBatches() }
         let total: Int = changeset.items.count
         var (revision, count): (Int64, Int) = (0, 0)
         var progress: String = "nothing was written"
         do {
-            try await changeset.sendBatches { batch, _ in
-                revision = try await Self.commit(batch, writer, progress: progress)
+            try await changeset.sendBatches { batch, isLast in
+                revision = try await Self.commit(
+                    batch, as: isLast ? last ?? identity : identity, writer, progress: progress)
                 count += batch.count
-                let last: String = Self.text(batch[batch.count - 1].key)
-                progress = "\(count) of \(total) keys were written, up to \(last)"
+                let key: String = Self.text(batch[batch.count - 1].key)
+                progress = "\(count) of \(total) keys were written, up to \(key)"
                 Output.note("kvctl: wrote \(count) of \(total) keys")
             }
         } catch {
@@ -98,13 +105,14 @@ struct RollbackPlan {
     ///
     /// - Parameter progress: what earlier transactions have written, for the error of a conflict.
     private static func commit(
-        _ writes: [KeyWrite], _ writer: ChangeWriter, progress: String
+        _ writes: [KeyWrite], as identity: Etcd.ChangeIdentity?, _ writer: ChangeWriter,
+        progress: String
     ) async throws -> Int64 {
-        let response = try await writing(
-            check: "kvctl history \(text(writes.first?.key ?? Data()))"
-        ) {
-            () throws(KVClientError) in
-            try await writer.txn(Etcd.TxnRequest(writes))
+        let check: String = "kvctl history \(text(writes.first?.key ?? Data()))"
+        let response: Etcd.TxnResponse = try await ChangeScope.$identity.withValue(identity) {
+            try await writing(check: check) { () throws(KVClientError) in
+                try await writer.txn(Etcd.TxnRequest(writes))
+            }
         }
         guard !response.succeeded else { return response.header.revision }
         let now: [Data: Etcd.KeyValue]? = try? await writer.client.pairs(of: writes.map(\.key))

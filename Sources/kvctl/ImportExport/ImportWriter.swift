@@ -51,11 +51,12 @@ struct ImportWriter: Sendable {
     ///
     /// - Parameter done: called with the result of each change that was attempted.
     func writeBatches(_ plan: ImportPlan, done: (Result) -> Void) async throws {
+        let identity: Etcd.ChangeIdentity = try await writer.client.identityForBatches()
         var hasFailed: Bool = false
         for isDeletion in [false, true] where !hasFailed {
             let changes: [ImportPlan.Change] = plan.changes.filter { $0.isDeletion == isDeletion }
             try await Batches.forEach(Batches.of(changes, byteCount: \.byteCount)) { changes in
-                await write(changes, of: plan)
+                await ChangeScope.$identity.withValue(identity) { await write(changes, of: plan) }
             } take: { results in
                 hasFailed = hasFailed || results.contains { $0.failure != nil }
                 for result in results { done(result) }

@@ -2,14 +2,19 @@ import FoundationEssentials
 import KVClient
 
 /// The holders and waiters of etcd's locks and elections.
-enum LockQueue {
+struct LockQueue {
     typealias Entry = (pair: Etcd.KeyValue, isHolder: Bool)
 
     private static let pageKeys: Int64 = 10_000
 
-    /// Of this lock and of those under its name, each in order.
+    /// Of one lock and of those under its name, each in order.
+    var entries: [Entry] = []
+    /// For the named lock and for each one with waiters, the oldest key under it that is data.
+    var blockers: [(lock: Data, key: Data)] = []
+    var hasData: Bool = false
+
     static func read(_ name: [UInt8], _ client: KVClient) async throws(KVClientError)
-        -> [Entry]
+        -> LockQueue
     {
         let slash: UInt8 = KeyPathMapping.slash
         var request: Etcd.RangeRequest = .keys(.prefix(name.last == slash ? name : name + [slash]))
@@ -18,17 +23,23 @@ enum LockQueue {
         var queues: [Data: [Etcd.KeyValue]] = [:]
         // Any older key under a lock's name blocks it, also one that is data.
         var oldest: [Data: Int64] = [:]
+        var oldestData: [Data: Etcd.KeyValue] = [:]
         while let page = try await scan.next() {
             for pair in page {
-                var lock: Data = Data()
-                for end in pair.key.indices where pair.key[end] == slash {
-                    lock = pair.key[...end]
-                    oldest[lock] = min(oldest[lock] ?? .max, pair.createRevision)
+                let locks: [Data] = pair.key.indices.filter { pair.key[$0] == slash }.map {
+                    pair.key[...$0]
                 }
-                if pair.lease != 0,
-                    pair.key.dropFirst(lock.count).elementsEqual(String(pair.lease, radix: 16).utf8)
-                {
-                    queues[lock, default: []].append(pair)
+                guard let own = locks.last else { continue }
+                let isQueued: Bool =
+                    pair.lease != 0
+                    && pair.key.dropFirst(own.count).elementsEqual(
+                        String(pair.lease, radix: 16).utf8)
+                if isQueued { queues[own, default: []].append(pair) }
+                for lock in locks {
+                    oldest[lock] = min(oldest[lock] ?? .max, pair.createRevision)
+                    if !isQueued, pair.createRevision < oldestData[lock]?.createRevision ?? .max {
+                        oldestData[lock] = pair
+                    }
                 }
             }
         }
@@ -45,6 +56,12 @@ enum LockQueue {
                 entries[index].pair.value = found[entries[index].pair.key]?.value ?? Data()
             }
         }
-        return entries
+        let named: [Data] = name.last == slash ? [] : [request.key]
+        let locks: [Data] = Set(queues.keys + named).sorted { $0.lexicographicallyPrecedes($1) }
+        return LockQueue(
+            entries: entries,
+            blockers: locks.compactMap { lock in oldestData[lock].map { (lock.dropLast(), $0.key) }
+            },
+            hasData: !oldestData.isEmpty)
     }
 }

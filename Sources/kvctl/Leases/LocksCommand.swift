@@ -4,6 +4,7 @@ import ConsulRecords
 import FoundationEssentials
 import JSONCoding
 import KVClient
+import Settings
 
 /// `kvctl locks`.
 struct LocksCommand: AsyncParsableCommand {
@@ -30,34 +31,55 @@ struct LocksCommand: AsyncParsableCommand {
         let client: KVClient = try globals.makeClient()
         var denial: KVClientError?
         // A user may have the permissions for one kind only.
-        func permitted<Item>(_ read: () async throws -> [Item]) async throws -> [Item] {
+        func permitted<Value>(_ read: () async throws -> Value) async throws -> Value? {
             do { return try await read() } catch let error as KVClientError {
                 guard error.kind == .refused(.permissionDenied), denial == nil, !prefix.isEmpty
                 else { throw error }
                 denial = error
-                return []
+                return nil
             }
         }
-        let locks: [ConsulLock] = try await permitted {
+        let consulLocks: [ConsulLock]? = try await permitted {
             try await ConsulLock.read(under: prefix.rawBytes, client)
         }
-        let consulDenial: KVClientError? = denial
-        let queue: [LockQueue.Entry] = try await permitted {
-            prefix.isEmpty ? [] : try await LockQueue.read(prefix.rawBytes, client)
+        let queue: LockQueue =
+            try await permitted {
+                prefix.isEmpty ? LockQueue() : try await LockQueue.read(prefix.rawBytes, client)
+            } ?? LockQueue()
+        if consulLocks == nil, queue.entries.isEmpty {
+            if await !mayNameConsulLock(queue, client) { denial = nil }
+            // A script would take an empty list for a free Consul lock.
+            if let denial, globals.writeOut == .json { throw denial }
         }
-        // A script would take an empty list for a free Consul lock.
-        if let consulDenial, queue.isEmpty, globals.writeOut == .json { throw consulDenial }
-        Output.write(globals.printer.locks(locks, queue))
-        if let denial, locks.isEmpty, queue.isEmpty {
+        let locks: [ConsulLock] = consulLocks ?? []
+        let isEmpty: Bool = locks.isEmpty && queue.entries.isEmpty
+        Output.write(globals.printer.locks(locks, queue.entries))
+        if locks.isEmpty { noteBlockers(of: queue) }
+        if let denial, isEmpty {
             return Output.note("kvctl: no lock that you may read is held; others may be: \(denial)")
         }
         guard globals.writeOut != .json else { return }
         if prefix.isEmpty {
             if locks.isEmpty { Output.note("kvctl: no Consul client holds a lock") }
             Output.note("kvctl: for other locks and elections, run: kvctl locks NAME")
-        } else if locks.isEmpty, queue.isEmpty {
+        } else if isEmpty, queue.blockers.isEmpty {
             Output.note("kvctl: no lock is held at or under \(prefix.shellQuoted)")
             await LockHolder.noteTwin(of: prefix, client)
+        }
+    }
+
+    /// A Consul lock is always on an existing key.
+    private func mayNameConsulLock(_ queue: LockQueue, _ client: KVClient) async -> Bool {
+        if prefix.hasSuffix("/") { return queue.hasData }
+        return (try? await client.get(prefix.rawBytes)) != nil
+    }
+
+    private func noteBlockers(of queue: LockQueue) {
+        for (lock, key) in queue.blockers {
+            Output.note(
+                "kvctl: the key \(String(rawBytes: key).shellQuoted) is data, and blocks the lock "
+                    + "\(String(rawBytes: lock).shellQuoted) for as long as it exists; give the lock a "
+                    + "name of its own")
         }
     }
 }

@@ -42,36 +42,49 @@ extension Application {
         }
 
         /// Opens the prefixes of a change that this instance takes part in, and advances those
-        /// whose readers are all up to date.
+        /// whose healthy readers are all up to date.
         ///
         /// - Parameter good: the revision of its values before the change, for a prefix without a record.
         mutating func updateProvenVersion(changed: [Prefix], good: Int64) {
             let all: [Instance] = basis.statuses(except: id) + [status]
             for prefix in status.prefixes ?? [] where proven.count < Self.maxChanges {
                 let stored: Proven? = basis.proven[prefix]?.record
-                var record: Proven? = stored
-                let readers: [Instance] = all.filter { $0.reads(prefix) }
-                let isSuspect: Bool =
-                    status.reason != nil && basis.failure?.prefixes?.contains(prefix) != false
-                if status.isInChange, changed.contains(prefix) {
-                    record = basis.startingPoint(of: prefix) ?? stored
-                    if record == nil, 0 < good, good <= basis.revision {
-                        record = Proven(revision: good)
-                    }
-                    record?.isOpen = true
-                } else if status.state == .ready, !isSuspect,
-                    !readers.contains(where: \.isInChange),
-                    let seen = readers.compactMap(\.seen).min(),
-                    // A higher one is from before the cluster was rebuilt.
-                    seen >= stored?.revision ?? 1, seen <= basis.revision
-                {
-                    record = Proven(revision: seen)
-                }
-                // Each claim rewrites it, which shows `hasAbandonedChange` that it is still in use.
-                if record != stored || isClaim && record?.isOpen == true {
+                let judges: [Instance] = all.filter { $0.isHealthy && $0.reads(prefix) }
+                // Otherwise it would keep opening what the healthy readers have proven.
+                let mayOpen: Bool = status.isHealthy || judges.isEmpty
+                let record: Proven? =
+                    status.isInChange && changed.contains(prefix) && mayOpen
+                    ? openRecord(of: prefix, good: good)
+                    : advancedRecord(of: prefix, judges: judges) ?? stored
+                // Each turn rewrites it, which shows `hasAbandonedChange` that it is still in use.
+                if record != stored || beginsTurn && record?.isOpen == true {
                     proven.append((prefix, record))
                 }
             }
+        }
+
+        private var beginsTurn: Bool {
+            isClaim || status.state == .updating && basis.turns[id] == nil
+        }
+
+        private func openRecord(of prefix: Prefix, good: Int64) -> Proven? {
+            if let known = basis.startingPoint(of: prefix) ?? basis.proven[prefix]?.record {
+                return Proven(revision: known.revision, isOpen: true)
+            }
+            return 0 < good && good <= basis.revision ? Proven(revision: good, isOpen: true) : nil
+        }
+
+        /// Only an instance that is ready with the values proves them.
+        private func advancedRecord(of prefix: Prefix, judges: [Instance]) -> Proven? {
+            let isSuspect: Bool =
+                status.reason != nil && basis.failure?.prefixes?.contains(prefix) != false
+            guard status.state == .ready, status.isHealthy, !isSuspect,
+                !judges.contains(where: \.isInChange), let seen = judges.compactMap(\.seen).min(),
+                seen >= basis.proven[prefix]?.record.revision ?? 1,
+                // A higher one is from before the cluster was rebuilt.
+                seen <= basis.revision
+            else { return nil }
+            return Proven(revision: seen)
         }
     }
 }

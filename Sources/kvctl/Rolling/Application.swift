@@ -28,7 +28,16 @@ struct Application: Sendable {
         var waitingSince: Int64?
         /// Some of the variables that reloads have left with an old value.
         var outdated: [String]?
+        /// True while it cannot judge a change; see `ProgramState.isHealthy`.
+        var unhealthy: Bool?
+        /// True while the newest values cannot be read.
+        var invalid: Bool?
+        /// As in `Failure`, while it objects to the newest values.
+        var ignored: [Data]?
 
+        var isHealthy: Bool { unhealthy != true }
+        /// Whether its program is trying a change, and would stop it by failing.
+        var isJudging: Bool { state == .updating && waitingSince == nil && isHealthy }
         var isInChange: Bool { [.waiting, .updating, .stopped].contains(state) }
 
         func reads(_ prefix: Prefix) -> Bool { prefixes?.contains(prefix) ?? true }
@@ -44,6 +53,8 @@ struct Application: Sendable {
         var goodRevision: Int64
         /// Those that differ between the two.
         var prefixes: [Prefix]?
+        /// The keys that the instance does not read: the files of inactive profiles.
+        var ignored: [Data]?
 
         var summary: String { "\(instance): \(reason)" }
     }
@@ -57,6 +68,13 @@ struct Application: Sendable {
 
     /// A value can kill kvctl together with its program, so that nobody reports the failure.
     private static let lostTurnLimit: Int = 2
+    private static let maxIgnoredKeys: Int = 256
+
+    /// The stored form of `ignored`.
+    static func ignoredList(_ keys: Set<Data>) -> [Data]? {
+        guard !keys.isEmpty else { return nil }
+        return Array(keys.sorted { $0.lexicographicallyPrecedes($1) }.prefix(maxIgnoredKeys))
+    }
 
     var revision: Int64 = 0
     /// By the random ID of the instance's process, with the revision of the last write.
@@ -116,12 +134,11 @@ struct Application: Sendable {
             && proven.values.contains { $0.record.isOpen && $0.written > latest }
     }
 
-    /// The first instance of a change goes alone.
-    func mayTry(_ changed: [Prefix], changedAt: Int64, by id: String) -> Bool {
-        let others: [Instance] = statuses(except: id)
-        return others.contains {
+    /// Whether another instance is ready with a change of these prefixes.
+    func isRunElsewhere(_ changed: [Prefix], changedAt: Int64, than id: String) -> Bool {
+        statuses(except: id).contains {
             $0.state == .ready && $0.revision >= changedAt && changed.allSatisfy($0.reads)
-        } || !others.contains { $0.state == .updating && $0.waitingSince == nil }
+        }
     }
 
     /// The other instances that are unavailable, have a turn, or have waited longer for one.

@@ -39,12 +39,12 @@ extension ApplicationKeys {
         }
     }
 
-    fileprivate func readExisting(_ client: KVClient) async throws -> Application {
+    func readExisting(_ client: KVClient) async throws -> Application {
         let state: Application = try await read(client)
         guard state.instances.isEmpty, state.failure == nil else { return state }
         throw CommandFailure(
             "no instance of \(name.shellQuoted) is running; check the name, or start one with "
-                + "kvctl run --app \(name.shellQuoted) --max-unavailable 1")
+                + "kvctl run --app \(name.shellQuoted)")
     }
 
     /// Without the probe, an instance that has not heard of a change would look up to date.
@@ -58,7 +58,8 @@ extension ApplicationKeys {
             state = try await read(client)
             var outcome: RolloutOutcome? = state.outcome(ofProbe: written)
             if outcome == .applied,
-                try await hasRevert(of: state, since: previous, probe: written, client)
+                try await RevertCheck(state, client).isLatestChangeReverted(
+                    before: written, since: previous)
             {
                 outcome = .aborted
             }
@@ -67,42 +68,6 @@ extension ApplicationKeys {
                 outcome, "\(count) of \(Words.count(state.instances.count, "instance")) up to date"
             )
         }
-    }
-
-    /// Whether the cluster has reverted an unconfirmed change that the caller may read: during this
-    /// wait, or as the last write since the previous one.
-    private func hasRevert(
-        of state: Application, since previous: Int64, probe: Int64, _ client: KVClient
-    )
-        async throws(KVClientError) -> Bool
-    {
-        let ranges: [KeyRange] = Set(state.statuses.flatMap { $0.prefixes ?? [] }).map {
-            .prefix([UInt8]($0))
-        }
-        do throws(KVClientError) {
-            var reverted: Int64 = 0
-            for range in ranges {
-                var log: ChangeLog = ChangeLog(client, ranges: [range])
-                while let change = try await log.nextRevision()?.first {
-                    // This text is part of the replicated state, and never changes.
-                    if change.note.reason.hasPrefix("taken back") {
-                        reverted = max(reverted, change.kv.modRevision)
-                    }
-                    if change.kv.modRevision < probe { break }
-                }
-            }
-            guard reverted > previous else { return false }
-            for range in ranges where reverted < probe {
-                var later: Etcd.RangeRequest = .keys(range)
-                (later.minModRevision, later.keysOnly, later.limit) = (reverted + 1, true, 1)
-                if (try? await client.range(later))?.kvs.isEmpty == false { return false }
-            }
-            return true
-        } catch {
-            guard [.refused(.unimplemented), .refused(.permissionDenied)].contains(error.kind)
-            else { throw error }
-        }
-        return false
     }
 }
 

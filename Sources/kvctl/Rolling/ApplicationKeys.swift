@@ -29,9 +29,9 @@ struct ApplicationKeys: ExpressibleByArgument, Sendable {
         return application(pairs, revision)
     }
 
-    /// All applications, by name.
+    /// All applications that the caller may read, by name.
     static func readAll(_ client: KVClient) async throws(KVClientError) -> [(String, Application)] {
-        let (pairs, revision) = try await client.state(of: .prefix(root))
+        let (pairs, revision) = try await client.readableState(under: root)
         let groups: [Data: [Etcd.KeyValue]] = Dictionary(grouping: pairs) {
             $0.key.dropFirst(root.count).prefix { $0 != KeyPathMapping.slash }
         }

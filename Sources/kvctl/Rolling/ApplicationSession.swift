@@ -31,7 +31,7 @@ actor ApplicationSession {
         } catch {
             guard error.kind == .refused(.permissionDenied) else { return }
             throw CommandFailure(
-                "--max-unavailable needs permission to read and write the prefix "
+                "--app needs permission to read and write the prefix "
                     + "\(String(rawBytes: keys.all.start))\(puts.isEmpty ? "" : ", and to write the keys of --put"): \(error)"
             )
         }

@@ -2,6 +2,7 @@ import ClientCommand
 import FoundationEssentials
 import JSONCoding
 import KVClient
+import Settings
 
 /// An application's rolling change, as `kvctl rollout` shows it.
 struct RollingChange {
@@ -11,8 +12,8 @@ struct RollingChange {
 
     init(name: String, state: Application) { (self.name, self.state) = (name, state) }
 
-    /// Those that are in progress or have stopped.
-    static func all(_ client: KVClient) async throws(KVClientError) -> [RollingChange] {
+    /// Those that are in progress or have stopped; nil if the caller may read no application.
+    static func all(_ client: KVClient) async throws(KVClientError) -> [RollingChange]? {
         do throws(KVClientError) {
             return try await ApplicationKeys.readAll(client).map(RollingChange.init).filter {
                 $0.state.obstacle != nil || $0.state.hasAbandonedChange
@@ -20,10 +21,7 @@ struct RollingChange {
             }
         } catch {
             guard error.kind == .refused(.permissionDenied) else { throw error }
-            Output.note(
-                "kvctl: rolling changes are omitted without permission to read martlet/apps/; "
-                    + "see kvctl rollout status --app NAME")
-            return []
+            return nil
         }
     }
 
@@ -41,13 +39,24 @@ struct RollingChange {
     func explained(_ client: KVClient, _ globals: GlobalOptions) async -> RollingChange {
         var result: RollingChange = self
         for prefix in prefixes where state.obstacle != nil {
-            guard let revision = state.startingPoint(of: prefix)?.revision, revision > 0,
-                state.failure?.prefixes?.contains(prefix) != false
-            else { continue }
-            let cause: FailedChange = await FailedChange(prefix, since: revision, client, globals)
-            if !cause.isEmpty { result.causes.append(cause) }
+            guard let suspects = SuspectChanges(under: prefix, state) else { continue }
+            do {
+                result.causes += try await suspects.read(client, globals)
+            } catch {
+                let name: String = String(rawBytes: prefix).shellQuoted
+                Output.note("kvctl: cannot list the changes of \(name): \(error)")
+            }
         }
+        result.causes.sort { $0.revision > $1.revision }
         return result
+    }
+
+    /// Names the instances that cannot judge a change.
+    private var healthWarning: String? {
+        let names: [String] = state.statuses.filter { !$0.isHealthy && !$0.available }.map(\.name)
+        guard !names.isEmpty else { return nil }
+        return "UNHEALTHY or still starting, which counts against --max-unavailable: "
+            + names.joined(separator: ", ")
     }
 
     func text(_ printer: Printer) -> [UInt8] {
@@ -56,6 +65,7 @@ struct RollingChange {
             head.line("STOPPED by \(obstacle)")
         }
         for line in causes.flatMap({ $0.lines(printer) }) { head.line(line) }
+        if let healthWarning { head.line(healthWarning) }
         let hasOutdated: Bool = state.statuses.contains { $0.outdated != nil }
         let rows: [[String]] = state.statuses.map {
             // It is the change that has stopped. The program runs.
@@ -79,7 +89,7 @@ struct RollingChange {
                 [
                     ("name", .string(status.name)), ("revision", .integer(status.revision)),
                     ("state", .string(status.state.rawValue)),
-                    ("available", .bool(status.available)),
+                    ("available", .bool(status.available)), ("healthy", .bool(status.isHealthy)),
                 ] + outdated)
         }
         return JSONObject {

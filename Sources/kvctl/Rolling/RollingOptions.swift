@@ -33,13 +33,13 @@ struct RollingOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "Apply a change in turns, with at most this many instances of --app unavailable.",
+            "The number of instances of --app that may be unavailable together. (default: 1)",
             valueName: "n"))
     var maxUnavailable: Int?
 
     @Option(
         help: ArgumentHelp(
-            "The name that all instances of the application share, without a slash.",
+            "Apply changes in turns with the other instances of this name, which has no slash.",
             valueName: "name"))
     var app: ApplicationKeys?
 
@@ -69,17 +69,15 @@ struct RollingOptions: ParsableArguments {
     var hasCheck: Bool { ready != nil || readyCommand != nil }
 
     func validate() throws {
-        guard let maxUnavailable else {
-            if app != nil || hasCheck || readyTimeout != nil || drain != nil {
-                throw ValidationError(
-                    "--app, --drain and the --ready options require --max-unavailable")
-            }
-            return
-        }
-        if maxUnavailable < 1 { throw ValidationError("--max-unavailable must be at least 1") }
-        if app == nil {
+        let needsApp: Bool =
+            maxUnavailable != nil || hasCheck || readyTimeout != nil || drain != nil
+        if app == nil, needsApp {
             throw ValidationError(
-                "--max-unavailable requires --app NAME, with the same name on every instance")
+                "--max-unavailable, --drain and the --ready options require --app NAME, with the "
+                    + "same name on every instance")
+        }
+        if let maxUnavailable, maxUnavailable < 1 {
+            throw ValidationError("--max-unavailable must be at least 1")
         }
         if readyCommand == "" { throw ValidationError("--ready-command is empty") }
         if readyTimeout != nil, !hasCheck {

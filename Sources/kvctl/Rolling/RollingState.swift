@@ -1,5 +1,10 @@
 /// Decides when an instance may apply a change, when it is registered, and what it writes to its
 /// application's keys.
+///
+/// Invariants:
+/// - At most one write is in flight, and it is based on a state that the last one was not.
+/// - A ready program gets a turn only through a committed claim.
+/// - A program that has a turn for new values is not registered.
 struct RollingState<Values: ProgramValues> {
     typealias Version = ProgramVersion<Values>
     typealias Target = ProgramTarget<Values>
@@ -17,10 +22,26 @@ struct RollingState<Values: ProgramValues> {
 
     /// What `ProgramState` shows of itself.
     struct Program {
-        /// `good` is `current`, or while that is on trial, its fallback.
-        let current, good: Version
+        let current: Version
+        /// `current`, or while that is on trial, its fallback.
+        let good: Version
         let target: Target
-        let wantsTurn, isReady, isProven, isOnTrial, registers: Bool
+        let wantsTurn: Bool
+        let isReady: Bool
+        /// Whether it has been ready for the minimum uptime with `current`.
+        let isProven: Bool
+        let isOnTrial: Bool
+        /// See `ProgramState.isHealthy`.
+        let isHealthy: Bool
+        /// Whether it has keys to register.
+        let registers: Bool
+
+        var isBehind: Bool { target.values != current.values }
+
+        /// What speaks against the newest values. The failure of an unhealthy program does not.
+        var objection: String? {
+            isHealthy && isBehind ? target.objection : target.invalidity?.reason
+        }
     }
 
     private enum Turn: Equatable {
@@ -38,19 +59,30 @@ struct RollingState<Values: ProgramValues> {
         case busy(basis: Int64, claimed: Values?)
     }
 
+    private struct Registration {
+        var isWanted: Bool = false
+        /// When the store came to agree; nil until it does.
+        var confirmedAt: Duration? = .zero
+
+        var isInStore: Bool { isWanted && confirmedAt != nil }
+    }
+
     private let id: String
     private let maxUnavailable: Int
-    private(set) var application: Application = Application()
+    private(set) var application = Application()
     /// A failure of this instance that the store does not show yet.
     private(set) var unreported: Application.Failure?
     private var status: Application.Instance
+    /// The answer to the last `recall`.
     private var recollection: (revision: Int64, failed: Values?)?
     private var turn: Turn = .none
     private var writer: Writer = .idle(basis: 0)
-    private var registration: (isWanted: Bool, confirmedAt: Duration?) = (false, .zero)
+    private var registration = Registration()
 
     init(id: String, name: String, prefixes: [Application.Prefix], maxUnavailable: Int) {
-        (self.id, self.maxUnavailable) = (id, maxUnavailable)
+        precondition(maxUnavailable > 0, "a limit of 0 would allow no change")
+        self.id = id
+        self.maxUnavailable = maxUnavailable
         status = Application.Instance(name: name, state: .starting, prefixes: prefixes)
     }
 
@@ -58,35 +90,14 @@ struct RollingState<Values: ProgramValues> {
     var isSpreading: Bool { others.contains(where: \.isInChange) }
     var withdrawnAt: Duration? { registration.isWanted ? nil : registration.confirmedAt }
 
-    func hasTurn(for target: Target) -> Bool { turn == .granted(target.values) }
-
-    /// An unready instance has nothing to lose, and does not wait.
-    mutating func seizeTurn(for target: Target) { turn = .granted(target.values) }
+    // MARK: - Events
 
     mutating func handle(_ event: Event, at now: Duration) -> [Effect] {
         switch event {
-        case .application(let new):
-            let old: Application = application
-            application = new
-            // The cluster was rebuilt.
-            if new.revision < old.revision { unreported = nil }
-            // The lease has expired, and the turn with it.
-            if case .granted = turn, new.instances[id] == nil, old.instances[id] != nil {
-                turn = .held
-            }
-            guard let failure = new.failure else { break }
-            if failure.revision >= min(unreported?.revision ?? 0, new.failureWritten) {
-                unreported = nil
-            }
-            if failure.revision != old.failure?.revision { return [.recall(failure)] }
+        case .application(let new): return receive(new)
         case .recalled(let values, let revision):
             if revision == application.failure?.revision { recollection = (revision, values) }
-        case .written(let isCommitted):
-            guard case .busy(let basis, let claimed) = writer else {
-                preconditionFailure("no write")
-            }
-            writer = .idle(basis: isCommitted == nil ? 0 : basis)
-            if isCommitted == true, let claimed { turn = .granted(claimed) }
+        case .written(let isCommitted): finishWrite(isCommitted: isCommitted)
         case .registered(let isRegistered):
             registration.confirmedAt = isRegistered == registration.isWanted ? now : nil
         case .outdatedVariables(let names): status.outdated = names.isEmpty ? nil : names
@@ -94,14 +105,46 @@ struct RollingState<Values: ProgramValues> {
         return []
     }
 
+    private mutating func receive(_ new: Application) -> [Effect] {
+        let old: Application = application
+        application = new
+        let wasRebuilt: Bool = new.revision < old.revision
+        if wasRebuilt { unreported = nil }
+        let hasLostLease: Bool = new.instances[id] == nil && old.instances[id] != nil
+        if case .granted = turn, hasLostLease { turn = .held }
+        guard let failure = new.failure else { return [] }
+        let coversOwnFailure: Bool =
+            failure.revision >= min(unreported?.revision ?? 0, new.failureWritten)
+        if coversOwnFailure { unreported = nil }
+        return failure.revision == old.failure?.revision ? [] : [.recall(failure)]
+    }
+
+    private mutating func finishWrite(isCommitted: Bool?) {
+        guard case .busy(let basis, let claimed) = writer else {
+            preconditionFailure("a write has ended that never began")
+        }
+        // After an unknown outcome, no new state may ever come.
+        writer = .idle(basis: isCommitted == nil ? 0 : basis)
+        if isCommitted == true, let claimed { turn = .granted(claimed) }
+    }
+
     // MARK: - Failures
 
     mutating func report(_ reason: String, of bad: Version, good: Version, _ target: Target) {
-        unreported = Application.Failure(
-            instance: status.name, reason: reason, revision: min(bad.revision, target.seenRevision),
-            goodRevision: good.revision, prefixes: bad.values.changedPrefixes(since: good.values))
+        unreported = failureRecord(
+            reason, of: bad, good: good, at: min(bad.revision, target.seenRevision))
     }
 
+    private func failureRecord(_ reason: String, of bad: Version, good: Version, at revision: Int64)
+        -> Application.Failure
+    {
+        Application.Failure(
+            instance: status.name, reason: reason, revision: revision, goodRevision: good.revision,
+            prefixes: bad.values.changedPrefixes(since: good.values),
+            ignored: Application.ignoredList(bad.values.ignoredKeys.union(good.values.ignoredKeys)))
+    }
+
+    /// Whether nothing that the other instances know speaks against these values.
     func allows(_ target: Target) -> Bool {
         isInformed && failure(of: target) == nil
             && application.lossOfTurns(since: target.version.changedAt) == nil
@@ -114,7 +157,7 @@ struct RollingState<Values: ProgramValues> {
     }
 
     /// The failure that stops these values, because they have not changed since.
-    private func failure(of target: Target) -> Application.Failure? {
+    func failure(of target: Target) -> Application.Failure? {
         guard isInformed, let failure = application.failure, target.differedAt < failure.revision
         else { return nil }
         // Revisions alone cannot tell: a deleted key has none, and a write may change no result.
@@ -128,84 +171,177 @@ struct RollingState<Values: ProgramValues> {
 
     // MARK: - Turns
 
-    /// Brings the turn, the registration and the published status in line with the program.
-    mutating func coordinate(_ program: Program) -> [Effect] {
-        let target: Target = program.target
-        let isGranted: Bool = program.wantsTurn && hasTurn(for: target)
-        let isRegistered: Bool =
-            !isGranted && registration.isWanted && registration.confirmedAt != nil
-        status.available = program.isReady && (!program.registers || isRegistered)
-        if case .granted = turn, !isGranted { turn = .held }
-        if turn == .held, status.available, !program.isOnTrial { turn = .none }
-        if turn == .none { turn = .waiting(since: application.revision) }
-        // A holder goes first, because it may be stuck with the older change.
-        status.waitingSince = program.wantsTurn && !isGranted ? 0 : nil
-        if case .waiting(let since) = turn {
-            if program.wantsTurn { status.waitingSince = since } else { turn = .none }
-        }
-        let changed: [Application.Prefix] =
-            target.invalidity == nil
-            ? target.values.changedPrefixes(since: program.good.values) : status.prefixes ?? []
-        let isDown: Bool = !program.isReady || turn == .held && !status.available
-        let isClaim: Bool =
-            status.waitingSince.map { place in
-                application.mayTry(changed, changedAt: target.version.changedAt, by: id)
-                    && (isDown || application.count(before: (place, id)) < maxUnavailable)
-            } ?? false
+    func hasTurn(for target: Target) -> Bool { turn == .granted(target.values) }
 
-        var effects: [Effect] = []
-        let registers: Bool =
-            program.isReady && !isGranted && (registration.isWanted || !(isClaim && isDown))
-        if program.registers, registers != registration.isWanted {
-            registration = (registers, nil)
-            effects.append(.register(registers))
-        }
-        let failure: Application.Failure? = failure(of: target)
-        let isBehind: Bool = target.values != program.current.values
-        if let failure, isBehind, target.objection == nil, failure.summary != status.reason {
-            effects.append(
-                .note("a change has stopped (\(failure.summary)); the program keeps its values"))
-        }
-        status.reason = target.objection ?? failure?.summary
-        status.state =
-            if isGranted || turn == .held { .updating } else if target.objection != nil {
-                .stopped
-            } else if isBehind { failure == nil ? .waiting : .stopped } else {
-                !program.isProven ? .starting : status.available ? .ready : .unready
-            }
-        (status.revision, status.seen) = (program.current.changedAt, target.seenRevision)
-        status.probe = target.seenRevision >= application.probe ? application.probe : 0
-        return effects + publish(program, changed: changed, isClaim: isClaim)
+    /// An unready instance has nothing to lose, and does not wait.
+    mutating func seizeTurn(for target: Target) { turn = .granted(target.values) }
+
+    /// Whether another instance is ready with the values that differ from `good`.
+    func worksElsewhere(_ target: Target, since good: Version) -> Bool {
+        application.isRunElsewhere(
+            changedPrefixes(target, since: good), changedAt: target.version.changedAt, than: id)
     }
 
+    /// The first instance of a change goes alone.
+    func awaitsFirstInstance(_ target: Target, since good: Version) -> Bool {
+        others.contains(where: \.isJudging) && !worksElsewhere(target, since: good)
+    }
+
+    /// Any prefix may be the invalid one.
+    private func changedPrefixes(_ target: Target, since good: Version) -> [Application.Prefix] {
+        guard target.invalidity == nil else { return status.prefixes ?? [] }
+        return target.values.changedPrefixes(since: good.values)
+    }
+
+    /// Brings the turn, the registration and the published status in line with the program.
+    mutating func coordinate(_ program: Program) -> [Effect] {
+        advanceTurn(program)
+        let isClaim: Bool = mayClaim(program)
+        var effects: [Effect] = updateRegistration(program, isClaim: isClaim)
+        effects += announceStop(program)
+        updateStatus(program)
+        precondition(!isGranted || !registration.isWanted, "a turn begins with the withdrawal")
+        precondition(!isClaim || program.wantsTurn, "only a due change claims a turn")
+        return effects + publish(program, isClaim: isClaim)
+    }
+
+    private var isGranted: Bool { if case .granted = turn { true } else { false } }
+
+    private func isAvailable(_ program: Program) -> Bool {
+        program.isReady && (!program.registers || registration.isInStore && !isGranted)
+    }
+
+    /// Whether a restart would take nothing out of service.
+    private func isDown(_ program: Program) -> Bool {
+        !program.isReady || turn == .held && !isAvailable(program)
+    }
+
+    private mutating func advanceTurn(_ program: Program) {
+        let isGrantUsable: Bool = program.wantsTurn && hasTurn(for: program.target)
+        if isGranted, !isGrantUsable { turn = .held }
+        if turn == .held, isAvailable(program), !program.isOnTrial { turn = .none }
+        switch turn {
+        case .none: if program.wantsTurn { turn = .waiting(since: application.revision) }
+        case .waiting: if !program.wantsTurn { turn = .none }
+        case .granted, .held: break
+        }
+    }
+
+    private func placeInQueue(_ program: Program) -> Int64? {
+        switch turn {
+        case .waiting(let since): since
+        // A holder goes first, because it may be stuck with the older change.
+        case .held: program.wantsTurn ? 0 : nil
+        case .none, .granted: nil
+        }
+    }
+
+    private func mayClaim(_ program: Program) -> Bool {
+        let seizesTurns: Bool = !program.isHealthy && !program.isReady
+        guard !seizesTurns, let place = placeInQueue(program),
+            !awaitsFirstInstance(program.target, since: program.good)
+        else { return false }
+        return isDown(program) || application.count(before: (place, id)) < maxUnavailable
+    }
+
+    // MARK: - The registration
+
+    private mutating func updateRegistration(_ program: Program, isClaim: Bool) -> [Effect] {
+        // Such a claim ignores the limit, so the program must stay out of service.
+        let staysWithdrawn: Bool = isClaim && isDown(program) && !registration.isWanted
+        let isWanted: Bool = program.registers && program.isReady && !isGranted && !staysWithdrawn
+        guard isWanted != registration.isWanted else { return [] }
+        registration = Registration(isWanted: isWanted, confirmedAt: nil)
+        return [.register(isWanted)]
+    }
+
+    // MARK: - The status
+
+    /// Says once that another instance's failure holds this one back.
+    private func announceStop(_ program: Program) -> [Effect] {
+        guard let failure = failure(of: program.target), failure.summary != status.reason,
+            program.isBehind, program.target.objection == nil
+        else { return [] }
+        return [.note("a change has stopped (\(failure.summary)); the program keeps its values")]
+    }
+
+    private mutating func updateStatus(_ program: Program) {
+        let target: Target = program.target
+        let isInvalid: Bool = target.invalidity != nil
+        status.state = state(of: program)
+        status.available = isAvailable(program)
+        status.unhealthy = program.isHealthy ? nil : true
+        status.waitingSince = placeInQueue(program)
+        status.reason = program.objection ?? failure(of: target)?.summary
+        status.invalid = isInvalid ? true : nil
+        status.ignored =
+            program.objection == nil ? nil : Application.ignoredList(target.values.ignoredKeys)
+        status.revision = program.current.changedAt
+        status.seen = target.seenRevision
+        status.probe = target.seenRevision >= application.probe ? application.probe : 0
+    }
+
+    private func state(of program: Program) -> Application.Instance.State {
+        let hasTurn: Bool = isGranted || turn == .held
+        if hasTurn, showsTurn(program) { return .updating }
+        if program.objection != nil { return .stopped }
+        if program.isBehind, failure(of: program.target) != nil { return .stopped }
+        if hasTurn { return .unready }
+        if program.isBehind { return program.target.rejection == nil ? .waiting : .unready }
+        if !program.isProven { return .starting }
+        return isAvailable(program) ? .ready : .unready
+    }
+
+    /// The loss of an unhealthy instance says nothing about a change. But without a healthy reader,
+    /// only lost turns can stop values that keep every instance from starting.
+    private func showsTurn(_ program: Program) -> Bool {
+        if program.isHealthy || program.isReady { return true }
+        guard isGranted || program.isOnTrial else { return false }
+        return changedPrefixes(program.target, since: program.good).contains { prefix in
+            !others.contains { $0.isHealthy && $0.reads(prefix) }
+        }
+    }
+
+    // MARK: - Writes
+
     /// The write that brings the store up to date, if one is needed and possible now.
-    private mutating func publish(_ program: Program, changed: [Application.Prefix], isClaim: Bool)
-        -> [Effect]
-    {
+    private mutating func publish(_ program: Program, isClaim: Bool) -> [Effect] {
         guard isInformed, case .idle(let basis) = writer, basis != application.revision else {
             return []
         }
-        let target: Version = program.target.version
-        var write: Application.Write = Application.Write(
-            of: id, status, on: application, isClaim: isClaim)
-        write.updateProvenVersion(changed: changed, good: program.good.revision)
+        var write = Application.Write(of: id, status, on: application, isClaim: isClaim)
+        write.updateProvenVersion(
+            changed: changedPrefixes(program.target, since: program.good),
+            good: program.good.revision)
         if let unreported, unreported.revision > application.failure?.revision ?? 0 {
             write.failure = unreported
-        } else if status.state == .waiting,
-            let loss = application.lossOfTurns(since: target.changedAt)
-        {
-            write.settle(
-                Application.Failure(
-                    instance: status.name, reason: "two instances were lost during their turns",
-                    revision: max(target.revision, loss), goodRevision: program.good.revision,
-                    prefixes: changed))
-        } else if status.reason == nil, (others + [status]).allSatisfy({ $0.state == .ready }),
-            !application.hasAbandonedChange
-        {
+        } else if let failure = failureOfLostTurns(program) {
+            write.settle(failure)
+        } else if isChangeFinished {
             write.settle(nil)
         }
         guard write.isNeeded else { return [] }
-        writer = .busy(basis: application.revision, claimed: isClaim ? target.values : nil)
+        writer = .busy(basis: application.revision, claimed: isClaim ? program.target.values : nil)
         return [.write(write)]
+    }
+
+    /// The instances that were lost cannot report, so one that waits does it for them.
+    private func failureOfLostTurns(_ program: Program) -> Application.Failure? {
+        let target: Version = program.target.version
+        guard status.state == .waiting, let loss = application.lossOfTurns(since: target.changedAt)
+        else { return nil }
+        return failureRecord(
+            "two instances were lost during their turns", of: target, good: program.good,
+            at: max(target.revision, loss))
+    }
+
+    /// Whether every instance that can judge the newest values runs them.
+    private var isChangeFinished: Bool {
+        guard status.state == .ready, status.reason == nil, !application.hasAbandonedChange else {
+            return false
+        }
+        return others.allSatisfy {
+            $0.state == .ready || !$0.isHealthy && !$0.isInChange && $0.reason == nil
+        }
     }
 }

@@ -5,44 +5,39 @@ import KVClient
 import KVRollouts
 import Settings
 
-/// What a stopped change has written under one prefix. It is read with the operator's permissions,
-/// and has no keys if those do not suffice.
+/// One change that an instance or a subscriber has failed with, and the command that reverts it.
 struct FailedChange {
     private static let maxNames: Int = 5
 
-    private var keys: [Data] = []
-    private var authors: [String] = []
+    /// Its last one.
+    let revision: Int64
+    private let keys: [Data]
+    private let authors: [String]
     private let undo: String
-    /// Whether the prefix is known to have no write since, as when only staged values differ.
-    private(set) var isEmpty: Bool = false
 
-    /// A rolling change since the proven revision of a prefix.
-    init(_ prefix: Data, since revision: Int64, _ client: KVClient, _ globals: GlobalOptions) async
-    {
-        let name: String = String(rawBytes: prefix).shellQuoted
-        undo = globals.connection.suggestion("kvctl rollback \(name) --to \(revision)")
-        await read(.prefix([UInt8](prefix)), since: revision, client, globals.printer)
+    /// A change that `undo --revision` reverts under this key or prefix.
+    init(_ changes: [KeyChanges.Change], under scope: Data, _ globals: GlobalOptions) {
+        revision = changes[changes.count - 1].pair.modRevision
+        keys = changes.map(\.pair.key).sorted { $0.lexicographicallyPrecedes($1) }
+        authors = Self.authors(of: changes, globals.printer)
+        undo = UndoCommand.advice(revision: revision, under: String(rawBytes: scope), globals)
     }
 
-    /// The staged values of a canary rollout.
+    /// The staged values of a canary rollout. It has no authors if the caller may not read them.
     init(_ entry: Rollouts.Entry, _ client: KVClient, _ globals: GlobalOptions) async {
         let name: String = String(rawBytes: entry.rollout.prefix).shellQuoted
-        undo = globals.connection.suggestion("kvctl rollout abort \(name)")
         let first: Int64 = entry.values.map(\.modRevision).min() ?? entry.revision
-        await read(
-            Rollout.valueRange(.prefix(entry.rollout.prefix)), since: first - 1, client,
-            globals.printer)
+        let staged: KeyChanges? = try? await KeyChanges.read(
+            client, Rollout.valueRange(.prefix(entry.rollout.prefix)))
+        revision = entry.revision
         keys = entry.values.map(Rollouts.stableKey)
+        authors = Self.authors(
+            of: staged?.changes.filter { $0.pair.modRevision >= first } ?? [], globals.printer)
+        undo = globals.connection.suggestion("kvctl rollout abort \(name)")
     }
 
-    private mutating func read(
-        _ range: KeyRange, since revision: Int64, _ client: KVClient, _ printer: Printer
-    ) async {
-        guard let all = try? await KeyChanges.read(client, range) else { return }
-        let changes: [KeyChanges.Change] = all.changes.filter { $0.pair.modRevision > revision }
-        keys = Set(changes.map(\.pair.key)).sorted { $0.lexicographicallyPrecedes($1) }
-        authors = Set(changes.map { $0.note.map(printer.author) ?? "an application" }).sorted()
-        isEmpty = changes.isEmpty
+    private static func authors(of changes: [KeyChanges.Change], _ printer: Printer) -> [String] {
+        Set(changes.map { $0.note.map(printer.author) ?? "an application" }).sorted()
     }
 
     func lines(_ printer: Printer) -> [String] {

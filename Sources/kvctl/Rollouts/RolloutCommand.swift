@@ -26,6 +26,27 @@ struct RolloutCommand: AsyncParsableCommand {
             Start.self, List.self, Status.self, Widen.self, Promote.self, Abort.self, Retry.self,
         ])
 
+    /// Reads both kinds. A user may have the permissions for only one.
+    fileprivate static func readAll(_ client: KVClient) async throws
+        -> (Rollouts.State, [RollingChange])
+    {
+        let changes: [RollingChange]? = try await RollingChange.all(client)
+        do {
+            let state: Rollouts.State = try await Rollouts(client).state()
+            if changes == nil {
+                Output.note(
+                    "kvctl: rolling changes are omitted without permission under martlet/apps/")
+            }
+            return (state, changes ?? [])
+        } catch let error as KVClientError where error.kind == .refused(.permissionDenied) {
+            guard let changes else { throw error }
+            Output.note(
+                "kvctl: canary rollouts are omitted without permission to read martlet/rollouts/ "
+                    + "and martlet/instances/")
+            return (Rollouts.State(), changes)
+        }
+    }
+
     struct List: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             abstract: "List the canary rollouts and rolling changes in progress, one per line.")
@@ -34,8 +55,7 @@ struct RolloutCommand: AsyncParsableCommand {
 
         func run() async throws {
             let client: KVClient = try globals.makeClient()
-            let state: Rollouts.State = try await Rollouts(client).state()
-            let changes: [RollingChange] = try await RollingChange.all(client)
+            let (state, changes) = try await RolloutCommand.readAll(client)
             Output.write(globals.printer.rolloutList(state, changes))
             if state.entries.isEmpty, changes.isEmpty, globals.writeOut != .json {
                 Output.note("kvctl: no rollout is in progress")
@@ -51,7 +71,7 @@ struct RolloutCommand: AsyncParsableCommand {
                 applied the staged values, or the rollout is promoted. It exits with 1 if a \
                 subscriber fails or the rollout is aborted, and with 4 if the time runs out.
 
-                With --app, shows the instances of kvctl run --max-unavailable instead. --wait then \
+                With --app, shows the instances of kvctl run --app instead. --wait then \
                 exits with 0 once all run the current values, and with 1 if the change has stopped \
                 or was reverted for lack of confirmation.
                 """)
@@ -80,12 +100,23 @@ struct RolloutCommand: AsyncParsableCommand {
             if let app { return try await app.showStatus(waiting, globals) }
             let rollouts: Rollouts = Rollouts(try globals.makeClient())
             let text: String = prefix ?? ""
+            await noteApplication(named: text, rollouts.client)
             guard waiting.wait else { return try await show(text, rollouts) }
             var wait: RolloutWait = try await RolloutWait(rollouts, prefix: text, waiting)
             let outcome: RolloutOutcome = try await wait.run()
             let state: Rollouts.State = wait.state.overlapping(wait.entry.rollout.prefix)
             await write(state, [], outcome, rollouts.client)
             try wait.check(outcome)
+        }
+
+        /// The argument is a prefix, but users also type an application's name.
+        private func noteApplication(named name: String, _ client: KVClient) async {
+            guard let keys = ApplicationKeys(argument: name),
+                (try? await keys.readExisting(client)) != nil
+            else { return }
+            let command: String = globals.connection.suggestion(
+                "kvctl rollout status --app \(name.shellQuoted)" + (waiting.wait ? " --wait" : ""))
+            Output.note("kvctl: for the application \(name.shellQuoted), run: \(command)")
         }
 
         private func write(
@@ -102,12 +133,10 @@ struct RolloutCommand: AsyncParsableCommand {
         }
 
         private func show(_ text: String, _ rollouts: Rollouts) async throws {
-            let all: Rollouts.State = try await rollouts.state()
+            let (all, allChanges) = try await RolloutCommand.readAll(rollouts.client)
             let prefix: [UInt8] = DirectoryPrefix(text.rawBytes).bytes
             let state: Rollouts.State = all.overlapping(prefix)
-            let changes: [RollingChange] = try await RollingChange.all(rollouts.client).filter {
-                $0.overlaps(prefix)
-            }
+            let changes: [RollingChange] = allChanges.filter { $0.overlaps(prefix) }
             await write(state, changes, nil, rollouts.client)
             guard state.entries.isEmpty, changes.isEmpty, let twin = SlashHint.twin(of: prefix)
             else { return }
@@ -229,13 +258,16 @@ struct RolloutCommand: AsyncParsableCommand {
         func run() async throws {
             let rollouts = Rollouts(try globals.makeClient(reason: reason))
             let entry = try await rollouts.state().find(prefix)
-            let promoted = try await rollouts.promotedCount(entry)
+            let (promoted, revisions) = try await rollouts.promotedPart(entry)
             try await rollouts.end(entry)
             if promoted > 0 {
-                let directory = String(rawBytes: entry.rollout.prefix).shellQuoted
+                let commands: [String] = revisions.map {
+                    UndoCommand.advice(
+                        revision: $0, under: String(rawBytes: entry.rollout.prefix), globals)
+                }
                 Output.note(
                     "kvctl: an interrupted promotion has already made \(Words.count(promoted, "value")) stable. To revert: "
-                        + "kvctl rollback \(directory) --to \(entry.revision)")
+                        + commands.joined(separator: " && "))
             }
             Output.write(
                 globals.printer.result(

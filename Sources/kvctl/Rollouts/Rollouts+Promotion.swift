@@ -60,10 +60,14 @@ extension Rollouts {
         let conditions: [Etcd.Compare] = Self.noNewFailures(entry)
         (entry.rollout.target, entry.rollout.stopsOnFailure) = (.share(100), false)
         entry.revision = try await put(entry.rollout, over: entry.revision, if: conditions)
+        var identity: Etcd.ChangeIdentity = ChangeScope.newIdentity()
+        identity.after = entry.revision
         var count: Int = 0
         do {
             try await changeset.sendBatches { batch, isLast in
-                try await commit(batch, entry, isLast: isLast)
+                try await ChangeScope.$identity.withValue(identity) {
+                    try await commit(batch, entry, isLast: isLast)
+                }
                 count += batch.count
             }
         } catch let error as CommandFailure where count > 0 {
@@ -72,18 +76,33 @@ extension Rollouts {
                 lines: error.lines + [
                     "  At least \(count) of \(changeset.items.count) values are already promoted. "
                         + "To resume: kvctl rollout promote \(prefix). To revert: kvctl rollout "
-                        + "abort \(prefix), then kvctl rollback \(prefix) --to \(entry.revision)"
+                        + "abort \(prefix), which names the undo of those values"
                 ], status: error.status)
         }
     }
 
-    /// The number of values that an interrupted promotion has already made stable.
-    func promotedCount(_ entry: Entry) async throws -> Int {
-        let stable = try await client.state(of: .prefix(entry.rollout.prefix)).pairs
-        let values = Dictionary(
-            entry.values.map { (Self.stableKey($0), $0.value) }, uniquingKeysWith: { $1 })
-        // A promotion's batches come after the last change of the rollout's record.
-        return stable.count { $0.modRevision > entry.revision && values[$0.key] == $0.value }
+    /// What interrupted promotions have already made stable: the number of values, and a revision
+    /// of each promotion, newest first.
+    func promotedPart(_ entry: Entry) async throws -> (count: Int, revisions: [Int64]) {
+        let staged: [Data: Etcd.KeyValue] = Dictionary(
+            entry.values.map { (Self.stableKey($0), $0) }, uniquingKeysWith: { $1 })
+        let equal: [Etcd.KeyValue] = try await client.state(of: .prefix(entry.rollout.prefix)).pairs
+            .filter { pair in
+                staged[pair.key].map { $0.value == pair.value && $0.modRevision < pair.modRevision }
+                    ?? false
+            }
+        var count: Int = 0
+        var promotions: [ChangeKey: Int64] = [:]
+        for (revision, pairs) in Dictionary(grouping: equal, by: \.modRevision) {
+            let note: Etcd.ChangeNote? = try await client.changeNote(at: revision)
+            // A promotion's batches come after a change of the rollout's record.
+            let isBatch: Bool =
+                note?.hasIdentity == true ? note?.identity.after != 0 : revision > entry.revision
+            guard isBatch else { continue }
+            count += pairs.count
+            promotions.merge([ChangeKey(note, at: revision): revision], uniquingKeysWith: max)
+        }
+        return (count, promotions.values.sorted(by: >))
     }
 
     /// Whether these staged values are the stable ones now.

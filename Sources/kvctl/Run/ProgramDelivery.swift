@@ -7,6 +7,7 @@ struct ProgramDelivery {
     struct Values: ProgramValues {
         let state: ConfigurationState
         let content: Delivery.Content
+        let ignoredKeys: Set<Data>
 
         static func == (left: Values, right: Values) -> Bool { left.content == right.content }
 
@@ -35,8 +36,9 @@ struct ProgramDelivery {
         guard options.allowEmpty || !state.isEmpty else {
             throw Delivery.noKeys(under: state.prefixes)
         }
+        let content: Delivery.Content = try delivery.render(state.prefixes)
         return ProgramVersion(
-            values: Values(state: state, content: try delivery.render(state.prefixes)),
+            values: Values(state: state, content: content, ignoredKeys: delivery.ignoredKeys),
             revision: state.revision,
             changedAt: state.modified > 0 ? state.modified : state.revision)
     }

@@ -129,9 +129,7 @@ struct ProgramRunner {
 
     /// An outage must not prevent the start, but a missing permission does.
     private mutating func join(isOnline: Bool) async throws -> RollingState<Values>? {
-        guard let application, let keys = options.rolling.app,
-            let limit = options.rolling.maxUnavailable
-        else {
+        guard let application, let keys = options.rolling.app else {
             do throws(KVClientError) {
                 if isOnline { try await registration?.start() }
             } catch {
@@ -152,7 +150,7 @@ struct ProgramRunner {
         let name: String = source.subscriptions.first?.identity.name ?? "\(owner.host):\(owner.pid)"
         return RollingState(
             id: application.id, name: name, prefixes: source.applicationPrefixes,
-            maxUnavailable: limit)
+            maxUnavailable: options.rolling.maxUnavailable ?? 1)
     }
 
     // MARK: - Events

@@ -2,8 +2,14 @@ import ClientCommand
 
 /// Decides how `kvctl run` keeps a program running with the latest values that work. It is pure:
 /// `ProgramRunner` supplies the events and the time, and executes the effects.
+///
+/// Invariants:
+/// - A program that runs a change has values to fall back to.
+/// - In an application, it takes a change only in its turn.
+/// - Only a program that was healthy before a change reports a failure of that change.
 struct ProgramState<Values: ProgramValues> {
     typealias Version = ProgramVersion<Values>
+    private typealias Run = ProgramRun
 
     enum Event: Sendable {
         /// `changedAt` is the revision of the newest key.
@@ -49,23 +55,22 @@ struct ProgramState<Values: ProgramValues> {
         case ended
     }
 
-    /// A program since its last start or reload.
-    private struct Run {
-        /// Nil once it has been ready, or its time is up.
-        var startingSince: Duration?
-        var readySince: Duration?
-        var failedChecks: Int = 0
-        var wasReloaded: Bool = false
-        var isCached: Bool = false
+    /// How the program came to its values.
+    private enum Standing {
+        /// kvctl has started with them.
+        case first
+        /// Other values have failed.
+        case fallback
+        /// They are on trial, until the program has been ready for the minimum uptime.
+        case change
+        /// They have passed that trial, and other instances still wait for them.
+        case spreading
+        /// A failure from now on is the program's own.
+        case settled
     }
-
-    /// How the program came to its values. With the last two, it has run for the minimum uptime.
-    private enum Standing { case first, fallback, change, spreading, settled }
 
     private let policy: ProgramPolicy
     private(set) var rolling: RollingState<Values>?
-    /// When to send `tick`.
-    private(set) var wakeAt: Duration?
     /// Whether the program has a change and is not ready with it, so that leaving loses the turn.
     private(set) var losesTurn: Bool = false
     private var now: Duration = .zero
@@ -78,6 +83,11 @@ struct ProgramState<Values: ProgramValues> {
     /// What to try if `current` fails, in order.
     private var fallbacks: [Version]
     private var target: ProgramTarget<Values>
+    /// False until the program is first ready, and after it has become unready without a change to
+    /// blame. It may then fail with any values.
+    private var isHealthy: Bool
+    /// Whether the program was healthy when it took its latest change.
+    private var judgesChange: Bool = false
     private var endSignal: Int32?
     private var hasAdvisedExec: Bool = false
 
@@ -86,24 +96,29 @@ struct ProgramState<Values: ProgramValues> {
         _ policy: ProgramPolicy, versions: [Version], newest: Version?,
         rolling: RollingState<Values>?
     ) {
-        (self.policy, self.rolling) = (policy, rolling)
-        (current, fallbacks) = (versions[0], Array(versions.dropFirst()))
+        self.policy = policy
+        self.rolling = rolling
+        current = versions[0]
+        fallbacks = Array(versions.dropFirst())
         target = ProgramTarget(newest ?? current, after: current)
+        isHealthy = !policy.checksReadiness
         if !isBehind { current = target.version }
     }
 
     mutating func step(_ event: Event, at time: Duration) -> [Effect] {
-        (now, effects, wakeAt) = (time, [], nil)
+        now = time
+        effects = []
         handle(event)
         switch phase {
         case .idle: launch()
         case .running(let run): supervise(run)
         case .stopping(let stuck?) where stuck != target.values:
             enter(.stopping(stuckWith: nil), .hurry)
-        default: break
+        case .launching, .validating, .reloading, .stopping, .ended: break
         }
         coordinate()
         precondition(!isChange || !fallbacks.isEmpty, "a change must have a way back")
+        precondition(isHealthy || policy.checksReadiness, "only a check shows ill health")
         return effects
     }
 
@@ -119,7 +134,42 @@ struct ProgramState<Values: ProgramValues> {
     private var isBehind: Bool { current.values != target.values }
     private var isChange: Bool { standing == .change || standing == .spreading }
     private var isProven: Bool { standing == .spreading || standing == .settled }
+    /// Whether a failure makes kvctl try other values.
     private var isOnProbation: Bool { endSignal == nil && standing != .settled }
+    /// The values before the change that is on trial, or else the current ones.
+    private var good: Version { standing == .change ? fallbacks[0] : current }
+
+    // MARK: - Deadlines
+
+    /// When to send `tick`.
+    var wakeAt: Duration? {
+        guard case .running(let run) = phase else { return nil }
+        let deadlines: [Duration?] = [
+            endOfMinimumUptime(run), timeToCache(run), endOfPatience(run), endOfStartup(run),
+            endOfDrain,
+        ]
+        return deadlines.compactMap(\.self).filter { $0 > now }.min()
+    }
+
+    private func hasPassed(_ deadline: Duration?) -> Bool { deadline.map { $0 <= now } ?? false }
+
+    private func endOfMinimumUptime(_ run: Run) -> Duration? {
+        run.readySince.map { $0 + policy.minimumUptime }
+    }
+
+    private func timeToCache(_ run: Run) -> Duration? {
+        run.readySince.map { policy.minimumUptime > .zero ? $0 : $0 + ProgramPolicy.cacheUptime }
+    }
+
+    private func endOfPatience(_ run: Run) -> Duration? {
+        run.startingSince.map { $0 + ProgramPolicy.startupPatience }
+    }
+
+    private func endOfStartup(_ run: Run) -> Duration? {
+        run.startingSince.map { $0 + policy.readyTimeout }
+    }
+
+    private var endOfDrain: Duration? { rolling?.withdrawnAt.map { $0 + policy.drain } }
 
     // MARK: - Events
 
@@ -130,28 +180,23 @@ struct ProgramState<Values: ProgramValues> {
             phase = .running(
                 policy.checksReadiness ? Run(startingSince: now) : Run(readySince: now))
         case (.done(let error?), .launching): fail(error.text, orExit: error)
-        case (.done(nil), .validating(let run)): (phase, target.isValidated) = (.running(run), true)
+        case (.done(nil), .validating(let run)):
+            phase = .running(run)
+            target.isValidated = true
         case (.done(nil), .reloading):
             adoptTarget()
             phase = .running(Run(readySince: now, wasReloaded: true))
         case (.done(let error?), .validating(let run)), (.done(let error?), .reloading(let run)):
             phase = .running(run)
             // The signal may have ended the check.
-            guard endSignal == nil else { return }
-            reject(target.version, error.text, good: current, isTransient: rolling == nil)
-            note("\(error.text); the program keeps its previous values")
+            if endSignal == nil { rejectUndelivered(error.text) }
         case (.treeGone(let status), .stopping):
             phase = .idle
             if endSignal != nil { enter(.ended, .exit(CommandFailure("", status: status))) }
         case (.done, _), (.treeGone, _), (_, .launching), (_, .validating), (_, .reloading):
             preconditionFailure("an effect and its answer are out of order")
         case (.values(let version), _): receive(version)
-        case (.invalid(let reason, let revision), _):
-            if reason != target.invalidity?.reason {
-                note("\(reason); the program keeps its previous values")
-            }
-            target.invalidity = (reason, revision)
-            effects.append(.failed(reason, revision: revision))
+        case (.invalid(let reason, let revision), _): receiveInvalid(reason, at: revision)
         case (.exited(let status, let isCausedByUser), .running(let run)):
             handleExit(of: run, status, isCausedByUser: isCausedByUser)
         case (.signalIgnored, .running): restartAfterReload("is ignored under nohup by")
@@ -169,7 +214,9 @@ struct ProgramState<Values: ProgramValues> {
             note("ignoring a change, because signal \(endSignal) has asked \(policy.name) to exit")
         }
         target.update(new)
-        if let reason = target.objection { effects.append(.failed(reason, revision: new.revision)) }
+        if let rejection = target.rejection, rejection.end != .recovery {
+            effects.append(.failed(rejection.reason, revision: new.revision))
+        }
         guard !isBehind else { return }
         current = target.version
         if isProven { effects.append(.applied(revision: new.revision)) }
@@ -178,26 +225,38 @@ struct ProgramState<Values: ProgramValues> {
         phase = .running(run)
     }
 
+    private mutating func receiveInvalid(_ reason: String, at revision: Int64) {
+        if reason != target.invalidity?.reason {
+            note("\(reason); the program keeps its previous values")
+        }
+        target.invalidity = (reason, revision)
+        effects.append(.failed(reason, revision: revision))
+    }
+
     private mutating func handleCheck(of earlier: Run, _ passed: Bool) {
         var run: Run = earlier
-        run.failedChecks = passed ? 0 : run.failedChecks + 1
-        if passed { (run.startingSince, run.readySince) = (nil, run.readySince ?? now) }
-        let isLost: Bool =
-            run.failedChecks >= ProgramPolicy.failedCheckLimit && run.readySince.take() != nil
+        run.recordCheck(passed: passed, at: now)
         phase = .running(run)
+        // A program that was asked to exit fails its checks for that reason.
         if passed || endSignal == nil { losesTurn = !passed && standing == .change }
-        // Only a check that ends after the minimum uptime shows that the program has not hung.
-        if passed, hasPassed(policy.minimumUptime, since: run.readySince) { prove() }
-        guard isLost else { return }
-        let reason: String = "\(policy.name) fails its readiness check"
-        if isOnProbation { fail(reason) } else { note(reason) }
+        if passed {
+            // Only a check that ends after the minimum uptime shows that the program has not hung.
+            let hasLasted: Bool = hasPassed(endOfMinimumUptime(run))
+            if hasLasted || standing == .first { becomeHealthy() }
+            if hasLasted { prove() }
+        } else if earlier.isReady, !run.isReady {
+            let reason: String = "\(policy.name) fails its readiness check"
+            guard !isOnProbation else { return failWhileRunning(reason) }
+            becomeUnhealthy()
+            note(reason)
+        }
     }
 
     private mutating func handleExit(of run: Run, _ status: Int32, isCausedByUser: Bool) {
         if !isCausedByUser, run.wasReloaded, policy.reloadSignal == status - 128 {
             return restartAfterReload("has terminated")
         }
-        let result: CommandFailure = CommandFailure("", status: status)
+        let result = CommandFailure("", status: status)
         // A program that ends successfully has done its work, unless a change has made it end.
         guard isCausedByUser || status == ExitStatus.success && !isChange else {
             let verb: String = status == ExitStatus.success ? "ended" : "failed"
@@ -216,20 +275,44 @@ struct ProgramState<Values: ProgramValues> {
         stop()
     }
 
+    // MARK: - Health
+
+    private mutating func becomeHealthy() {
+        isHealthy = true
+        target.endRejection(at: .recovery)
+    }
+
+    private mutating func becomeUnhealthy() {
+        if policy.checksReadiness, endSignal == nil { isHealthy = false }
+    }
+
+    /// Whether a failure now would be a verdict on the program's values.
+    private var isJudging: Bool { isChange && judgesChange }
+
     // MARK: - Failures
 
+    /// The program is unready. If its values work elsewhere, older ones would not help.
+    private mutating func failWhileRunning(_ reason: String) {
+        guard !isJudging, !isBehind,
+            rolling?.worksElsewhere(target, since: fallbacks.first ?? current) == true
+        else { return fail(reason) }
+        becomeUnhealthy()
+        enter(.running(Run()), .note("\(reason); it keeps its values, which other instances run"))
+    }
+
+    /// Tries the next values.
+    ///
     /// - Parameter result: ends kvctl if nothing is left to try; nil if the program still runs.
     private mutating func fail(_ reason: String, orExit result: CommandFailure? = nil) {
-        if isChange || !isBehind {
-            let isTransient: Bool = if case .launching = phase { rolling == nil } else { false }
-            reject(current, reason, good: isChange ? fallbacks[0] : nil, isTransient: isTransient)
-        }
+        rejectCurrent(reason)
+        if !isJudging { becomeUnhealthy() }
         let others: [Version] = fallbacks.filter { $0.values != current.values }
         if isOnProbation, standing == .first, isBehind, target.objection == nil {
             // New code or a rotated secret may need them.
             note("\(reason); trying the newest values")
             stop()
-            (current, fallbacks) = (target.version, others)
+            current = target.version
+            fallbacks = others
         } else if isOnProbation, !others.isEmpty {
             note("\(reason); restarting it with the previous values")
             stop()
@@ -239,20 +322,44 @@ struct ProgramState<Values: ProgramValues> {
             enter(.ended, .exit(result))
         } else {
             enter(.running(Run()), .note("\(reason), and there are no previous values"))
+            // The old values are no better, and it may never recover without the new ones.
+            target.endRejection(at: .recovery)
         }
     }
 
-    /// - Parameter good: nil unless a change is to blame, which then stops for all instances.
+    /// Without an application, nobody would ask for a retry after a failed delivery.
+    private var endOfDeliveryFailure: ProgramTarget<Values>.Rejection.End {
+        rolling == nil ? .nextRead : .retry
+    }
+
+    /// The program has failed with its values.
+    private mutating func rejectCurrent(_ reason: String) {
+        guard isChange || !isBehind else { return }
+        guard !isChange || judgesChange else { return reject(current, reason, until: .recovery) }
+        let hasStarted: Bool = if case .launching = phase { false } else { true }
+        reject(current, reason, until: hasStarted ? .retry : endOfDeliveryFailure)
+        if isJudging { rolling?.report(reason, of: current, good: fallbacks[0], target) }
+    }
+
+    /// The newest values have failed `--check`, or cannot be written.
+    private mutating func rejectUndelivered(_ reason: String) {
+        reject(target.version, reason, until: isHealthy ? endOfDeliveryFailure : .recovery)
+        if isHealthy { rolling?.report(reason, of: target.version, good: current, target) }
+        note("\(reason); the program keeps its previous values")
+    }
+
     private mutating func reject(
-        _ version: Version, _ reason: String, good: Version?, isTransient: Bool
+        _ version: Version, _ reason: String, until end: ProgramTarget<Values>.Rejection.End
     ) {
-        effects.append(.failed(reason, revision: version.revision))
-        if version.values == target.values { target.rejection = (reason, isTransient) }
-        if let good { rolling?.report(reason, of: version, good: good, target) }
+        // A subscriber's report would stop a canary rollout.
+        if end != .recovery { effects.append(.failed(reason, revision: version.revision)) }
+        if version.values == target.values { target.rejection = .init(reason: reason, end: end) }
     }
 
     private mutating func fallBack() {
-        (current, standing, losesTurn) = (fallbacks.removeFirst(), .fallback, false)
+        current = fallbacks.removeFirst()
+        standing = .fallback
+        losesTurn = false
         if !isBehind { current = target.version }
     }
 
@@ -265,18 +372,22 @@ struct ProgramState<Values: ProgramValues> {
 
     private var mayChange: Bool { isChangeDue && rolling?.hasTurn(for: target) != false }
 
-    /// Also asks to be woken at that time.
-    private mutating func hasPassed(_ span: Duration, since start: Duration?) -> Bool {
-        guard let time = start.map({ $0 + span }) else { return false }
-        if time > now { wakeAt = min(wakeAt ?? time, time) }
-        return time <= now
+    /// A new instance first gets the time to become ready with the proven version. A slow one is
+    /// not given values that a healthy instance is still judging.
+    private func isPatient(_ run: Run) -> Bool {
+        guard standing == .first, run.startingSince != nil else { return false }
+        return !hasPassed(endOfPatience(run))
+            || rolling?.awaitsFirstInstance(target, since: good) == true
     }
 
     private mutating func adoptTarget() {
         precondition(isBehind && rolling?.hasTurn(for: target) != false, "a change needs a turn")
         // A reload proves nothing about a start, so the last values that started stay.
         if standing != .change { fallbacks = [current] + fallbacks.suffix(1) }
-        (current, standing, losesTurn) = (target.version, .change, policy.checksReadiness)
+        current = target.version
+        standing = .change
+        judgesChange = isHealthy
+        losesTurn = policy.checksReadiness
     }
 
     private mutating func launch() {
@@ -286,29 +397,50 @@ struct ProgramState<Values: ProgramValues> {
     }
 
     private mutating func supervise(_ earlier: Run) {
-        var run: Run = earlier
-        if !policy.checksReadiness, hasPassed(policy.minimumUptime, since: run.readySince) {
-            prove()
+        advanceStanding(earlier)
+        let run: Run = cacheIfDue(earlier)
+        let hasNothingToLose: Bool = !isHealthy && !run.isReady
+        if isChangeDue, hasNothingToLose, !isPatient(run) { rolling?.seizeTurn(for: target) }
+        if mayChange {
+            applyChange(to: run)
+        } else if hasNothingToLose, let failure = failureOfOwnChange {
+            fail("a change has stopped (\(failure.summary))")
+        } else if hasPassed(endOfStartup(run)) {
+            failWhileRunning("\(policy.name) was not ready within --ready-timeout")
         }
+    }
+
+    /// Another instance's verdict on the values that are on trial here.
+    private var failureOfOwnChange: Application.Failure? {
+        guard standing == .change, !isBehind, endSignal == nil,
+            fallbacks.contains(where: { $0.values != current.values })
+        else { return nil }
+        return rolling?.failure(of: target)
+    }
+
+    private mutating func advanceStanding(_ run: Run) {
+        if !policy.checksReadiness, hasPassed(endOfMinimumUptime(run)) { prove() }
         if standing == .spreading, rolling?.isSpreading != true { standing = .settled }
         if standing == .settled, !run.wasReloaded { fallbacks = [] }
-        let uptime: Duration = policy.minimumUptime > .zero ? .zero : ProgramPolicy.cacheUptime
-        if isProven, !run.isCached, hasPassed(uptime, since: run.readySince) {
-            run.isCached = true
-            enter(.running(run), .cache(current.values))
-        }
-        if isChangeDue, run.readySince ?? run.startingSince == nil {
-            rolling?.seizeTurn(for: target)
-        }
-        guard mayChange else {
-            guard hasPassed(policy.readyTimeout, since: run.startingSince) else { return }
-            return fail("\(policy.name) was not ready within --ready-timeout")
-        }
+    }
+
+    private mutating func cacheIfDue(_ earlier: Run) -> Run {
+        guard isProven, !earlier.isCached, hasPassed(timeToCache(earlier)) else { return earlier }
+        var run: Run = earlier
+        run.isCached = true
+        enter(.running(run), .cache(current.values))
+        return run
+    }
+
+    /// Takes the next step: the check, the drain, and then the reload or the restart.
+    private mutating func applyChange(to run: Run) {
+        // It has begun to fail just before the change.
+        if run.isReady, run.failedChecks > 0, !isChange { becomeUnhealthy() }
         guard target.isValidated else { return enter(.validating(run), .validate(target.values)) }
         // An unready program has no requests to lose, and may not react to a signal.
-        if run.readySince != nil {
+        if run.isReady {
             if policy.reloadSignal != nil { return enter(.reloading(run), .reload(target.values)) }
-            if policy.registers, !hasPassed(policy.drain, since: rolling?.withdrawnAt) { return }
+            if policy.registers, !hasPassed(endOfDrain) { return }
         }
         let isAlone: Bool = rolling?.others.isEmpty == true
         note(
@@ -321,8 +453,11 @@ struct ProgramState<Values: ProgramValues> {
     }
 
     private mutating func stop() {
-        guard case .running(let run) = phase else { return phase = .idle }
-        let isStuck: Bool = isOnProbation && (run.readySince == nil || run.failedChecks > 0)
+        guard case .running(let run) = phase else {
+            phase = .idle
+            return
+        }
+        let isStuck: Bool = isOnProbation && (!run.isReady || run.failedChecks > 0)
         enter(.stopping(stuckWith: isStuck ? current.values : nil), .stop)
     }
 
@@ -335,21 +470,17 @@ struct ProgramState<Values: ProgramValues> {
     }
 
     private mutating func coordinate() {
-        var run: Run = Run()
+        let run: Run
         switch phase {
         case .running(let running): run = running
-        case .stopping: break
-        default: return
+        case .stopping: run = Run()
+        // These last only until the next event.
+        case .idle, .launching, .validating, .reloading, .ended: return
         }
-        // A new instance first gets the time to become ready with the proven version.
-        let isPatient: Bool =
-            standing == .first && target.rejection == nil && run.startingSince != nil
-            && !hasPassed(ProgramPolicy.startupPatience, since: run.startingSince)
-        let program: RollingState<Values>.Program = .init(
-            current: current, good: standing == .change ? fallbacks[0] : current, target: target,
-            wantsTurn: isChangeDue && !isPatient,
-            isReady: run.readySince != nil && endSignal == nil,
-            isProven: isProven, isOnTrial: standing == .change, registers: policy.registers)
+        let program = RollingState<Values>.Program(
+            current: current, good: good, target: target, wantsTurn: isChangeDue && !isPatient(run),
+            isReady: run.isReady && endSignal == nil, isProven: isProven,
+            isOnTrial: standing == .change, isHealthy: isHealthy, registers: policy.registers)
         effects += rolling?.coordinate(program) ?? []
     }
 }

@@ -1,5 +1,10 @@
+import FoundationEssentials
+
 /// What a program sees of its configuration. Values are equal if it cannot tell them apart.
 protocol ProgramValues: Equatable, Sendable {
+    /// The keys under the prefixes that are never read.
+    var ignoredKeys: Set<Data> { get }
+
     func changedPrefixes(since other: Self) -> [Application.Prefix]
 }
 
@@ -14,13 +19,27 @@ struct ProgramVersion<Values: ProgramValues>: Sendable {
 
 /// The newest valid values, and what speaks against them.
 struct ProgramTarget<Values: ProgramValues> {
+    /// Why values are not tried again, and what ends that apart from newer values.
+    struct Rejection {
+        enum End {
+            /// `kvctl rollout retry`.
+            case retry
+            /// An obstacle to their delivery may be gone by the next write.
+            case nextRead
+            /// The program was unhealthy, so the values may be good.
+            case recovery
+        }
+
+        let reason: String
+        let end: End
+    }
+
     private(set) var version: ProgramVersion<Values>
     /// The last revision that is known to have had other values.
     private(set) var differedAt: Int64 = 0
     /// Why the store's newer values cannot be used.
     var invalidity: (reason: String, revision: Int64)?
-    /// Why they are not tried again. An obstacle to their delivery may be gone by the next write.
-    var rejection: (reason: String, isTransient: Bool)?
+    var rejection: Rejection?
     /// Whether they have passed `--check`.
     var isValidated: Bool = false
 
@@ -47,6 +66,10 @@ struct ProgramTarget<Values: ProgramValues> {
             version.changedAt = old.changedAt
         }
         if !isSameHistory { differedAt = 0 }
-        if rejection?.isTransient == true { rejection = nil }
+        endRejection(at: .nextRead)
+    }
+
+    mutating func endRejection(at end: Rejection.End) {
+        if rejection?.end == end { rejection = nil }
     }
 }

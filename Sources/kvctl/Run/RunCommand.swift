@@ -18,7 +18,7 @@ struct RunCommand: AsyncParsableCommand {
 
             The program is restarted, or receives --signal, whenever the result changes. If the \
             new values are invalid, or the cluster is unreachable, it keeps the previous ones. \
-            With --max-unavailable, the instances of an application take turns, and a change that \
+            With --app, the instances of an application take turns, and a change that \
             fails on one of them stops. Follow it with kvctl rollout status --app NAME.
 
             INT, TERM, HUP, QUIT, USR1 and USR2 are forwarded to the program. When it exits, kvctl \
@@ -28,7 +28,7 @@ struct RunCommand: AsyncParsableCommand {
               kvctl run /shop/ --expand --config-profile prod --cache shop.cache -- ./shop
               kvctl run /nginx/ --dir conf.d --no-variables --signal HUP -- nginx -g 'daemon off;'
               kvctl run /shop/ --once -- ./migrate
-              kvctl run /shop/ --app shop --max-unavailable 1 -- ./shop
+              kvctl run /shop/ --app shop -- ./shop
             """)
 
     /// The values of `--signal` and `--stop-signal`.
@@ -80,7 +80,7 @@ struct RunCommand: AsyncParsableCommand {
         help: """
             A change counts as applied once the program has run this long with it. If the program \
             exits sooner, it is restarted with the previous values. (default: 5s with --as or \
-            --max-unavailable, else 0)
+            --app, else 0)
             """)
     var minUptime: DurationArgument?
 
@@ -130,7 +130,7 @@ struct RunCommand: AsyncParsableCommand {
         if cache == "" { throw ValidationError("--cache has an empty name") }
         if once, signal != nil || debounce != nil || minUptime != nil || rolling.app != nil {
             throw ValidationError(
-                "--once ignores changes; omit --signal, --debounce, --min-uptime and --max-unavailable"
+                "--once ignores changes; omit --signal, --debounce, --min-uptime and --app"
             )
         }
         if rolling.drain != nil, registration.put.isEmpty {

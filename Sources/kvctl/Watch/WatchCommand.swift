@@ -54,7 +54,7 @@ struct WatchCommand: AsyncParsableCommand {
 
     @OptionGroup var delivery: DeliveryOptions
 
-    @Flag(help: "With --dir, remove the last files too if the prefix has no keys.")
+    @Flag(help: "If the prefix has no keys, empty --dir too, and do not warn.")
     var allowEmpty: Bool = false
 
     @Option(help: "Wait this long after a change, and merge further changes into one run.")

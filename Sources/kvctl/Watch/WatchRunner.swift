@@ -89,9 +89,14 @@ struct WatchRunner {
                 batch = try await queue.take(debounce: retry == nil ? debounce : debounce ?? .zero)
                 isRepeated = false
                 if Task.isCancelled { return ExitStatus.failure }
-                areFilesCurrent = try await update(&files, with: batch)
+                let result: Update = try await update(&files, with: batch)
+                areFilesCurrent = result != .invalid
                 guard areFilesCurrent else {
                     await queue.putBack(batch)
+                    continue
+                }
+                if result == .ignored, retry == nil {
+                    await subscriber?.reportApplied(batch.revision)
                     continue
                 }
             }
@@ -171,14 +176,27 @@ extension WatchRunner {
     fileprivate struct Files {
         var delivery: Delivery
         var values: PrefixValues
-        var isWritten: Bool = false
+        var written: Delivery.Content?
+
+        var isWritten: Bool { written != nil }
     }
 
-    /// Writes the files. If the values cannot be delivered, changes no file and returns false, or
-    /// throws if there is no earlier valid version.
-    fileprivate func update(_ outputs: inout Files?, with batch: ChangeBatch) async throws -> Bool {
-        guard var files = outputs.take() else { return true }
+    /// The result of `update`.
+    fileprivate enum Update {
+        case written
+        /// Only keys that nothing reads have changed.
+        case ignored
+        /// The values cannot be delivered, and no file has changed.
+        case invalid
+    }
+
+    /// Writes the files. Invalid values throw if there is no earlier valid version.
+    fileprivate func update(_ outputs: inout Files?, with batch: ChangeBatch) async throws -> Update
+    {
+        guard var files = outputs.take() else { return .written }
         defer { outputs = files }
+        let ignoredBefore: Set<Data> = files.delivery.ignoredKeys
+        let hadKeys: Bool = !files.values.values.isEmpty
         files.values.apply(batch.events)
         let losesAllFiles: Bool =
             !allowsEmpty && files.values.values.isEmpty
@@ -193,11 +211,22 @@ extension WatchRunner {
             await subscriber?.reportFailure(error.text, at: batch.revision)
             guard onFailure == .retry, files.isWritten else { throw error }
             Output.printError("\(error.text); keeping the previous values")
-            return false
+            return .invalid
+        }
+        let ignored: Set<Data> = ignoredBefore.union(files.delivery.ignoredKeys)
+        if content == files.written, !batch.events.isEmpty,
+            batch.events.allSatisfy({ ignored.contains($0.kv.key) })
+        {
+            return .ignored
+        }
+        if hadKeys, files.values.values.isEmpty, !allowsEmpty {
+            Output.printError(
+                "warning: \(String(rawBytes: files.values.watchedKey).shellQuoted) has no keys left, so "
+                    + "the files are now empty; --allow-empty hides this warning")
         }
         try await reportingFailure(at: batch.revision) { try files.delivery.writeFiles(content) }
-        files.isWritten = true
-        return true
+        files.written = content
+        return .written
     }
 
     /// Explains the delay if a command seems to run for ever; sooner if changes are waiting.

@@ -21,6 +21,9 @@ scenario() {
     has_value config/limit 100
     example undo
     has_value config/limit 100
+    revision=$(kvctl put config/limit 7 -w json | grep -oP '"revision":\K\d+')
+    example revision "s/REVISION/$revision/"
+    has_value config/limit 100
 
     kvctl put config/password hunter2
     example purge

@@ -48,6 +48,8 @@ scenario() {
     eventually grep -x HTTP_PORT=83 /run/shop.env
     stop watch
 
+    example files
+    printed files "port: 80"
     example expand
     grep -qx 443 logs/expand
     example explain

@@ -28,7 +28,9 @@ struct RollingChangeTests {
 
     @Test(
         "a bad value is kept from the instances",
-        arguments: ["sources", "supervisors", "canaries", "reloads", "checks"])
+        arguments: [
+            "sources", "supervisors", "canaries", "reloads", "checks", "operators", "profiles",
+        ])
     func proven(name: String) throws {
         try PythonScript.check("programs/proven.py", [name, PythonScript.programs])
     }

@@ -20,6 +20,20 @@ struct RecoveryCommandTests {
         try PythonScript.check("recovery/mistakes.py", [scenario, PythonScript.programs])
     }
 
+    @Test(
+        "undo reverts exactly one command's change",
+        arguments: ["batches", "held_version", "applications", "borrowed_id"])
+    func identity(scenario: String) throws {
+        try PythonScript.check("recovery/identity.py", [scenario, PythonScript.programs])
+    }
+
+    @Test(
+        "a printed command spares what others have written",
+        arguments: ["applications", "rollouts", "keys", "space", "unidentified"])
+    func advice(group: String) throws {
+        try PythonScript.check("recovery/advice.py", [group, PythonScript.programs])
+    }
+
     @Test("doctor and kvserver check verify a certificate as the peers will", .needs(.openssl))
     func renewedCertificate() throws {
         try PythonScript.check(

@@ -24,6 +24,7 @@ package struct DocumentLayer: Equatable, Sendable {
     fileprivate var assignments: [DotenvAssignment]?
 
     package var isSpring: Bool { family.convention == .spring }
+    package var isDotNet: Bool { family.convention == .dotnet }
 }
 
 /// Resolves the files of all prefixes together: classifies them, chooses the active profiles, orders

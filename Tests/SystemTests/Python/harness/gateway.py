@@ -9,6 +9,10 @@ def encoded(text):
     return base64.b64encode(text.encode()).decode()
 
 
+def decoded(text):
+    return base64.b64decode(text).decode()
+
+
 def span(prefix):
     return {"key": encoded(prefix), "range_end": encoded(prefix[:-1] + chr(ord(prefix[-1]) + 1))}
 
@@ -27,5 +31,5 @@ class Gateway:
         return answers[-1]["header"]["revision"]
 
     def read(self, prefix):
-        return {base64.b64decode(pair["key"]).decode().removeprefix(prefix): base64.b64decode(pair["value"]).decode()
+        return {decoded(pair["key"]).removeprefix(prefix): decoded(pair.get("value", ""))
                 for pair in self.call("kv/range", **span(prefix)).get("kvs", [])}

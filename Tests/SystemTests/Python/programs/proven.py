@@ -27,7 +27,7 @@ def background(martlet: Martlet, name: str, *arguments: str) -> None:
 def start(martlet: Martlet, name: str, starts: str, *flags: str, script: str = SERVER) -> None:
     Path(f"{name}.starts").write_text("")
     Path(f"{name}.pid").unlink(missing_ok=True)
-    background(martlet, name, "run", "app/", *flags, *"--app shop --max-unavailable 1 --min-uptime 0 --ttl 1h".split(),
+    background(martlet, name, "run", "app/", *flags, *"--app shop --min-uptime 0 --ttl 1h".split(),
                "--as", name, "--ready-command", f"kill -0 $(cat {name}.pid)", "--", "sh", "-c", script, name)
     expect(martlet, name, starts)
     assert wait_for(lambda: name in [each["name"] for each in status(martlet).get("instances", [])])
@@ -156,6 +156,13 @@ def supervisors(martlet: Martlet) -> None:
     stopped(martlet)
     settle(martlet)
 
+    # A revert does not fail the wait for a later change.
+    for later in ("put", "app/b", "1"), ("del", "app/b"):
+        change = json.loads(martlet.kvctl("put", "app/a.yml", "v: 3", "--confirm-within=1h", "-w", "json").stdout)
+        martlet.kvctl(*later)
+        martlet.kvctl("lease", "revoke", change["confirmation_id"])
+        settle(martlet)
+
     # Instances of 0.5.0 finish one change and stop another, and leave the proven version behind.
     stop(martlet, "web")
     martlet.kvctl("put", "app/a.yml", "v: 4")
@@ -223,5 +230,47 @@ def checks(martlet: Martlet) -> None:
     assert result.returncode == 1 and not result.stdout and "why" in result.stderr, result
 
 
+def operators(martlet: Martlet) -> None:
+    """With the guide's permissions."""
+    martlet.kvctl("put", "app/v", "1")
+    start(martlet, "web", "1")
+    settle(martlet)
+    assert "rollout status --app shop" in martlet.kvctl("rollout", "status", "shop").stderr
+    Path("web.pid").unlink()
+    assert wait_for(lambda: not status(martlet)["instances"][0]["healthy"])
+    assert "--max-unavailable: web" in martlet.kvctl("rollout", "status", "--app", "shop").stdout
+    martlet.kvctl("put", "app/v", "2")
+    settle(martlet)
+    martlet.kvctl("put", "app/v", "crash")
+    stopped(martlet)
+    for line in ("user add root:secret", "user add ci:secret", "role add ci", "user grant-role ci ci",
+                 "role grant-permission ci readwrite martlet/apps/shop/ --prefix",
+                 "role grant-permission ci read app/ --prefix", "auth enable"):
+        martlet.kvctl(*line.split())
+    assert "shop" in martlet.kvctl("rollout", "list", "--user=ci:secret").stdout
+    assert "undo --revision" in martlet.kvctl("rollout", "status", "--user=ci:secret").stdout
+    locks = martlet.kvctl("locks", "app", "-w", "json", "--user=ci:secret")
+    assert locks.stdout == "[]\n" and "app/v is data" in locks.stderr and "permission" not in locks.stderr, locks
+
+
+def profiles(martlet: Martlet) -> None:
+    for name, value in ("", "default_schema: a"), ("-prod", "v: 1"), ("-dev", "v: 2"):
+        martlet.kvctl("put", f"app/application{name}.yml", value)
+    martlet.kvctl("put", "app/spring.profiles.active", "prod")
+    Path("web.starts").write_text("")
+    background(martlet, "web", *"watch app/ --prefix --expand --env web.env -- sh -c".split(),
+               ". ./web.env; echo ${V-none} >>web.starts")
+    expect(martlet, "web", "1")
+    martlet.kvctl("put", "app/application-dev.yml", "v: 3")
+    martlet.kvctl("del", "app/application-dev.yml")
+    martlet.kvctl("put", "app/application-prod.yml", "v: 4")
+    martlet.kvctl("del", "--prefix", "app/")
+    expect(martlet, "web", "1 4 none")
+    assert martlet.log("web").count("with --dir") == martlet.log("web").count("no keys left") == 1
+    for value, warnings in ('{"Port": 1}', 0), ('{"Logging": {"Level": 1}}', 1):
+        martlet.kvctl("put", "app/appsettings.json", value)
+        assert martlet.kvctl(*"run app/ --expand --once -- true".split()).stderr.count("with --dir") == warnings
+
+
 if __name__ == "__main__":
-    run_scenario(sources, supervisors, canaries, reloads, checks)
+    run_scenario(sources, supervisors, canaries, reloads, checks, operators, profiles)

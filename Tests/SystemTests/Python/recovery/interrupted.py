@@ -4,26 +4,20 @@ The second run must reach the intended state, or name a command that leads there
 stopped (`run`, `lock`, `watch`) hold only leased keys, and have their own tests.
 """
 
-import contextlib
 import dataclasses
 import itertools
 import json
 import os
 import re
-import select
-import socket
-import subprocess
 import sys
 from pathlib import Path
 
-from harness import HANG_SECONDS
 from harness.gateway import Gateway, encoded, span
-from harness.http2 import HEADERS
-from harness.martlet import KVCTL_TIMEOUTS, Martlet
+from harness.interruption import InterruptingRelay
+from harness.martlet import Martlet
 from harness.ports import HOST, free_ports
 from harness.processes import wait_for
 
-END_STREAM = 1
 # Each is too large for one transaction.
 OLD, NEW = {f"k{n}": "old" for n in range(66)}, {f"k{n}": "new" for n in range(5, 71)}
 
@@ -45,53 +39,6 @@ class Row:
 
 def kvctl(line, check=True):
     return martlet.kvctl(*line.split(), check=check)
-
-
-def run_until(count, line, result):
-    """Kills kvctl when the member has answered `count` requests, and withholds that answer.
-
-    Returns whether that happened before the command had finished.
-    """
-    with contextlib.ExitStack() as stack:
-        listener, output = stack.enter_context(socket.create_server((HOST, relay_port))), Path("kvctl.log")
-        child = stack.enter_context(subprocess.Popen(
-            [martlet.programs / "kvctl", f"--endpoints={HOST}:{relay_port}", *KVCTL_TIMEOUTS, *line.split()],
-            stdout=stack.enter_context(output.open("w")), stderr=subprocess.STDOUT))
-        stack.callback(child.kill)
-        stack.callback(os.close, ended := os.pidfd_open(child.pid))
-        partners, unparsed = {}, {}
-        while not (result and result in output.read_text()):
-            link = select.select([ended, listener, *partners], [], [], HANG_SECONDS)[0][0]
-            if link == ended:
-                assert child.wait() == 0, line
-                break
-            if link is listener:
-                client = stack.enter_context(listener.accept()[0])
-                server = stack.enter_context(socket.create_connection((HOST, martlet.members["store"].port)))
-                for side in client, server:
-                    side.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                partners[client], partners[server], unparsed[server] = server, client, b""
-                continue
-            data = b""
-            with contextlib.suppress(ConnectionError):
-                data = link.recv(1 << 16)
-                if link in unparsed:
-                    answers, unparsed[link] = count_answers(unparsed[link] + data)
-                    if (count := count - answers) <= 0:
-                        return True
-                partners[link].sendall(data)
-            if not data:
-                del partners[partners.pop(link)]
-        return False
-
-
-def count_answers(data):
-    """Returns the number of gRPC trailers, and the incomplete frame at the end."""
-    count = 0
-    while len(data) >= (size := 9 + int.from_bytes(data[:3])):
-        count += data[3] == HEADERS and data[4] & END_STREAM
-        data = data[size:]
-    return count, data
 
 
 def pending():
@@ -116,12 +63,13 @@ def check(row):
     while True:
         prefix = f"p{next(numbers)}/"
         words = {"p": prefix, "name": prefix[:-1], "revision": store.write(prefix, OLD)}
+        words["next"] = int(words["revision"]) + 1
         for line in row.setup:
             kvctl(line.format(**words))
         line = row.command.format(**words, id=pending()[0] if "{id}" in row.command else "")
         # While a run has written nothing, the next interrupted one serves as its second run.
         start = log_position()
-        while was_interrupted := run_until(count := count + 1, line, row.result):
+        while was_interrupted := relay.run_until(count := count + 1, line, row.result):
             if start is None or log_position() != start:
                 break
         if was_interrupted:
@@ -163,6 +111,7 @@ TABLE = {
         Row("undo {p} -m mistake", OLD, [IMPORT], result="reverted revision"),
         Row("undo", OLD, ["put {p}k1 new"], result="reverted revision"),
         Row("undo {p}", {}, [DELETE, "undo {p}"], result="reverted revision"),
+        Row("undo {p} --revision {next}", OLD, [IMPORT]),
         Row("rollback {p} --to {revision}", OLD, [IMPORT]),
         Row("put {p}k1 --from-rev {revision}", OLD, ["del {p}k1"]),
         Row("history purge {p}k1", lambda p: encoded("secret") not in str(store.call("memory/history", **span(p))),
@@ -219,8 +168,8 @@ def check_replacement():
         assert wait_for(lambda: others()[0].get("name"))
         martlet.kill("lost")
         [old] = others()
-        if was_interrupted := run_until(count, line, waiting):
-            run_until(sys.maxsize, line, waiting)
+        if was_interrupted := relay.run_until(count, line, waiting):
+            relay.run_until(sys.maxsize, line, waiting)
         [new] = others()
         assert new["ID"] != old["ID"] and new["isLearner"], (count, old, new)
         if not was_interrupted:
@@ -230,7 +179,7 @@ def check_replacement():
 def check_commands_between():
     """Other commands come between an interrupted undo and its second run."""
     def interrupt(prefix):
-        next(n for n in itertools.count(1) if run_until(n, f"undo {prefix}", "") and store.read(prefix))
+        relay.interrupt(f"undo {prefix}", lambda: store.read(prefix))
         assert "k9" not in store.read(prefix) and "k0" in store.read(prefix)
 
     def interrupted(*lines):
@@ -275,27 +224,31 @@ def check_commands_between():
         kvctl(f"undo {part}")
         assert store.read(part) == OLD
 
-    # A user who sees only some of the keys neither ends the undo, nor is told to resume it.
+    # A user who sees none of its writes neither ends the undo, nor is told to resume it.
     prefix, user = interrupted("put {p}k9x 1"), " --user narrow:secret"
     for line in ("user add root:secret", "user add narrow:secret", "role add narrow", "user grant-role narrow narrow",
                  f"role grant-permission narrow readwrite {prefix}k9 --prefix", "auth enable"):
         kvctl(line)
-    assert "repeat that command" in kvctl("undo" + user, check=False).stderr
-    kvctl("undo --resume" + user)
-    assert "nothing of that change is left" in kvctl("undo" + user, check=False).stderr
+    assert "no interrupted undo" in kvctl("undo --resume" + user, check=False).stderr
+    kvctl("undo" + user)
     kvctl("auth disable" + ROOT)
+    assert follow(r"undo \S+ --resume", kvctl(f"undo {prefix}", check=False).stderr)
+    assert store.read(prefix) == OLD
+
+    # An undo is one change, however often it was interrupted.
     kvctl(f"undo {prefix}")
-    assert store.read(prefix) == OLD | {"k9x": "1"}
+    assert store.read(prefix) == {}
 
 
 group, programs = sys.argv[1:]
-numbers, [relay_port] = itertools.count(), free_ports(1)
+numbers = itertools.count()
 # Without a terminal, no command asks.
 os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
 os.environ["VISUAL"] = "sed -i s/old/new/"
 with Martlet(programs) as martlet:
     martlet.start_store("--max-txn-ops=65")
     store = Gateway(martlet.members["store"])
+    relay = InterruptingRelay(martlet.programs / "kvctl", martlet.members["store"])
     Path("new").mkdir()
     for name, value in NEW.items():
         Path("new", name).write_text(value)

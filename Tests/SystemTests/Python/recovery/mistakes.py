@@ -50,9 +50,7 @@ def truncated_record(programs):
         martlet.kvctl("snapshot", "save", "backup")
         assert store.call("memory/changes", limit=1)["truncated_revisions"] == [str(int(before) + 1)]
         for prefix in "/half/", "/none/":
-            assert f"kvctl rollback {prefix} --to {before}" in refusal(martlet, f"undo {prefix} --yes")
-            assert not store.read(prefix)
-            martlet.kvctl("rollback", prefix, "--to", before)
+            martlet.kvctl("undo", prefix, "--yes")
             assert store.read(prefix) == values
         martlet.kvctl("undo", "unrelated", "--yes")
         martlet.kvctl("undo", "/all/", "--yes")
@@ -70,7 +68,7 @@ def truncated_record(programs):
 def other_clients(programs):
     with Martlet(programs) as martlet:
         martlet.start_store()
-        store, hint = Gateway(martlet.members["store"]), "kvctl rollback app/ --to"
+        store, hint = Gateway(martlet.members["store"]), "kvctl history app/ --prefix"
         before = store.write("app/", {"a/1": "v"})
         assert hint in refusal(martlet, "undo app/")
         martlet.kvctl("put", "app/b", "v")

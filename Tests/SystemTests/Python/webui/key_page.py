@@ -462,19 +462,54 @@ def shows_a_stopped_rolling_change(page: Page) -> None:
 def repairs_a_stopped_rolling_change(page: Page) -> None:
     revision = int(call("kv/txn", writes(**{"/cart/port": "80"}))["header"]["revision"])
     bob_writes("/cart/port", "none", "a slip")
+    failed = int(call("kv/txn", writes(**{"/cart/mode": "bad", "/cart/prod": "kept"}))["header"]["revision"])
+    failure = {"instance": "web2", "reason": "exit code 3", "revision": failed, "ignored": [b64("/cart/prod")]}
+    bob_writes("/cart/later", "kept", "a bystander")
     call("kv/deleterange", {"key": b64("martlet/apps/"), "range_end": b64("martlet/apps0")})
     put("martlet/apps/cart/proven//cart/", json.dumps({"revision": revision, "isOpen": True}))
-    put("martlet/apps/cart/failure", json.dumps({"instance": "web2", "reason": "exit code 3"}))
+    put("martlet/apps/cart/failure", json.dumps(failure))
     open_as(page, "dave", "#/keys")
     page.until("a badge", lambda: page.all('nav a[title*="stopped change"]'))
     page.click("Changes", "nav")
     page.click(f"Recorded changes of /cart/, good until revision {revision}")
     page.shows(".change-log", "a slip")
     page.click("Undo …", ".applications")
-    page.until("the plan", lambda: page.all("dialog button.danger:enabled"))[0].click()
+    page.shows("dialog", f"/cart/mode, revision {failed}, by an application")
+    assert len(page.all("dialog [type=radio]")) == 2
+    page.all("dialog [type=radio]")[1].click()
+    page.click("Change 1 key")
     page.until("the old value", lambda: get("/cart/port") == b"80")
+    page.shows(".change-log", "undo revision")
+    page.click("Undo …", ".applications")
+    page.click("Delete 1 key")
+    page.until("the deletion", lambda: get("/cart/mode") is None)
+    assert get("/cart/prod") == get("/cart/later") == b"kept"
     page.click("Retry", ".applications")
     page.until("the retry", lambda: get("martlet/apps/cart/failure") is None)
+
+
+def undoes_an_import(page: Page) -> None:
+    def rows() -> list[str]:
+        return [row.split("\t")[3] for row in page.texts(".change-log > tbody > tr:not(.expansion)")]
+
+    after = call("kv/txn", {})["header"]["revision"]
+    for batch in "ab":
+        default_headers["grpc-metadata-martlet-change"] = f"id=7;after={after}"
+        call("kv/txn", writes(**{f"/import/{batch}{number}": "v" for number in range(64)}), reason="deploy")
+        del default_headers["grpc-metadata-martlet-change"]
+        bob_writes(f"/import/beside-{batch}", "kept", "a bystander")
+    put("/import/a1", "third")
+    open_as(page, "bob", "#/changes?in=/import/")
+    page.until("one row", lambda: rows() == ["/import/beside-b", "128 keys under /import/", "/import/beside-a"])
+    page.all(".change-log button")[1].click()
+    page.click("Undo …", ".change-log")
+    page.shows("dialog", "Later changes have written 1 key")
+    page.click("Cancel")
+    put("/import/a1", "v")
+    page.click("Undo …", ".change-log")
+    page.click("Delete 128 keys")
+    page.until("its row", lambda: rows()[:2] == ["128 keys under /import/", "/import/beside-b"])
+    assert [get(f"/import/{name}") for name in ("a1", "b1", "beside-a")] == [None, None, b"kept"]
 
 
 def masks_secrets(page: Page) -> None:
@@ -512,6 +547,6 @@ run([
     merges_changes_to_different_lines, asks_where_changes_overlap, keeps_lines_that_both_append, merges_by_the_table,
     warns_of_broken_documents, checks_syntax_only_for_writable_keys, lists_and_searches_values,
     bounds_the_values_that_it_reads, offers_only_permitted_actions, isolates_right_to_left_text,
-    shows_a_stopped_rolling_change, repairs_a_stopped_rolling_change, masks_secrets,
+    shows_a_stopped_rolling_change, repairs_a_stopped_rolling_change, undoes_an_import, masks_secrets,
     finds_leases_and_critical_instances,
 ], globals())

@@ -1,0 +1,70 @@
+import KVClient
+
+/// After the cluster has reverted an unconfirmed change, all instances run the stored values, but
+/// not those that a pipeline waits for.
+struct RevertCheck {
+    private let client: KVClient
+    private let ranges: [KeyRange]
+
+    init(_ state: Application, _ client: KVClient) {
+        self.client = client
+        ranges = Set(state.statuses.flatMap { $0.prefixes ?? [] }).map { .prefix([UInt8]($0)) }
+    }
+
+    /// A wait is for the last change before its probe. False if the caller may not read it.
+    ///
+    /// - Parameter previous: the probe of the previous wait, which has reported older reverts.
+    func isLatestChangeReverted(before probe: Int64, since previous: Int64) async throws -> Bool {
+        do {
+            let reverts: [Etcd.ChangeRecord] = try await reverts(around: probe).filter {
+                $0.kv.modRevision > previous && $0.previousRevision < probe
+            }
+            guard let reverted = reverts.map(\.previousRevision).max() else { return false }
+            guard try await hasChange(after: reverted, before: probe) else { return true }
+            Output.note(
+                "kvctl: warning: an earlier change, revision \(reverted), was not confirmed and is reverted"
+            )
+            return false
+        } catch let error as KVClientError
+            where [.refused(.unimplemented), .refused(.permissionDenied)].contains(error.kind)
+        {
+            return false
+        }
+    }
+
+    /// Those since the last other record before the probe.
+    private func reverts(around probe: Int64) async throws(KVClientError) -> [Etcd.ChangeRecord] {
+        var found: [Etcd.ChangeRecord] = []
+        for range in ranges {
+            var log = ChangeLog(client, ranges: [range], keysOnly: true)
+            while let records = try await log.nextRevision() {
+                if Self.isRevert(records[0].note) {
+                    found += records
+                } else if records[0].kv.modRevision < probe {
+                    break
+                }
+            }
+        }
+        return found
+    }
+
+    private func hasChange(after first: Int64, before last: Int64) async throws -> Bool {
+        for range in ranges {
+            let changes: [KeyChanges.Change]
+            do {
+                changes = try await KeyChanges.read(client, range).changes
+            } catch let error as KVClientError where error.kind == .refused(.permissionDenied) {
+                continue
+            }
+            for change in changes where change.note.map(Self.isRevert) != true {
+                if first < change.pair.modRevision, change.pair.modRevision < last { return true }
+            }
+        }
+        return false
+    }
+
+    /// This text is part of the replicated state, and never changes.
+    private static func isRevert(_ note: Etcd.ChangeNote) -> Bool {
+        note.reason.hasPrefix("taken back")
+    }
+}

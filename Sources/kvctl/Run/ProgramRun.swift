@@ -1,0 +1,23 @@
+/// A program since its last start or reload.
+struct ProgramRun {
+    /// Nil once it has been ready, or its time is up.
+    var startingSince: Duration?
+    var readySince: Duration?
+    /// The number of failed readiness checks since the last one that passed.
+    var failedChecks: Int = 0
+    var wasReloaded: Bool = false
+    var isCached: Bool = false
+
+    var isReady: Bool { readySince != nil }
+
+    mutating func recordCheck(passed: Bool, at now: Duration) {
+        if passed {
+            failedChecks = 0
+            startingSince = nil
+            readySince = readySince ?? now
+        } else {
+            failedChecks += 1
+            if failedChecks >= ProgramPolicy.failedCheckLimit { readySince = nil }
+        }
+    }
+}

@@ -1,0 +1,147 @@
+import ClientCommand
+import FoundationEssentials
+import KVClient
+import Settings
+
+/// Reads the part of a change that lies in a subtree, from the change history and, for what that
+/// lacks, from the revision history.
+struct ChangeReader {
+    let client: KVClient
+    let subtree: Subtree
+
+    /// Returns nil if the change has no key there that the caller may read.
+    func change(containing revision: Int64) async throws -> StoredChange? {
+        let note: Etcd.ChangeNote? = try await client.changeNote(at: revision)
+        let records: [Etcd.ChangeRecord]
+        if let note, !note.automatic {
+            let revisions: Set<Int64> =
+                note.hasIdentity
+                ? try await batches(of: note, around: revision)
+                : try await UnidentifiedChanges.batches(of: note, around: revision, client)
+            records = try await manualRecords(of: revisions)
+        } else if let events = try await events(at: revision) {
+            records = events
+        } else {
+            records = try await remains(ofCompacted: revision)
+        }
+        return records.isEmpty ? nil : StoredChange(records, note: note)
+    }
+
+    /// The keys whose newest record is manual, and later than a change.
+    func keysRewritten(after change: StoredChange) async throws(KVClientError) -> Set<Data> {
+        var log = ChangeLog(client, ranges: subtree.ranges, keysOnly: true)
+        var isManual: [Data: Bool] = [:]
+        while let records = try await log.nextRevision(),
+            records[0].kv.modRevision > change.revisions.upperBound
+        {
+            isManual.merge(records.map { ($0.kv.key, !$0.note.automatic) }) { newer, _ in newer }
+        }
+        return Set(isManual.filter(\.value).keys)
+    }
+
+    // MARK: - The change history
+
+    private func batches(of note: Etcd.ChangeNote, around revision: Int64) async throws
+        -> Set<Int64>
+    {
+        let wanted = ChangeKey(note, at: revision)
+        guard case .batches(_, _, let after) = wanted else { return [revision] }
+        var log = ChangeLog(client, ranges: subtree.ranges, keysOnly: true)
+        var found: Set<Int64> = [revision]
+        while let record = try await log.nextRevision()?.first, record.kv.modRevision > after {
+            guard ChangeKey(record) == wanted else { continue }
+            // A change can be undone twice, with one identity. Each undo ends with its last batch.
+            if record.note.identity.finished {
+                if record.kv.modRevision < revision { break }
+                found = [revision]
+            }
+            found.insert(record.kv.modRevision)
+        }
+        // An undo's bound is the change that it reverts, which expires first.
+        guard log.oldestRevision <= after + 1 || note.identity.reverts > 0 else {
+            throw CommandFailure(
+                "that change was written in batches, and the change history may have discarded the "
+                    + "first ones, so nothing was reverted; see \(comparison(since: after))")
+        }
+        return found
+    }
+
+    private func manualRecords(of revisions: Set<Int64>) async throws -> [Etcd.ChangeRecord] {
+        let newestFirst: [Int64] = revisions.sorted(by: >)
+        var log = ChangeLog(client, ranges: subtree.ranges, from: newestFirst[0])
+        var next: [Etcd.ChangeRecord]? = try await log.nextRevision()
+        var all: [Etcd.ChangeRecord] = []
+        for revision in newestFirst {
+            while let first = next?.first, first.kv.modRevision > revision {
+                next = try await log.nextRevision()
+            }
+            let recorded: [Etcd.ChangeRecord] = (next ?? []).filter {
+                $0.kv.modRevision == revision
+            }
+            if log.truncatedRevisions.contains(revision) {
+                guard let events = try await events(at: revision) else { throw loss(of: revision) }
+                all += events
+            } else if recorded.allSatisfy(\.knowsOldValue) {
+                all += recorded
+            } else {
+                all += try await events(at: revision) ?? recorded
+            }
+        }
+        return all
+    }
+
+    /// The failure for a truncated record whose revision is compacted.
+    private func loss(of revision: Int64) -> CommandFailure {
+        CommandFailure(
+            "\(StoredChange.truncation(of: revision)), and that revision is compacted, so nothing was "
+                + "reverted; only a backup has all old values. \(comparison(since: revision - 1)) "
+                + "shows the recorded ones")
+    }
+
+    private func comparison(since revision: Int64) -> String {
+        "kvctl diff \(subtree.placeholderText) --from \(revision)"
+    }
+
+    // MARK: - The revision history
+
+    /// All changes of one revision in the subtree; nil if their old values are compacted.
+    private func events(at revision: Int64) async throws -> [Etcd.ChangeRecord]? {
+        var events: [Etcd.Event] = []
+        do throws(KVClientError) {
+            for range in try await HistoryReader.readable(subtree.ranges, by: client).0 {
+                guard let part = try await client.events(at: revision, in: range) else {
+                    return nil
+                }
+                events += part
+            }
+        } catch {
+            guard error.kind == .refused(.permissionDenied) else { throw error }
+            throw CommandFailure(
+                "the change history lacks all or part of revision \(revision), and you may not read "
+                    + "the whole prefix, so nothing was reverted; name a prefix that you may read")
+        }
+        return events.sorted { $0.kv.key.lexicographicallyPrecedes($1.kv.key) }.map { event in
+            var record = Etcd.ChangeRecord()
+            record.kv = event.kv
+            if event.hasPrevKv { record.prevKv = event.prevKv }
+            return record
+        }
+    }
+
+    /// What the keys and the change history still show of an application's write.
+    private func remains(ofCompacted revision: Int64) async throws -> [Etcd.ChangeRecord] {
+        Output.note(
+            "kvctl: warning: revision \(revision) is compacted, so it may have had further keys, "
+                + "which it deleted or which have changed since")
+        var changes: [KeyChanges.Change] = []
+        for range in try await HistoryReader.readable(subtree.ranges, by: client).0 {
+            changes += try await KeyChanges.read(client, range).changes
+        }
+        return changes.filter { $0.pair.modRevision == revision }.map { change in
+            var record = Etcd.ChangeRecord()
+            record.kv = change.pair
+            if let replaced = change.replaced { record.prevKv = replaced }
+            return record
+        }
+    }
+}

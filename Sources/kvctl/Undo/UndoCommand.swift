@@ -1,0 +1,214 @@
+import ArgumentParser
+import ClientCommand
+import EtcdWire
+import FoundationEssentials
+import Glibc
+import JSONCoding
+import KVClient
+import Settings
+
+/// `kvctl undo`.
+struct UndoCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "undo", abstract: "Revert one change; by default, the latest manual one.",
+        discussion: """
+            Reverts only the keys of that change, and prints the diff first. On a terminal, it \
+            asks before writing. It writes nothing if one of the keys has changed since. If it is \
+            interrupted, run it again.
+
+            An undo is a manual change too, so a second undo reverts the first. With --revision, \
+            it is safe to repeat, and also reverts the writes of other clients.
+
+              kvctl undo config --dry-run
+              kvctl undo --revision 1234
+            """)
+
+    /// The change to revert, and how it was chosen.
+    enum Target {
+        case named(StoredChange)
+        case latest(StoredChange)
+        case resumed(StoredChange, latest: StoredChange)
+
+        var change: StoredChange {
+            switch self {
+            case .named(let change), .latest(let change), .resumed(let change, _): change
+            }
+        }
+
+        var laterChanges: Reversal.LaterChanges {
+            if case .resumed = self { .keep } else { .refuse }
+        }
+    }
+
+    @Argument(help: "Consider only this key and the keys under PREFIX/ (default: all keys).")
+    var prefix = ""
+
+    @Option(
+        help: ArgumentHelp(
+            "Revert the change that contains this revision; see kvctl history.", valueName: "n"))
+    var revision: Int64?
+
+    @Flag(help: "Print the diff without writing.")
+    var dryRun = false
+
+    @Flag(name: .shortAndLong, help: "Skip the confirmation prompt.")
+    var yes = false
+
+    @Flag(help: "Finish an interrupted undo that other changes have followed, and keep those.")
+    var resume: Bool = false
+
+    @OptionGroup var atomicity: AtomicOption
+
+    @OptionGroup var change: ChangeOptions
+
+    @OptionGroup var globals: GlobalOptions
+
+    private var printer: Printer { globals.printer }
+
+    private var subtree: Subtree { Subtree(text: prefix) }
+
+    /// The command that reverts one change, for a message.
+    static func advice(revision: Int64, under prefix: String, _ globals: GlobalOptions) -> String {
+        globals.connection.suggestion(
+            "kvctl undo --revision \(revision)" + (prefix.isEmpty ? "" : " " + prefix.shellQuoted))
+    }
+
+    func validate() throws {
+        guard let revision else { return }
+        if revision <= 0 { throw ValidationError("--revision must be positive") }
+        if resume { throw ValidationError("omit --resume; --revision is safe to repeat") }
+    }
+
+    func run() async throws {
+        let client: KVClient = try globals.makeClient()
+        let reader = ChangeReader(client: client, subtree: subtree)
+        let target: Target = try await chooseTarget(reader)
+        let marker = UndoMarker(of: target.change, client)
+        let difference: StateDifference = try await plan(target, marker, reader)
+        let asks: Bool =
+            !yes && !dryRun && !difference.items.isEmpty && Output.isTerminal(STDIN_FILENO)
+        if globals.writeOut != .json || dryRun { Output.write(printer.difference(difference)) }
+        try await StoredRules.check(difference.newValues, client)
+        try change.check(keyCount: difference.items.count)
+        var plan = RollbackPlan(difference.items, atomicity)
+        if dryRun || asks { try await plan.rehearse(client) }
+        guard !dryRun else { return Output.note("kvctl: dry run; nothing was changed") }
+        if asks { try ask(difference) }
+
+        var reason: ReasonOption = change.reason
+        if reason.text.isEmpty { reason.text = "undo \(target.change.name)" }
+        let author: KVClient = try globals.makeClient(reason: reason)
+        let writer: ChangeWriter =
+            difference.items.isEmpty ? ChangeWriter(author) : try await ChangeWriter(author, change)
+        let written: Int64 = try await write(&plan, reverting: target.change, marker, writer)
+        Output.write(
+            printer.awaitingConfirmation(of: writer).result(
+                "reverted \(target.change.name): "
+                    + (difference.items.isEmpty ? "no key was left" : difference.summary),
+                [
+                    ("revision", .integer(written)),
+                    ("undone_revision", .integer(target.change.revisions.upperBound)),
+                    ("changed", .integer(Int64(difference.items.count))),
+                ]))
+        writer.printConfirmationHint(globals)
+        await UnconfirmedChanges.warn(in: subtree.ranges, except: writer.lease, globals, client)
+        await marker.clear()
+    }
+
+    private func chooseTarget(_ reader: ChangeReader) async throws -> Target {
+        do {
+            if let revision { return .named(try await namedChange(revision, reader)) }
+            return try await UndoChoice(
+                reader: reader, globals: globals, resumes: resume, isDryRun: dryRun
+            ).choose()
+        } catch let error as KVClientError where error.kind == .refused(.unimplemented) {
+            throw CommandFailure(
+                "this server has no change history; name the change with --revision")
+        }
+    }
+
+    private func namedChange(_ revision: Int64, _ reader: ChangeReader) async throws -> StoredChange
+    {
+        let latest: Int64 = try await reader.client.readTogether([]).header.revision
+        guard revision <= latest else {
+            throw CommandFailure("revision \(revision) is in the future; the latest is \(latest)")
+        }
+        guard let change = try await reader.change(containing: revision) else {
+            await SlashHint.note(forHistoryOf: subtree, reader.client)
+            throw CommandFailure(
+                "revision \(revision) has no known change"
+                    + (prefix.isEmpty ? "" : " of \(prefix.shellQuoted)")
+                    + "; kvctl history \(subtree.placeholderText) --prefix lists the revisions")
+        }
+        Output.note("kvctl: the change is \(change.summary(printer))")
+        return change
+    }
+
+    /// Returns what to write. It is empty only if an earlier run has done what the user intends.
+    private func plan(_ target: Target, _ marker: UndoMarker, _ reader: ChangeReader) async throws
+        -> StateDifference
+    {
+        if target.change.records.allSatisfy({ $0.kv.key.starts(with: ReservedKeys.rollouts) }) {
+            throw CommandFailure(
+                "that change is a step of a rollout; end a rollout with kvctl rollout abort, or name "
+                    + "the keys to revert: kvctl undo PREFIX")
+        }
+        let reversal: Reversal = try await Reversal(
+            of: target.change, laterChanges: target.laterChanges, reader)
+        noteSkipped(reversal.leasedCount, "attached to a lease")
+        noteSkipped(reversal.keptCount, "with a later change")
+        guard reversal.count == 0 else { return reversal.difference }
+        let nothing: String = "nothing of that change is left to revert"
+        switch target {
+        case .named(let change) where reversal.leasedCount < change.records.count: break
+        case .named, .latest: throw CommandFailure(nothing)
+        case .resumed(_, let latest):
+            if try await marker.isSet() { break }
+            let command: String = Self.advice(
+                revision: latest.revisions.upperBound, under: prefix, globals)
+            throw CommandFailure("\(nothing). To take back its undo: \(command)")
+        }
+        return reversal.difference
+    }
+
+    private func noteSkipped(_ count: Int, _ cause: String) {
+        if count > 0 { Output.note("kvctl: skipped \(Words.count(count, "key")) \(cause)") }
+    }
+
+    /// Returns the last revision written.
+    private func write(
+        _ plan: inout RollbackPlan, reverting target: StoredChange, _ marker: UndoMarker,
+        _ writer: ChangeWriter
+    ) async throws -> Int64 {
+        let last: Int64 = target.revisions.upperBound
+        let wasMarked: Bool = try await marker.isSet()
+        if !wasMarked, try await !marker.set(), revision == nil {
+            Output.note(
+                "kvctl: warning: the server grants no lease, so do not repeat this command. If it is "
+                    + "interrupted, run: \(Self.advice(revision: last, under: prefix, globals))")
+        }
+        var identity = Etcd.ChangeIdentity()
+        identity.id = marker.lease
+        identity.after = last
+        identity.reverts = last
+        plan.undo = identity
+        do {
+            return try await plan.execute(writer, globals)
+        } catch {
+            let isUnknown: Bool = (error as? CommandFailure)?.status == ExitStatus.outcomeUnknown
+            if !wasMarked, !isUnknown, plan.writtenCount == 0 { await marker.clear() }
+            throw error
+        }
+    }
+
+    private func ask(_ difference: StateDifference) throws(CommandFailure) {
+        if globals.writeOut == .json || !Output.isTerminal(STDOUT_FILENO) {
+            let plain = Printer(format: .simple, isHex: globals.hex)
+            Output.preview(plain.difference(difference))
+        }
+        Output.hint("Revert it (\(difference.summary))? [y/N] ")
+        var lines = TextLines.standardInput()
+        let response = String(rawBytes: try lines.next() ?? []).lowercased()
+        guard ["y", "yes"].contains(response) else { throw CommandFailure("nothing was changed") }
+    }
+}

@@ -1,0 +1,180 @@
+"""Runs each command that kvctl prints and that writes keys or leases, after a bystander has written beside it.
+
+Arguments: GROUP PROGRAMS. The advice about members, users and alarms is in the tests of `doctor`.
+"""
+
+import dataclasses
+import json
+import os
+import re
+import shlex
+import sys
+from pathlib import Path
+
+from harness import HANG_SECONDS
+from harness.gateway import Gateway
+from harness.interruption import InterruptingRelay
+from harness.martlet import KVCTL_TIMEOUTS, Martlet
+from harness.processes import wait_for
+
+SOURCES = Path(__file__).resolve().parents[4] / "Sources/kvctl"
+# A writing command with an argument that the program fills in.
+ADVICE = re.compile(r'\.advice\(|suggestion\("resume"|kvctl (undo|rollback|put|del|confirm|compaction|lease revoke'
+                    r'|rollout (abort|promote|widen|retry)) (--\w+ )?\\\(')
+# Each is too large for one transaction.
+OLD, NEW = ({f"k{number}": value for number in range(66)} for value in ("old", "new"))
+PROFILES = {"application.yml": "v: base", "application-test.yml": "v: good", "application-prod.yml": "v: old"}
+
+
+@dataclasses.dataclass
+class Row:
+    """{p} is a new prefix with the keys OLD. The last step prints the advice."""
+
+    source: str
+    # kvctl's arguments, or functions of the prefix.
+    steps: list
+    advice: str
+    # The keys under the prefix afterwards, apart from the bystander's.
+    intended: dict
+    # The rollouts and unconfirmed changes that remain.
+    remaining: int = 0
+
+
+def kvctl(line, check=False):
+    result = martlet.kvctl(*shlex.split(line), check=check)
+    return result.stdout + result.stderr
+
+
+def interrupted(line):
+    def step(prefix):
+        before = store.read(prefix)
+        relay.interrupt(line.format(p=prefix), lambda: store.read(prefix) != before)
+    return step
+
+
+def draft(prefix):
+    relay.interrupt(START.format(p=prefix), lambda: store.read("martlet/rollouts/"))
+
+
+def background(prefix, *arguments):
+    program = ["--", "sh", "-c", "case $V$K1 in *crash* | *new) exit 3; esac; touch $0.up; exec sleep 1200", prefix[:-1]]
+    martlet.start(prefix[:-1], [martlet.programs / "kvctl", "--endpoints", martlet.endpoint, *KVCTL_TIMEOUTS,
+                                "run", prefix, "--min-uptime=1h", *arguments, *program])
+    assert wait_for(Path(f"{prefix[:-1]}.up").exists)
+
+
+def instance(prefix):
+    store.write(prefix, PROFILES)
+    background(prefix, "--app", prefix[:-1], "--ttl=1h", "--expand", "--config-profile=test")
+    assert wait_for(lambda: store.read(f"martlet/apps/{prefix}"))
+
+
+def canary(prefix):
+    background(prefix, "--as", prefix[:-1])
+
+
+def as_application(name, value):
+    return lambda prefix: store.write(prefix, {name: value})
+
+
+def registration(prefix):
+    store.write(f"/services/{prefix}", {"one": "127.0.0.1:1"})
+
+
+def check(row, prefix):
+    store.write(prefix, OLD)
+    for step in row.steps:
+        output = step(prefix) if callable(step) else kvctl(step.format(p=prefix, name=prefix[:-1]))
+    commands = list(dict.fromkeys(re.findall(f"kvctl ({row.advice})", output)))
+    assert commands, (row, output)
+    kvctl(f"put {prefix}colleague kept", check=True)
+    store.write("", {f"{prefix}program": "kept", f"elsewhere/{prefix}key": "kept"})
+    for command in commands:
+        kvctl(command, check=True)
+    assert store.read(prefix) == row.intended | {"colleague": "kept", "program": "kept"}, (row.steps, output)
+    assert store.read(f"elsewhere/{prefix}") == {"key": "kept"}, (row.steps, output)
+    if prefix[:-1] in martlet.processes:
+        martlet.kill(prefix[:-1])
+    rollouts = [each for each in json.loads(kvctl("rollout list -w json")) if "app" not in each]
+    pending = store.call("memory/wills").get("pending", [])
+    assert len(rollouts + pending) == row.remaining, (row.steps, rollouts, pending)
+    kvctl(f"rollout abort {prefix}")
+
+
+UNDO, CONFIRM, ABORT = r"undo --revision \d+ [\w./-]+", "confirm [0-9a-f]{8,}", r"rollout abort p\d+/"
+START, LATER = "rollout start {p} --from new --to 100%", "put {p}k1 new --confirm-within 1h"
+WAIT = f"rollout status --wait --timeout {HANG_SECONDS}s "
+STOPPED, STATUS = WAIT + "--app {name}", "rollout status --app {name}"
+CRASH, ROTATE = "put {p}application-test.yml 'v: crash'", "put {p}application-prod.yml 'v: rotated'"
+ROTATED = OLD | PROFILES | {"application-prod.yml": "v: rotated"}
+K1 = OLD | {"k1": "new"}
+HALF_UNDONE = ["import new --prefix {p}", interrupted("undo {p}")]
+HALF = OLD | {"k8": "new", "k9": "new"}
+FOLLOWED = [*HALF_UNDONE, "put {p}later 1", "undo {p}"]
+PART_UNDONE = ["import new --prefix {p}", "undo {p}k1", "undo {p}"]
+TABLE = {
+    "applications": [
+        Row("FailedChange", [instance, ROTATE, CRASH, STOPPED], UNDO, ROTATED),
+        Row("FailedChange", [instance, CRASH, STOPPED, ROTATE, STATUS], UNDO, ROTATED),
+        Row("FailedChange", [instance, "import both --prefix {p}", STOPPED], UNDO, ROTATED),
+        Row("FailedChange", [instance, "put {p}application-test.yml 'v: ['", ROTATE, STOPPED], UNDO, ROTATED),
+        Row("FailedChange", [instance, as_application("k1", "crash"), STOPPED, ROTATE, "put {p}k1 crash2", "del {p}k2",
+                             STOPPED], UNDO, ROTATED),
+        Row("ApplicationCommands", [instance, "put {p}k1 new", STOPPED], r"rollout retry --app \w+", K1 | PROFILES),
+    ],
+    "rollouts": [
+        Row("FailedChange", [canary, START, WAIT + "{p}"], ABORT, OLD),
+        Row("Rollouts", [canary, START, WAIT + "{p}", "rollout promote {p}"], r"rollout widen \S+ --to \d+%", OLD, 1),
+        Row("Rollouts", [START, START], r"rollout promote p\d+/", NEW),
+        Row("Rollouts", [START, "rollout widen {p} --to 1%"], ABORT, OLD),
+        Row("Rollouts", [draft, "rollout promote {p}"], ABORT, OLD),
+        Row("StagedOverrides", [START, "put {p}k1 new"], ABORT, K1),
+        Row("Rollouts+Promotion", [START, "put {p}k1 other", "rollout promote {p}"], ABORT, OLD | {"k1": "other"}),
+        Row("Rollouts+Promotion", [START, LATER, "rollout promote {p}"], CONFIRM + " --revert", OLD, 1),
+        Row("RolloutCommand", [START, interrupted("rollout promote {p}"), "rollout abort {p}"], UNDO, OLD),
+    ],
+    "keys": [
+        Row("ChangeOptions", [LATER], CONFIRM, K1),
+        Row("UnconfirmedChanges", [LATER, "import new --prefix {p}"], CONFIRM, NEW),
+        Row("the server", [LATER, LATER], CONFIRM + " --revert", OLD),
+        Row("PutCommand", ["put {p}k1 new --ttl 1h"], r"put \S+ --from-rev \d+", OLD),
+        Row("PutCommand", ["put {p}k1"], r'put \S+ ""', OLD | {"k1": ""}),
+        Row("UndoChoice", FOLLOWED, r"undo \S+ --resume", OLD | {"later": "1"}),
+        Row("UndoChoice", FOLLOWED, UNDO, HALF),
+        Row("UndoChoice", FOLLOWED, "lease revoke [0-9a-f]+", HALF | {"later": "1"}),
+        Row("UndoCommand", [*HALF_UNDONE, "undo {p}k1"], UNDO, HALF | {"k1": "new"}),
+        Row("PurgeCommand", ["put {p}k1 new", "history purge {p}k1"], r"compaction \d+", K1),
+        Row("ServiceCommand", [registration, "service drain {name} one"], r"service resume \w+ one", OLD),
+    ],
+    "space": [
+        Row("Printer+Space", ["put {p}large --file large", "space"], r"del p\d+/large", OLD),
+        Row("Printer+Space", ["space"], r"compaction \d+", OLD),
+    ],
+    "unidentified": [
+        Row("UndoChoice", PART_UNDONE, f"(?<=rest: kvctl ){UNDO}", OLD),
+        Row("UndoChoice", PART_UNDONE, f"(?<=instead: kvctl ){UNDO}", NEW),
+        Row("UndoChoice", FOLLOWED, r"undo \S+ --resume", OLD | {"later": "1"}),
+    ],
+}
+FLAGS = {"space": ["--quota-backend-bytes=1000000", "--auto-compaction-retention=0"],
+         "unidentified": ["--max-cluster-version=7"]}
+
+printing = {file.stem for file in SOURCES.rglob("*.swift")
+            if file.parent.name != "Doctor" and ADVICE.search(file.read_text())}
+missing = printing - {row.source for rows in TABLE.values() for row in rows}
+assert printing and not missing, f"add a row for the advice in {missing}"
+
+group, programs = sys.argv[1:]
+# Without a terminal, no command asks.
+os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
+with Martlet(programs) as martlet:
+    martlet.start_store("--max-txn-ops=65", *FLAGS.get(group, []))
+    store = Gateway(martlet.members["store"])
+    relay = InterruptingRelay(martlet.programs / "kvctl", martlet.members["store"])
+    files = {f"new/{name}": value for name, value in NEW.items()}
+    files |= {"both/application-test.yml": "v: crash", "both/application-prod.yml": "v: rotated", "large": "x" * 900_000}
+    for name, value in files.items():
+        Path(name).parent.mkdir(exist_ok=True)
+        Path(name).write_text(value)
+    for number, row in enumerate(TABLE[group]):
+        check(row, f"p{number}/")

@@ -1,0 +1,85 @@
+import Foundation
+import TestSupport
+import Testing
+
+@testable import kvctl
+
+@Suite("Rolling changes with instances that are sick whatever the values are")
+struct FleetHealthTests {
+    /// The last instance has become sick, or has been from its start.
+    private func fleet(_ seed: UInt64, healthy: Int = 3, limit: Int) -> FleetModel {
+        let policy = ProgramPolicy(
+            name: "shop", reloadSignal: seed % 5 == 0 ? SIGHUP : nil, minimumUptime: .seconds(5),
+            checksReadiness: true, registers: true, drain: .seconds(2), readyTimeout: .seconds(30))
+        let model = FleetModel(seed: seed, limit: limit, policy: policy)
+        for _ in 0...healthy { model.addInstance() }
+        model.instances[healthy].isSick = seed % 2 == 0 && healthy > 0
+        model.run(milliseconds: 15_000)
+        model.instances[healthy].isSick = true
+        model.run(milliseconds: 12_000 + model.random.below(10_000))
+        model.mostUnavailable = 0
+        return model
+    }
+
+    private func recover(_ model: FleetModel, with value: FleetModel.Value) {
+        for instance in model.instances { instance.isSick = false }
+        #expect(model.outcome() == .applied, "\(model.trace)")
+        #expect(model.living.allSatisfy { $0.program == value })
+        #expect(model.violations == [], "\(model.trace)")
+    }
+
+    @Test("a good change is proven without it, but the wait goes on", arguments: FleetModel.seeds)
+    func goodChange(seed: UInt64) {
+        let model = fleet(seed, limit: 2)
+        model.change(to: .good(1), isDeletion: model.random.chance(30))
+        for _ in 0..<model.random.below(4) {
+            // Its supervisor replaces it.
+            model.run(milliseconds: model.random.below(20_000))
+            model.kill(model.instances[model.instances.count - 1])
+            model.run(milliseconds: 11_000)
+            model.addInstance()
+            model.instances[model.instances.count - 1].isSick = true
+        }
+        #expect(model.outcome(seconds: 120) == nil, "\(model.trace)")
+        #expect(model.living.allSatisfy { $0.program == .good(1) }, "\(model.trace)")
+        #expect(model.provenValue == .good(1) && model.store.keys.obstacle == nil)
+        #expect(model.store.keys.statuses.count { !$0.isHealthy } == 1)
+        recover(model, with: .good(1))
+    }
+
+    @Test("it counts against the limit, and proves nothing", arguments: FleetModel.seeds)
+    func limit(seed: UInt64) {
+        let model = fleet(seed, healthy: seed % 3 == 0 ? 0 : 2, limit: 1)
+        model.change(to: .good(1))
+        #expect(model.outcome(seconds: 40 + model.random.below(60)) == nil, "\(model.trace)")
+        #expect(model.living.allSatisfy { $0.history.contains(.good(1)) == $0.isSick })
+        #expect(model.provenValue == .good(0) && model.mostUnavailable == 1)
+        recover(model, with: .good(1))
+    }
+
+    @Test("one healthy instance judges a bad value", arguments: FleetModel.seeds)
+    func badChange(seed: UInt64) {
+        let model = fleet(seed, limit: 3)
+        let bad: FleetModel.Value = model.random.chance(50) ? .crashes : .hangs
+        model.change(to: bad)
+        #expect(model.outcome() == .failed, "\(model.trace)")
+        model.run(milliseconds: 90_000)
+        #expect(model.living.count { !$0.isSick && $0.history.contains(bad) } == 1)
+        #expect(model.living.map(\.program) == Array(repeating: .good(0), count: 4))
+        model.change(to: .good(2))
+        model.run(milliseconds: 60_000)
+        #expect(model.store.keys.failure == nil && model.provenValue == .good(2), "\(model.trace)")
+        recover(model, with: .good(2))
+    }
+
+    @Test("once it has recovered, it judges the change", arguments: FleetModel.seeds)
+    func recovery(seed: UInt64) {
+        let model = fleet(seed, healthy: 0, limit: 1)
+        model.change(to: seed % 2 == 0 ? .crashes : .hangs)
+        model.run(milliseconds: 5_000 + model.random.below(100_000))
+        model.instances[0].isSick = false
+        #expect(model.outcome() == .failed, "\(model.trace)")
+        model.run(milliseconds: 60_000)
+        #expect(model.living.map(\.isServing) == [true] && model.violations == [])
+    }
+}
