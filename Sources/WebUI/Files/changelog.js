@@ -9,7 +9,7 @@ import { prefixSpan, toRange, union, within } from './spans.js';
 /** A response may be short or empty. One page follows at most this many of them. */
 const maxRequests = 200;
 /** A larger command continues on the next page. */
-const maxCommandKeys = 2_000;
+const maxCommandKeys = 2000;
 /** All keys but the bookkeeping of rollouts, for which their records stand. */
 const listed = [
   { start: Uint8Array.of(0), end: instancesPrefix }, { start: prefixEnd(instancesPrefix), end: rolloutsPrefix },
@@ -84,15 +84,15 @@ export function revisionsText(command) {
  */
 async function completeLastCommand(page, spans, signal) {
   const last = page.changes.at(-1);
-  if (!page.next || !last?.note.identity) return;
+  if (!page.next || !last?.note.identity) return page;
   const oldest = Math.min(Number(last.note.identity.after ?? Infinity) + 1, last.revision);
-  if (Number(page.next.revision) < oldest) return;
+  if (Number(page.next.revision) < oldest) return page;
   const rest = await readChanges(spans, page.next, { limit: maxCommandKeys, keysOnly: true, oldest }, signal);
   const count = rest.changes.findLastIndex((change) => commandOf(change) === commandOf(last)) + 1;
-  if (count === 0) return;
-  page.changes.push(...rest.changes.slice(0, count));
-  const { revision, key } = page.changes.at(-1);
-  page.next = { revision: String(revision), from_key: toBase64(concat(key, Uint8Array.of(0))) };
+  if (count === 0) return page;
+  const { revision, key } = rest.changes[count - 1];
+  const next = { revision: String(revision), from_key: toBase64(concat(key, Uint8Array.of(0))) };
+  return { changes: [...page.changes, ...rest.changes.slice(0, count)], next };
 }
 
 export const truncationText = (revision) =>
@@ -104,8 +104,8 @@ export async function readPage(prefix, cursor, limit, signal) {
     ...within(listed, prefixSpan(prefix)),
     ...[reserved.rule, reserved.retention, reserved.rollout].map((start) => prefixSpan(concat(start, prefix))),
   ]);
-  const page = await readChanges(spans, cursor, { limit, keysOnly: true }, signal);
-  await completeLastCommand(page, spans, signal);
+  const start = await readChanges(spans, cursor, { limit, keysOnly: true }, signal);
+  const page = await completeLastCommand(start, spans, signal);
   const isRollout = ({ key }) => classify(key).kind === 'rollout';
   const records = page.changes.filter(isRollout);
   if (records.length === 0) return page;

@@ -8,7 +8,7 @@ import { changeOf } from './memory.js';
 import { prefixSpan, toRange } from './spans.js';
 
 /** The most records that the page reads for one dialog. */
-const maxRecords = 2_000;
+const maxRecords = 2000;
 
 /**
  * @param {{value: Uint8Array} | null} left

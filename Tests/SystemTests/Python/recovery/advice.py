@@ -57,7 +57,8 @@ def draft(prefix):
 
 
 def background(prefix, *arguments):
-    program = ["--", "sh", "-c", "case $V$K1 in *crash* | *new) exit 3; esac; touch $0.up; exec sleep 1200", prefix[:-1]]
+    program = ["--", "sh", "-c", "case $V$K1 in *crash* | *new) exit 3; esac; touch $0.up; exec sleep 1200",
+               prefix[:-1]]
     martlet.start(prefix[:-1], [martlet.programs / "kvctl", "--endpoints", martlet.endpoint, *KVCTL_TIMEOUTS,
                                 "run", prefix, "--min-uptime=1h", *arguments, *program])
     assert wait_for(Path(f"{prefix[:-1]}.up").exists)
@@ -172,7 +173,8 @@ with Martlet(programs) as martlet:
     store = Gateway(martlet.members["store"])
     relay = InterruptingRelay(martlet.programs / "kvctl", martlet.members["store"])
     files = {f"new/{name}": value for name, value in NEW.items()}
-    files |= {"both/application-test.yml": "v: crash", "both/application-prod.yml": "v: rotated", "large": "x" * 900_000}
+    files |= {"both/application-test.yml": "v: crash", "both/application-prod.yml": "v: rotated"}
+    files["large"] = "x" * 900_000
     for name, value in files.items():
         Path(name).parent.mkdir(exist_ok=True)
         Path(name).write_text(value)
