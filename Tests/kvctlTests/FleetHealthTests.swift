@@ -69,7 +69,14 @@ struct FleetHealthTests {
         model.change(to: .good(2))
         model.run(milliseconds: 60_000)
         #expect(model.store.keys.failure == nil && model.provenValue == .good(2), "\(model.trace)")
-        recover(model, with: .good(2))
+
+        // It has never been ready with the proven values, and still falls back to them.
+        model.change(to: bad)
+        #expect(model.outcome() == .failed, "\(model.trace)")
+        model.run(milliseconds: 120_000)
+        #expect(model.living.allSatisfy { $0.program == .good(2) }, "\(model.trace)")
+        model.change(to: .good(3))
+        recover(model, with: .good(3))
     }
 
     @Test("once it has recovered, it judges the change", arguments: FleetModel.seeds)

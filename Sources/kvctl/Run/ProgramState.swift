@@ -59,7 +59,8 @@ struct ProgramState<Values: ProgramValues> {
     private enum Standing {
         /// kvctl has started with them.
         case first
-        /// Other values have failed.
+        /// They are known to work: the program had them before a failed change, or it is unhealthy
+        /// and the other instances have proven them.
         case fallback
         /// They are on trial, until the program has been ready for the minimum uptime.
         case change
@@ -418,7 +419,20 @@ struct ProgramState<Values: ProgramValues> {
         return rolling?.failure(of: target)
     }
 
+    /// Whether the healthy instances have finished the change that is on trial here.
+    private var isProvenElsewhere: Bool {
+        guard standing == .change, !judgesChange, !isBehind, let rolling else { return false }
+        return rolling.allows(target) && !rolling.isSpreading
+            && rolling.worksElsewhere(target, since: good)
+    }
+
     private mutating func advanceStanding(_ run: Run) {
+        // Otherwise the next bad change would take it back to values older than the proven ones.
+        if isProvenElsewhere {
+            standing = .fallback
+            fallbacks = []
+            losesTurn = false
+        }
         if !policy.checksReadiness, hasPassed(endOfMinimumUptime(run)) { prove() }
         if standing == .spreading, rolling?.isSpreading != true { standing = .settled }
         if standing == .settled, !run.wasReloaded { fallbacks = [] }

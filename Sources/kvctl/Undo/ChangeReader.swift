@@ -27,6 +27,21 @@ struct ChangeReader {
         return records.isEmpty ? nil : StoredChange(records, note: note)
     }
 
+    /// The change history silently omits the keys that the caller may not read.
+    func mayReadSubtree() async throws(KVClientError) -> Bool {
+        for range in subtree.ranges {
+            var request: Etcd.RangeRequest = .keys(range)
+            request.countOnly = true
+            do throws(KVClientError) {
+                _ = try await client.range(request)
+                return true
+            } catch {
+                guard error.kind == .refused(.permissionDenied) else { throw error }
+            }
+        }
+        return false
+    }
+
     /// The keys whose newest record is manual, and later than a change.
     func keysRewritten(after change: StoredChange) async throws(KVClientError) -> Set<Data> {
         var log = ChangeLog(client, ranges: subtree.ranges, keysOnly: true)

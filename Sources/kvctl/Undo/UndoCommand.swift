@@ -116,6 +116,14 @@ struct UndoCommand: AsyncParsableCommand {
     }
 
     private func chooseTarget(_ reader: ChangeReader) async throws -> Target {
+        if try await !reader.mayReadSubtree() {
+            let doubt: String = "the change may also have keys that you may not read"
+            guard revision == nil else {
+                throw CommandFailure(
+                    "\(doubt), so nothing was reverted; name a prefix that you may read")
+            }
+            Output.note("kvctl: warning: \(doubt), and those are not reverted")
+        }
         do {
             if let revision { return .named(try await namedChange(revision, reader)) }
             return try await UndoChoice(
