@@ -23,7 +23,7 @@ class Unit:
 
     def template(self) -> Json:
         return {
-            "contents": f'{{{{key "{LISTEN}"}}}}', "destination": str(self.file), "check": "test -s {{.src}}",
+            "contents": f'{{{{key "{LISTEN}"}}}}', "destination": str(self.file), "check": "test -s '{{.src}}'",
             "exec": {"command": ["sh", "-c", RESTART, str(self._directory)]}}
 
     def value(self) -> str:
