@@ -170,7 +170,7 @@ def supervisors(martlet: Martlet) -> None:
     martlet.kvctl("put", "app/a.yml", "v: crash")
     martlet.kvctl("put", "martlet/apps/shop/failure", json.dumps({**failure, "revision": revision(martlet)}))
     start(martlet, "web", "4", "--expand")
-    assert f"--to {failure['goodRevision']}" in stopped(martlet)
+    assert f"undo --revision {failure['goodRevision'] + 1} app/" in stopped(martlet)
 
 
 def canaries(martlet: Martlet) -> None:
