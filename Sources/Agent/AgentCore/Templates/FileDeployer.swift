@@ -33,6 +33,8 @@ actor FileDeployer {
     private var rendered: Set<String> = []
     /// The files that this deployer is writing.
     private var installing: Set<String> = []
+    /// The previous contents of the files that the last run was replacing, until their first check.
+    private var unfinished: [String: [UInt8]]
     private let wakeups = Wakeups()
 
     init(_ reload: TemplateDefinition.Action?, marker: String, log: Logger) {
@@ -40,6 +42,7 @@ actor FileDeployer {
         let saved = ReloadMarker(path: marker)
         self.marker = saved
         self.log = log
+        unfinished = saved.previousContents ?? [:]
         group = ReloadGroup(hasCommand: reload != nil, unfinished: saved.previousContents)
     }
 
@@ -137,7 +140,9 @@ actor FileDeployer {
         var results: [String: ReloadGroup.InstallResult] = [:]
         if reload != nil {
             marker.save(group.previousContents)
-            results = await FileBatch.install(batch)
+            results = await FileBatch.install(
+                batch, among: files.sorted { $0.key < $1.key }.map(\.value), lastLoaded: unfinished)
+            for path in results.keys { unfinished[path] = nil }
         } else {
             // Nothing relates files without a command to each other.
             for (path, file) in batch.sorted(by: { $0.key < $1.key }) where files[path] != nil {

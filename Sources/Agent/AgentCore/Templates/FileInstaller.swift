@@ -30,6 +30,8 @@ struct FileInstaller {
         definition.check?.words.contains { $0.contains(Self.stagedPlaceholder) } ?? false
     }
 
+    var exists: Bool { access(path, F_OK) == 0 }
+
     /// Whether the destination is a regular file with these contents.
     func holds(_ contents: [UInt8]) -> Bool {
         guard let file = try? Self.regularFile(definition.destination) else { return false }

@@ -80,6 +80,38 @@ def files(martlet: Martlet) -> None:
     assert wait_for(lambda: (home / "running").read_text() == cert.read_text() == "good")
 
 
+def checks(martlet: Martlet) -> None:
+    """Only the certificate has a check, and the reload command always succeeds."""
+    home = martlet.directory
+    command = f"cd {home}; echo $(cat cert)-$(cat key) >>loaded"
+    check = f"cd {home}; while [ -e slow ]; do touch checking; sleep 0.1; done; cmp cert key"
+    cert = template(martlet, "cert", check=check, command=command)
+    key = template(martlet, "key", command=command)
+    for name in "cert", "key":
+        martlet.kvctl("put", f"app/{name}", "good")
+    api = martlet.start_agent("a")
+
+    def await_states(text: str, count: int) -> None:
+        assert wait_for(lambda: sum(text in each["state"] for each in api.get("/status").json["templates"]) == count)
+
+    await_states("up to date", 2)
+    (home / "loaded").write_text("")
+    martlet.kvctl("put", "app/key", "wrong")
+    await_states("rejected", 1)
+    martlet.kvctl("put", "app/key", "good")
+    await_states("up to date", 2)
+
+    (home / "slow").touch()
+    martlet.kvctl("put", "app/cert", "bad")
+    assert wait_for(lambda: (home / "checking").exists() and cert.read_text() == "bad")
+    martlet.kill("a")
+    (home / "slow").unlink()
+    martlet.start_agent("a")
+    await_states("rejected", 1)
+    assert wait_for(lambda: (home / "loaded").read_text() and cert.read_text() == key.read_text() == "good")
+    assert set((home / "loaded").read_text().split()) == {"good-good"}
+
+
 def drains(martlet: Martlet) -> None:
     """The ID of web is the node's name, and other nodes could have that of db."""
     ids = {"web": "a", "db": "main"}
@@ -169,4 +201,4 @@ def busy_ports(martlet: Martlet) -> None:
 
 
 if __name__ == "__main__":
-    run_scenario(second_agent, files, drains, settings, busy_ports)
+    run_scenario(second_agent, files, checks, drains, settings, busy_ports)
