@@ -6,6 +6,7 @@ package enum HealthProblem: String, CaseIterable, Sendable {
     case diskStalled = "disk_stalled"
     case behind
     case peerCertificate = "peer_certificate"
+    case tlsFile = "tls_file"
     case duplicateBootstrap = "duplicate_bootstrap"
     case restoreMinority = "restore_minority"
 }
@@ -26,6 +27,7 @@ extension MemberDetails {
         case .diskStalled: isDiskStalled ? "the member's disk has stalled" : nil
         case .behind: isBehind ? "the member is behind its cluster" : nil
         case .peerCertificate: peerCertificateProblem
+        case .tlsFile: unusableTLSFile.map { "a restart would fail to load its TLS files: \($0)" }
         case .duplicateBootstrap: duplicateBootstrap
         case .restoreMinority: restoreMinority
         }

@@ -75,6 +75,8 @@ public struct MemberDetails: Equatable, Sendable {
     public var duplicateBootstrap: String?
     /// The cause and remedy, while a restored member serves without a majority of its initial members.
     public var restoreMinority: String?
+    /// Why a changed certificate, key, CA or CRL file cannot be loaded.
+    public var unusableTLSFile: String?
 
     /// Creates details with no field set.
     public init() {}
@@ -114,6 +116,7 @@ public struct MemberDetails: Equatable, Sendable {
         static let unfencedMembers: UInt32 = 1_054
         static let duplicateBootstrap: UInt32 = 1_055
         static let restoreMinority: UInt32 = 1_056
+        static let unusableTLSFile: UInt32 = 1_057
         static let clients: UInt32 = 1_060
     }
 
@@ -161,6 +164,7 @@ public struct MemberDetails: Equatable, Sendable {
         for member in unfencedMembers { member.append(field: Field.unfencedMembers, to: &message) }
         WireWriter.appendString(Field.duplicateBootstrap, duplicateBootstrap ?? "", to: &message)
         WireWriter.appendString(Field.restoreMinority, restoreMinority ?? "", to: &message)
+        WireWriter.appendString(Field.unusableTLSFile, unusableTLSFile ?? "", to: &message)
         for client in clients { client.append(field: Field.clients, to: &message) }
     }
 
@@ -203,6 +207,7 @@ public struct MemberDetails: Equatable, Sendable {
             case Field.freeDisk: freeDiskBytes = try reader.readUInt64(tag)
             case Field.kept: keptBytes = try reader.readUInt64(tag)
             case Field.duplicateBootstrap: duplicateBootstrap = try Self.text(&reader, tag)
+            case Field.unusableTLSFile: unusableTLSFile = try Self.text(&reader, tag)
             case Field.restoreMinority: restoreMinority = try Self.text(&reader, tag)
             case Field.zone: zone = try Self.text(&reader, tag)
             case Field.leaderPriority: leaderPriority = try reader.readUInt64(tag)

@@ -1,6 +1,7 @@
 import DurableLog
 import KVCore
 import RaftCore
+import Replica
 
 /// Decides what a running member does about a peer that does not recognize it. If the peer's cluster
 /// has a member at this address, this one may be a second cluster beside it.
@@ -17,8 +18,10 @@ struct DuplicateBootstrapDecision {
     /// The members of this member's own cluster.
     var members: [ClusterMember]
     var mayHaveClientData: Bool
-    /// Whether the data directory shows that a restore has created it.
-    var isRestored: Bool
+    /// Nil unless a restore has created the data directory.
+    var restore: RestoreMark?
+    /// Whether the directory is restored, and has never served a client.
+    var isUnused: Bool = false
     /// The cluster that this one was restored to replace. Its members are expected to reappear.
     var supersededClusterID: UInt64?
 
@@ -54,14 +57,16 @@ struct DuplicateBootstrapDecision {
         // A peer without a leader may be a remnant too, which is expected after a restore. Or it
         // lacks this very member for its quorum.
         guard occupant.hasLeader else {
-            return isAlone && !isRestored ? report(occupant.clusterID) : .unrelated
+            return isAlone && restore == nil ? report(occupant.clusterID) : .unrelated
         }
         let stop: Verdict = .stop(error(occupant.clusterID, name: occupant.name))
         if occupant.clusterID == identity.clusterID {
             return occupant.memberID == identity.memberID ? stop : .unrelated
         }
-        // A restore without a fence gives way to a live cluster.
-        if isAlone, isRestored || !mayHaveClientData { return stop }
+        // A restore without a fence gives way to its live source.
+        let isSource: Bool = occupant.clusterID == restore?.sourceClusterID
+        let isInUse: Bool = mayHaveClientData && !isUnused
+        if isAlone, isSource || !isInUse { return stop }
         return isOnlyVoter ? report(occupant.clusterID) : .unrelated
     }
 

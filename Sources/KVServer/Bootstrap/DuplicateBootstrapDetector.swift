@@ -12,12 +12,13 @@ final class DuplicateBootstrapDetector {
     /// A peer dials twice a second, and an inquiry that gets no response takes a few seconds.
     private static let noticeLifetime: TimeAmount = .seconds(10)
     private static let maxInquiries: Int = 16
-    /// A peer keeps dialing at its full rate, unlike a probe or a client with a mistyped port.
+    /// A peer keeps dialing at its full rate, unlike a probe.
     private static let maxTLSInterval: TimeAmount = .milliseconds(1_500)
     private static let minTLSDuration: TimeAmount = .seconds(6)
 
     private let replica: ReplicaLoop
-    private let isRestored: Bool
+    private let restore: RestoreMark?
+    private var isUnused: Bool
     private let supersededClusterID: UInt64?
     private let dialer: PeerDialer
     private let logger: Logger
@@ -28,12 +29,14 @@ final class DuplicateBootstrapDetector {
     private var tlsAttempts: (first: NIODeadline, last: NIODeadline) = (.distantPast, .distantPast)
 
     init(
-        replica: ReplicaLoop, isRestored: Bool, superseding source: UInt64?, dialer: PeerDialer,
+        replica: ReplicaLoop, restore: RestoreMark?, isUnused: Bool, superseding source: UInt64?,
+        dialer: PeerDialer,
         logger: Logger,
         stop: @escaping (StartupError) -> Void
     ) {
         self.replica = replica
-        self.isRestored = isRestored
+        self.restore = restore
+        self.isUnused = isUnused
         supersededClusterID = source
         self.dialer = dialer
         self.logger = logger
@@ -42,6 +45,8 @@ final class DuplicateBootstrapDetector {
 
     /// Why this member may be a second cluster, although it serves.
     var notice: String? { latest.flatMap { .now() < $0.until ? $0.notice : nil } }
+
+    func startServing() { isUnused = false }
 
     /// Queries a peer, unless that is in progress. A skipped peer triggers another inquiry later.
     func inquire(_ endpoint: Endpoint, caller: UInt64?) {
@@ -57,7 +62,7 @@ final class DuplicateBootstrapDetector {
         }
     }
 
-    /// Handles a TLS handshake at a plaintext peer port.
+    /// Handles a TLS handshake at a plaintext peer port that may be a member's.
     func refusedTLS() {
         let now: NIODeadline = .now()
         if now > tlsAttempts.last + Self.maxTLSInterval { tlsAttempts.first = now }
@@ -73,7 +78,7 @@ final class DuplicateBootstrapDetector {
         guard status.members.count > 1 || replica.hasAppliedMembership else { return }
         let decision = DuplicateBootstrapDecision(
             identity: replica.identity, members: status.members,
-            mayHaveClientData: replica.mayHaveClientData, isRestored: isRestored,
+            mayHaveClientData: replica.mayHaveClientData, restore: restore, isUnused: isUnused,
             supersededClusterID: supersededClusterID)
         switch verdict(decision) {
         case .unrelated: break

@@ -18,7 +18,7 @@ extension ServerConfiguration {
         _ identity: DirectoryIdentity, _ restore: RestoreRecord?, on disk: inout some Disk
     ) throws(LogError) -> StartupError? {
         guard try StartRecord.load(from: &disk).startIDs.isEmpty else { return nil }
-        if namesOtherMembers, try LoneRestore.marks(identity, on: &disk) {
+        if namesOtherMembers, try LoneRestore.read(for: identity, from: &disk) != nil {
             return .settings(
                 """
                 \(dataDirectory) was restored without --initial-cluster, as a cluster of one member, but \

@@ -114,6 +114,7 @@ final class PeerDialer: @unchecked Sendable {
     }
 
     var material: TLSMaterial? { tls?.current }
+    var fileError: TLSFileError? { tls?.fileError }
 
     private func logFailure(_ failure: TLSFailure, _ endpoint: Endpoint) {
         guard failures[endpoint] != failure.description else { return }

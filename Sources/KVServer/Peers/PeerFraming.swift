@@ -108,12 +108,9 @@ final class PeerFrameHandler: ChannelInboundHandler {
         var frame: (Channel, [UInt8]) -> Void
         var malformed: (Channel, String) -> Void
         var inactive: (Channel) -> Void
-        /// Called after `malformed` if the connection has begun with a TLS handshake.
+        /// Called after `malformed` if the connection has begun like a member's TLS handshake.
         var refusedTLS: () -> Void = {}
     }
-
-    /// As a length, these bytes would announce over 64 KiB, which no first frame has.
-    private static let clientHelloStart: [UInt8] = [0x16, 0x03, 0x01]
 
     private let callbacks: Callbacks
     @exclusivity(unchecked) private var cutter = PeerFrameDecoder()
@@ -125,10 +122,8 @@ final class PeerFrameHandler: ChannelInboundHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var bytes = unwrapInboundIn(data)
-        if isFirstRead, bytes.readableBytesView.starts(with: Self.clientHelloStart) {
-            callbacks.malformed(
-                context.channel, "the peer uses TLS, but this member has no --peer-cert-file")
-            callbacks.refusedTLS()
+        if isFirstRead, let hello = TLSClientHello(bytes) {
+            refuse(hello, on: context.channel)
             return context.close(promise: nil)
         }
         isFirstRead = false
@@ -141,6 +136,16 @@ final class PeerFrameHandler: ChannelInboundHandler {
                 context.close(promise: nil)
                 return
             }
+        }
+    }
+
+    private func refuse(_ hello: TLSClientHello, on channel: Channel) {
+        if hello.offersProtocol {
+            callbacks.malformed(channel, "a TLS client has connected; it needs the client port")
+        } else {
+            callbacks.malformed(
+                channel, "the peer uses TLS, but this member has no --peer-cert-file")
+            callbacks.refusedTLS()
         }
     }
 

@@ -14,7 +14,7 @@ final class PeerListener {
         /// Returns the cluster's record of a member's data directory.
         var record: (MemberID) -> DirectoryRecord?
         /// Called with an accepted hello, before any other frame from its sender.
-        var helloAccepted: (PeerHello, _ usesTLS: Bool) -> Void
+        var helloAccepted: (PeerHello) -> Void
         /// Returns whether a member was permanently removed.
         var isRemoved: (MemberID) -> Bool
         /// Returns the response to a join request with these peer URLs, or nil to send none.
@@ -236,7 +236,7 @@ final class PeerListener {
             }
             connections[key]!.receiver = receiver
         }
-        callbacks.helloAccepted(hello, (channel as? SocketChannel)?.isSecured == true)
+        callbacks.helloAccepted(hello)
         respond(
             .welcome(
                 version: PeerHello.version, incarnation: incarnation, profile: profile,

@@ -51,8 +51,6 @@ final class PeerNetwork {
     var wasRejected: (Endpoint, _ caller: UInt64?) -> Void = { _, _ in }
     /// Called for a TLS handshake at a plaintext port.
     var refusedTLS: () -> Void = {}
-    /// Called when a peer has accepted this member's certificate.
-    var handshakeSucceeded: (PeerCertificateCheck.Handshake) -> Void = { _ in }
     /// Returns the members that this one hears, if it is the leader.
     var heardMembers: () -> [MemberID]? = { nil }
     /// Set if the cluster began with a restore for several members.
@@ -89,10 +87,7 @@ final class PeerNetwork {
             callbacks: PeerListener.Callbacks(
                 rejectionReason: { [weak self] hello in self?.rejectionReason(of: hello) },
                 record: { [weak self] member in self?.directoryRecord(member) },
-                helloAccepted: { [weak self] hello, usesTLS in
-                    if usesTLS {
-                        self?.handshakeSucceeded(.init(peer: hello.sender, isInbound: true))
-                    }
+                helloAccepted: { [weak self] hello in
                     if let record = hello.record { self?.deliver(.directoryRecord(record)) }
                     if let url = try? Endpoint(hello.url, flag: "a peer URL") {
                         self?.link(to: hello.sender)?.recordAnnouncedURL(url)
@@ -215,9 +210,6 @@ final class PeerNetwork {
             ) { [weak self] report in
                 switch report {
                 case .connected(let profile, let record):
-                    if self?.link(to: peer)?.endpoint.isSecure == true {
-                        self?.handshakeSucceeded(.init(peer: peer, isInbound: false))
-                    }
                     if let record { self?.deliver(.directoryRecord(record)) }
                     self?.deliver(.peerProfile(peer, profile))
                     self?.deliver(.peerConnected(peer))

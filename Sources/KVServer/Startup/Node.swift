@@ -28,7 +28,7 @@ final class Node: @unchecked Sendable {
     private let fenceReceiver: FenceReceiver
     private var fenceSender: FenceSender?
     private var duplicateBootstrapDetector: DuplicateBootstrapDetector?
-    private var certificateCheck: PeerCertificateCheck = PeerCertificateCheck()
+    private let certificates: PeerCertificateMonitor
     private var isStopping = false
 
     /// How long a stopping member waits for its last audit lines to be written.
@@ -97,6 +97,7 @@ final class Node: @unchecked Sendable {
         fenceReceiver = FenceReceiver(
             clusterID: identity.clusterID, directory: directory, replica: replica, peers: peers,
             logger: logger)
+        certificates = PeerCertificateMonitor(security) { [replica] in replica.status }
         peers.fence = fenceReceiver.respond
         host.addClusterDetails = { [unowned self] details in
             details.isDiskStalled = self.replica.status.isDiskStalled
@@ -105,7 +106,8 @@ final class Node: @unchecked Sendable {
             details.isBehind = self.replica.lagReason != nil
             details.addPlacement(self.replica, peers)
             details.unfencedMembers = fenceSender?.unconfirmed ?? []
-            details.peerCertificateProblem = certificateProblem(security)
+            details.peerCertificateProblem = certificates.problem
+            details.unusableTLSFile = security.fileError?.description
         }
         let replica = replica
         peers.deliver = { event in replica.submit(event) }
@@ -123,10 +125,6 @@ final class Node: @unchecked Sendable {
         peers.onRecord = { member in
             (replica.directoryID(of: member), replica.status.leader != nil)
         }
-        peers.handshakeSucceeded = { [unowned self] handshake in
-            _ = certificateProblem(security)
-            certificateCheck.succeeded(handshake)
-        }
         peers.heardMembers = { replica.heardMembers }
         replica.foundStaleDirectory = { [unowned self] in
             keepStopped(
@@ -138,15 +136,6 @@ final class Node: @unchecked Sendable {
                         """))
         }
         logWriter.completed = { completion in replica.submit(.diskCompleted(completion)) }
-    }
-
-    private func certificateProblem(_ security: ConnectionSecurity) -> String? {
-        let status: MemberStatus = replica.status
-        let others: [MemberID] = status.members.map(\.id).filter { $0 != status.id }
-        let problem: String? = certificateCheck.problem(
-            listening: security.members?.material, dialing: security.dialer.material,
-            urls: status.members.first { $0.id == status.id }?.peerURLs ?? [])
-        return certificateCheck.isRefuted(by: others) ? nil : problem
     }
 
     /// Starts coordinating with other members that may also have been restored. Call it before
@@ -173,10 +162,11 @@ final class Node: @unchecked Sendable {
     }
 
     /// Watches for a cluster that has another member at this address. Call it before `start`.
-    func detectDuplicateBootstrap(isRestored: Bool, plan: FencingPlan?, dialer: PeerDialer) {
+    func detectDuplicateBootstrap(
+        _ restore: RestoreMark?, isUnused: Bool, plan: FencingPlan?, dialer: PeerDialer
+    ) {
         let detector = DuplicateBootstrapDetector(
-            replica: replica,
-            isRestored: isRestored,
+            replica: replica, restore: restore, isUnused: isUnused,
             superseding: plan?.sourceClusterID,
             dialer: dialer, logger: logger
         ) { [unowned self] error in
@@ -212,11 +202,13 @@ final class Node: @unchecked Sendable {
         replica.submit(.start)
         peers.restore?.start()
         host.start()
+        certificates.start()
         try peers.start(listeningOn: configuration.listenPeers, status: replica.status)
     }
 
     /// Listens for clients. Call it after `start`.
     func serve() throws {
+        duplicateBootstrapDetector?.startServing()
         try clients.listen(on: configuration.listenClients)
         try clients.listen(forHTTPOn: configuration.listenClientHTTP)
         try clients.monitoring.listen(on: configuration.listenMonitoring)
@@ -247,6 +239,7 @@ final class Node: @unchecked Sendable {
         clients.close()
         requestObserver.tracer?.export()
         host.close()
+        certificates.close()
         fenceSender?.close()
         peers.close()
         logWriter.close()

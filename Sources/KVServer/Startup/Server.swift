@@ -50,9 +50,8 @@ enum Server {
         let (recovered, restore) = try recover(
             configuration, boot: boot, ports, probes, security, logger: logger)
         let (fence, fencingPlan) = try fencing(configuration, recovered.identity, restore)
-        // Releases up to 0.6.0 do not mark every restore.
-        let isRestored: Bool =
-            try hasRestoreMark(configuration, recovered.identity) || restore != nil || isUnused
+        let mark: RestoreMark? = try restoreMark(
+            configuration, recovered.identity, isKnownRestore: restore != nil || isUnused)
         let exit = ExitCode(loop: loop)
         let node: Node
         do {
@@ -75,7 +74,7 @@ enum Server {
                 }
                 node.resumeFencing(fence, plan: fencingPlan, dialer: security.dialer)
                 node.detectDuplicateBootstrap(
-                    isRestored: isRestored, plan: fencingPlan, dialer: security.dialer)
+                    mark, isUnused: isUnused, plan: fencingPlan, dialer: security.dialer)
                 try node.start()
                 if !listensFirst { try node.serve() }
             }.wait()
@@ -127,14 +126,17 @@ enum Server {
             && (try? StartRecord.load(from: &disk))?.startIDs.isEmpty == true
     }
 
-    private static func hasRestoreMark(
-        _ configuration: ServerConfiguration, _ identity: DirectoryIdentity
-    ) throws(StartupError) -> Bool {
-        try reading(configuration) { () throws(LogError) in
+    /// Returns nil unless a restore has created the directory.
+    private static func restoreMark(
+        _ configuration: ServerConfiguration, _ identity: DirectoryIdentity, isKnownRestore: Bool
+    ) throws(StartupError) -> RestoreMark? {
+        try reading(configuration) { () throws(LogError) -> RestoreMark? in
             var disk = PosixDisk(directory: configuration.dataDirectory)
             defer { disk.closeAll() }
-            if try RestoreMark.marks(identity, on: &disk) { return true }
-            return try LoneRestore.marks(identity, on: &disk)
+            if let mark = try RestoreMark.read(for: identity, from: &disk) { return mark }
+            // Releases up to 0.6.0 do not record the source.
+            let isLone: Bool = try LoneRestore.read(for: identity, from: &disk) != nil
+            return isLone || isKnownRestore ? RestoreMark(identity, source: nil) : nil
         }
     }
 

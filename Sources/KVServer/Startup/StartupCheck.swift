@@ -128,11 +128,9 @@ struct StartupCheck {
             membership != nil || content == .member && initial.count == 1
             ? membership
             : (initial.first { $0.name == configuration.name }?.urls ?? [], initial.count)
-        var check: PeerCertificateCheck = PeerCertificateCheck()
-        guard
-            let problem = check.problem(
-                listening: listening, dialing: dialing, urls: known?.ownURLs ?? [])
-        else { return }
+        let check = PeerCertificateCheck(
+            listening: listening, dialing: dialing, urls: known?.ownURLs ?? [])
+        guard let problem = check?.problem() else { return }
         if known?.count == 1 { add("note", problem) } else { problems.append(problem) }
     }
 

@@ -14,6 +14,9 @@ final class ConnectionSecurity: @unchecked Sendable {
     let members: ListenerSecurity?
     let dialer: PeerDialer
 
+    /// Why one of the files would fail the next startup.
+    var fileError: TLSFileError? { members?.fileError ?? dialer.fileError ?? clients?.fileError }
+
     /// Loads the TLS files, so that an unusable file fails the startup.
     init(
         _ settings: TLSSettings, timeouts: PeerTimeouts = PeerTimeouts(), loop: SocketLoop,

@@ -42,6 +42,7 @@ final class ListenerSecurity {
     }
 
     var material: TLSMaterial { source.current }
+    var fileError: TLSFileError? { source.fileError }
 
     /// Wraps a channel initializer with TLS. An `https://` endpoint requires TLS. An `http://`
     /// endpoint accepts both TLS and plaintext, so that a cluster can migrate without downtime.

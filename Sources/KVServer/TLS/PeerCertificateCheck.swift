@@ -1,56 +1,47 @@
 import Certificates
 import IPAddresses
-import NIOCore
-import RaftCore
 import SecureTransport
 
-/// Verifies a member's own certificates as a peer with the same settings would. Open connections
-/// hide a bad renewal until the next restart.
+/// Verifies a member's own certificates as a peer with the same settings would.
 struct PeerCertificateCheck {
-    /// Any client may request the status, so its signatures are not verified each time.
-    private static let cacheLifetime: TimeAmount = .seconds(1)
+    /// Why such a peer would reject a connection from this member.
+    private let outbound: CertificateRejection?
+    /// Why it would give up its own connection to this member.
+    private let inbound: [CertificateRejection]
 
-    private var cached: (inputs: [CertificateFacts], until: NIODeadline, problem: String?)?
-
-    /// The connections that were made although the cached problem was present.
-    private var counterexamples: Set<Handshake> = []
-
-    struct Handshake: Hashable {
-        var peer: MemberID
-        var isInbound: Bool
-    }
-
-    /// Records a TLS connection that has just been made. Call `problem` first.
-    mutating func succeeded(_ handshake: Handshake) {
-        if cached?.problem != nil { counterexamples.insert(handshake) }
-    }
-
-    /// Whether all peers have accepted these very certificates, in both directions. Their settings
-    /// then differ from this member's, as when each allowlist names only the other members.
-    func isRefuted(by peers: [MemberID]) -> Bool {
-        peers.allSatisfy { peer in
-            [true, false].allSatisfy {
-                counterexamples.contains(Handshake(peer: peer, isInbound: $0))
-            }
-        }
-    }
-
+    /// Returns nil if no peer verifies this member's certificates.
+    ///
     /// - Parameter urls: The peer URLs at which the others dial this member.
-    mutating func problem(listening: TLSMaterial?, dialing: TLSMaterial?, urls: [String]) -> String?
-    {
+    init?(listening: TLSMaterial?, dialing: TLSMaterial?, urls: [String]) {
         // With `--peer-auto-tls`, a member dials without a certificate and verifies nothing.
         guard let listening, let dialing, dialing.certificate != nil else { return nil }
-        let inputs: [CertificateFacts] = listening.chain + dialing.chain + listening.caCertificates
-        if let cached, cached.inputs == inputs, .now() < cached.until { return cached.problem }
-        let rejection: CertificateRejection? =
-            listening.rejection(ofChainOf: dialing) ?? dialing.rejection(ofChainOf: listening)
-            ?? listening.certificate.flatMap { Self.nameMismatch(of: $0, urls) }
-        let problem: String? = rejection.map {
+        outbound = listening.rejection(ofChainOf: dialing)
+        inbound = [
+            dialing.rejection(ofChainOf: listening),
+            listening.certificate.flatMap { Self.nameMismatch(of: $0, urls) },
+        ].compactMap(\.self)
+    }
+
+    /// Whether a connection that peers accept would show that their settings differ, as when each
+    /// allowlist names only the other members.
+    var isRefutable: Bool { outbound.map(Self.dependsOnSettings) ?? false }
+
+    /// - Parameter isRefuted: Whether peers have accepted such a connection.
+    func problem(isRefuted: Bool = false) -> String? {
+        let all: [CertificateRejection] = [outbound].compactMap(\.self) + inbound
+        let rejection: CertificateRejection? = all.first {
+            !isRefuted || !Self.dependsOnSettings($0)
+        }
+        return rejection.map {
             "peers with the same TLS settings will reject its next connection: \($0)"
         }
-        if cached?.inputs != inputs || cached?.problem != problem { counterexamples = [] }
-        cached = (inputs, .now() + Self.cacheLifetime, problem)
-        return problem
+    }
+
+    private static func dependsOnSettings(_ rejection: CertificateRejection) -> Bool {
+        switch rejection {
+        case .unknownIssuer, .nameNotAllowed, .invalid: true
+        case .expired, .notYetValid, .revoked, .nameMismatch, .wrongPurpose, .malformed: false
+        }
     }
 
     private static func nameMismatch(of leaf: CertificateFacts, _ urls: [String])

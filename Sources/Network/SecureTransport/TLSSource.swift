@@ -20,6 +20,7 @@ package final class TLSSource {
     private let options: TLSOptions
     private var stamps: [FileStamp]
     private var material: TLSMaterial
+    private var lastError: TLSFileError?
     /// Called after changed files were reloaded.
     package var changed: (Change) -> Void = { _ in }
 
@@ -41,9 +42,16 @@ package final class TLSSource {
         stamps = newStamps
         let (next, errors) = material.reloaded(isServer: isServer)
         material = next
+        lastError = errors.first
         if errors.isEmpty { changed(.reloaded(material)) }
         for error in errors { changed(.unusable(error)) }
         return material
+    }
+
+    /// Why the files cannot be loaded as they are now. `current` hides that until a restart.
+    package var fileError: TLSFileError? {
+        _ = current
+        return lastError
     }
 
     private var isSelfSignedExpiring: Bool {

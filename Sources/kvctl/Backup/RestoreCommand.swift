@@ -103,7 +103,8 @@ extension SnapshotCommand {
             // An unset variable makes the list empty.
             let isListOmitted: Bool = SettingText.list(initialCluster ?? "").isEmpty
             try NewDirectory.create(
-                path, members.identity, content.state, record, fencing: fencing,
+                path, members.identity, content.state, record,
+                mark: RestoreMark(members.identity, source: content.cluster?.id), fencing: fencing,
                 lone: isListOmitted ? LoneRestore(members.identity) : nil)
             progress.finish()
             let report = RestoreReport(

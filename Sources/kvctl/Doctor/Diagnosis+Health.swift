@@ -19,6 +19,7 @@ extension Diagnosis {
         case .diskStalled: stalledDisk(of: member)
         case .behind: lag(of: member, response)
         case .peerCertificate: badCertificate(of: member, expiry(response, within: 0) ?? text)
+        case .tlsFile: badCertificate(of: member, text)
         case .duplicateBootstrap, .restoreMinority:
             Finding(check: .quorum, verdict: .wrong, member: member.name, text: text)
         }

@@ -161,7 +161,8 @@ private struct Start {
         }
         let decision = DuplicateBootstrapDecision(
             identity: identity, members: members, mayHaveClientData: hasData || hasWritten,
-            isRestored: slip.isRestored)
+            restore: slip.isRestored
+                ? RestoreMark(identity, source: founding.initialClusterID) : nil)
         let onHello = decision.verdict(
             caller: founding.initialClusterID,
             reply: reply(for: members[0].peerURLs, from: slip.url(of: 2)))
@@ -221,13 +222,14 @@ struct OneClusterTests {
         #expect(seen == Set(Start.Outcome.allCases))
     }
 
-    @Test("another cluster's wrong address stops no founder whose store is in use")
-    func wrongAddress() {
+    @Test(
+        "another cluster's wrong address stops no store that is in use", arguments: [false, true])
+    func wrongAddress(isRestored: Bool) {
         let identity = DirectoryIdentity(
             clusterID: 1, memberID: 1, directoryID: .init(high: 1, low: 1))
         let decision = DuplicateBootstrapDecision(
             identity: identity, members: [ClusterMember(id: 1, peerURLs: [], role: .voter)],
-            mayHaveClientData: true, isRestored: false)
+            mayHaveClientData: true, restore: isRestored ? RestoreMark(identity, source: 3) : nil)
         let occupant = PeerJoin.Occupant(
             clusterID: 2, memberID: 2, name: "n2", directoryID: [2], hasLeader: true)
         let replies: [JoinInquiry.Reply] = [

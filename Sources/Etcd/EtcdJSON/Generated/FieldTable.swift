@@ -629,6 +629,7 @@ extension MessageShape {
             FieldShape(1054, "unfencedMembers", .message(.unfencedMember), .list),
             FieldShape(1055, "duplicateBootstrap", .string),
             FieldShape(1056, "restoreMinority", .string),
+            FieldShape(1057, "unusableTLSFile", .string),
             FieldShape(1060, "clients", .message(.clientUsage), .list),
         ]),
         MessageShape("etcdserverpb.DowngradeInfo", [

@@ -92,6 +92,10 @@ def missing_tls(martlet):
     await_service(martlet)
     member = martlet.members["n1"]
 
+    martlet.kvctl("--endpoints", member.peer_url.replace("http:", "https:"), "get", "key", check=False)
+    assert wait_for(lambda: "it needs the client port" in martlet.log("n1"))
+    assert "the peer uses TLS" not in martlet.log("n1")
+
     def is_reported():
         with socket.create_connection((member.host, member.peer_port)) as link, contextlib.suppress(OSError):
             ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).wrap_socket(link, server_hostname=member.host)
@@ -110,6 +114,10 @@ def separate_authorities(martlet):
         pki.bundle(f"{name}.ca", [other for other in authorities.values() if other is not ca])
         martlet.start_member(
             name, "--peer-cert-file", own.path, "--peer-key-file", own.key, "--peer-trusted-ca-file", f"{name}.ca")
+    await_service(martlet, "--cluster")
+    pki.install(own.path, b"")
+    expect_problem(martlet, name, "tls_file", "a restart would fail")
+    pki.install(own.path, Path(pki.leaf(ca, key=own).path).read_bytes())
     await_service(martlet, "--cluster")
     pki.install(own.path, Path(pki.leaf(pki.ca(), key=own).path).read_bytes())
     expect_problem(martlet, name, "peer_certificate", "will reject its next connection")
