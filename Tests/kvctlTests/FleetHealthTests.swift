@@ -40,11 +40,38 @@ struct FleetHealthTests {
             model.addInstance()
             model.instances[model.instances.count - 1].isSick = true
         }
+        // A wait covers only the instances that have announced themselves.
+        model.run(milliseconds: 60_000) {
+            model.living.allSatisfy { model.store.keys.instances[$0.id] != nil }
+        }
         #expect(model.outcome(seconds: 120) == nil, "\(model.trace)")
         #expect(model.living.allSatisfy { $0.program == .good(1) }, "\(model.trace)")
         #expect(model.provenValue == .good(1) && model.store.keys.obstacle == nil)
         #expect(model.store.keys.statuses.count { !$0.isHealthy } == 1)
         recover(model, with: .good(1))
+    }
+
+    @Test("it keeps a proven deletion, although nobody waits", arguments: FleetModel.seeds)
+    func deletion(seed: UInt64) {
+        let model = fleet(seed, limit: 2)
+        // It hears of the deletion late, and so dates it later than the others.
+        model.instances[3].channels["values"] = model.now + 1_000
+        model.change(to: .good(1), isDeletion: true)
+        model.run(milliseconds: 200_000)
+        #expect(model.instances[3].history == [.good(0), .good(1)], "\(model.trace)")
+    }
+
+    @Test(
+        "a new one returns from the newest values to the proven ones", arguments: FleetModel.seeds)
+    func lastResort(seed: UInt64) {
+        let model = fleet(seed, limit: 3)
+        let bad: FleetModel.Value = model.random.chance(50) ? .crashes : .hangs
+        model.change(to: bad)
+        #expect(model.outcome() == .failed, "\(model.trace)")
+        model.addInstance()
+        model.instances[4].isSick = true
+        model.run(milliseconds: 200_000)
+        #expect(model.instances[4].history == [.good(0), bad, .good(0)], "\(model.trace)")
     }
 
     @Test("it counts against the limit, and proves nothing", arguments: FleetModel.seeds)

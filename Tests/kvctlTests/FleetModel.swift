@@ -338,6 +338,7 @@ final class FleetModel {
                 (instance.isRegistered, instance.withdrawnAt) = (isRegistered, self.now)
                 return .rolling(.registered(isRegistered))
             }
+        case .reread: send(instance, on: "values") { self.read(instance) }
         case .recall(let failure):
             send(instance, on: "recall") { [self] in
                 let values = store.version(instance.prefixes) { _ in failure.revision }.values

@@ -135,9 +135,12 @@ struct Application: Sendable {
     }
 
     /// Whether another instance is ready with a change of these prefixes.
-    func isRunElsewhere(_ changed: [Prefix], changedAt: Int64, than id: String) -> Bool {
+    func isRunElsewhere(_ changed: [Prefix], within window: ClosedRange<Int64>, than id: String)
+        -> Bool
+    {
         statuses(except: id).contains {
-            $0.state == .ready && $0.revision >= changedAt && changed.allSatisfy($0.reads)
+            $0.state == .ready && changed.allSatisfy($0.reads) && $0.revision >= window.lowerBound
+                && max($0.revision, $0.seen ?? 0) >= window.upperBound
         }
     }
 

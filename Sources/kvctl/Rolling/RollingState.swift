@@ -75,6 +75,8 @@ struct RollingState<Values: ProgramValues> {
     private var status: Application.Instance
     /// The answer to the last `recall`.
     private var recollection: (revision: Int64, failed: Values?)?
+    /// The revision for which the last `reread` was requested.
+    private var rereadRevision: Int64 = 0
     private var turn: Turn = .none
     private var writer: Writer = .idle(basis: 0)
     private var registration = Registration()
@@ -179,7 +181,7 @@ struct RollingState<Values: ProgramValues> {
     /// Whether another instance is ready with the values that differ from `good`.
     func worksElsewhere(_ target: Target, since good: Version) -> Bool {
         application.isRunElsewhere(
-            changedPrefixes(target, since: good), changedAt: target.version.changedAt, than: id)
+            changedPrefixes(target, since: good), within: target.changeWindow, than: id)
     }
 
     /// The first instance of a change goes alone.
@@ -199,6 +201,7 @@ struct RollingState<Values: ProgramValues> {
         let isClaim: Bool = mayClaim(program)
         var effects: [Effect] = updateRegistration(program, isClaim: isClaim)
         effects += announceStop(program)
+        effects += rereadForUnhealthy(program)
         updateStatus(program)
         precondition(!isGranted || !registration.isWanted, "a turn begins with the withdrawal")
         precondition(!isClaim || program.wantsTurn, "only a due change claims a turn")
@@ -263,6 +266,16 @@ struct RollingState<Values: ProgramValues> {
             program.isBehind, program.target.objection == nil
         else { return [] }
         return [.note("a change has stopped (\(failure.summary)); the program keeps its values")]
+    }
+
+    /// An unhealthy instance keeps its values if a ready one runs them. It can only tell once that
+    /// one has read at least as far as itself.
+    private mutating func rereadForUnhealthy(_ program: Program) -> [Effect] {
+        let needed: Int64 = others.filter { !$0.isHealthy }.map(\.revision).max() ?? 0
+        guard program.isHealthy, needed > program.target.seenRevision, needed != rereadRevision
+        else { return [] }
+        rereadRevision = needed
+        return [.reread]
     }
 
     private mutating func updateStatus(_ program: Program) {

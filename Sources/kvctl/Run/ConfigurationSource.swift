@@ -34,6 +34,9 @@ struct ConfigurationSource: Sendable {
     let cache: ConfigurationCache?
     /// A key whose change makes the source read the values again.
     var probe: [UInt8]?
+    private let triggers:
+        (stream: AsyncStream<Void>, continuation: AsyncStream<Void>.Continuation) =
+            AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
 
     init(_ client: KVClient, prefixes: [[UInt8]], subscriber: String?, cachePath: String?)
         throws(CommandFailure)
@@ -59,7 +62,7 @@ struct ConfigurationSource: Sendable {
 
     // MARK: - The cluster
 
-    /// Passes on the current state and then each new one, until the task is cancelled.
+    /// Passes on the current state and then each new one, until the task is cancelled. Call it once.
     func follow(_ take: @escaping @Sendable (Update) -> Void) async {
         guard prefixes.count == 1, probe == nil else { return await followSeveral(take) }
         var values = PrefixValues(prefix: prefixes[0])
@@ -77,16 +80,18 @@ struct ConfigurationSource: Sendable {
         }
     }
 
+    /// Has the effect of a change of `probe`.
+    func reread() { triggers.continuation.yield() }
+
     /// Separate watches deliver the parts of one transaction at different times. They therefore
     /// only trigger a read of all prefixes at one revision.
     private func followSeveral(_ take: @escaping @Sendable (Update) -> Void) async {
-        let (triggers, trigger) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         await withDiscardingTaskGroup { group in
             // A subscriber hears nothing of a promotion, but the proven version must move past it.
             let stable: [KeyRange] = subscriptions.isEmpty ? [] : prefixes.map { .prefix($0) }
             for range in probe.map({ [KeyRange.key($0)] + stable }) ?? [] {
                 group.addTask {
-                    for await _ in client.follow(range).retryingRejections() { trigger.yield() }
+                    for await _ in client.follow(range).retryingRejections() { reread() }
                 }
             }
             for index in prefixes.indices {
@@ -95,13 +100,13 @@ struct ConfigurationSource: Sendable {
                         if case .interrupted(let error) = update {
                             take(.interrupted(error))
                         } else {
-                            trigger.yield()
+                            reread()
                         }
                     }
                 }
             }
             var backoff: Backoff = .afterRejection
-            for await _ in triggers {
+            for await _ in triggers.stream {
                 do throws(KVClientError) {
                     take(.state(try await read()))
                     backoff = .afterRejection
@@ -112,7 +117,7 @@ struct ConfigurationSource: Sendable {
                     if !isCompacted { take(.interrupted(error)) }
                     try? await Task.sleep(
                         for: error.isRetryable || isCompacted ? Self.retryPause : backoff.next())
-                    trigger.yield()
+                    reread()
                 }
             }
         }

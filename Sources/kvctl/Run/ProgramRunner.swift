@@ -225,6 +225,7 @@ struct ProgramRunner {
         case .hurry: await supervisor.stop(within: ProgramPolicy.stuckGrace)
         case .register(let isRegistered):
             await registration?.setRegistered(isRegistered) { send(.rolling(.registered($0))) }
+        case .reread: source.reread()
         case .recall(let failure):
             begin(.recall) { [source, delivery] in
                 let failed: Values? = await source.pastState(at: failure.revision).flatMap(

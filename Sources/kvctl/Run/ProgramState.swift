@@ -5,7 +5,7 @@ import ClientCommand
 ///
 /// Invariants:
 /// - A program that runs a change has values to fall back to.
-/// - In an application, it takes a change only in its turn.
+/// - In an application, it takes a change only in its turn, or as a last resort.
 /// - Only a program that was healthy before a change reports a failure of that change.
 struct ProgramState<Values: ProgramValues> {
     typealias Version = ProgramVersion<Values>
@@ -37,6 +37,8 @@ struct ProgramState<Values: ProgramValues> {
         /// Shortens the grace period of a stop to `stuckGrace`.
         case hurry
         case register(Bool)
+        /// Reads the values again, although no change is known.
+        case reread
         case recall(Application.Failure)
         case write(Application.Write)
         case applied(revision: Int64)
@@ -70,6 +72,17 @@ struct ProgramState<Values: ProgramValues> {
         case settled
     }
 
+    /// The part that the program plays in its latest change.
+    private enum Role {
+        /// It was healthy before, so its failure is a verdict on the values.
+        case judge
+        /// It was unhealthy, and follows the verdict of the others.
+        case follower
+        /// It has not become ready with the proven values, and tries the newest ones despite any
+        /// verdict.
+        case lastResort
+    }
+
     private let policy: ProgramPolicy
     private(set) var rolling: RollingState<Values>?
     /// Whether the program has a change and is not ready with it, so that leaving loses the turn.
@@ -87,8 +100,7 @@ struct ProgramState<Values: ProgramValues> {
     /// False until the program is first ready, and after it has become unready without a change to
     /// blame. It may then fail with any values.
     private var isHealthy: Bool
-    /// Whether the program was healthy when it took its latest change.
-    private var judgesChange: Bool = false
+    private var role: Role = .follower
     private var endSignal: Int32?
     private var hasAdvisedExec: Bool = false
 
@@ -288,7 +300,7 @@ struct ProgramState<Values: ProgramValues> {
     }
 
     /// Whether a failure now would be a verdict on the program's values.
-    private var isJudging: Bool { isChange && judgesChange }
+    private var isJudging: Bool { isChange && role == .judge }
 
     // MARK: - Failures
 
@@ -312,8 +324,8 @@ struct ProgramState<Values: ProgramValues> {
             // New code or a rotated secret may need them.
             note("\(reason); trying the newest values")
             stop()
-            current = target.version
             fallbacks = others
+            tryNewestValues(mayReturn: result == nil)
         } else if isOnProbation, !others.isEmpty {
             note("\(reason); restarting it with the previous values")
             stop()
@@ -328,6 +340,17 @@ struct ProgramState<Values: ProgramValues> {
         }
     }
 
+    /// - Parameter mayReturn: whether the program at least runs with its current values. It may
+    ///   then be unready for a reason of its own, and must not stay with worse ones.
+    private mutating func tryNewestValues(mayReturn: Bool) {
+        if mayReturn {
+            fallbacks.insert(current, at: 0)
+            standing = .change
+            role = .lastResort
+        }
+        current = target.version
+    }
+
     /// Without an application, nobody would ask for a retry after a failed delivery.
     private var endOfDeliveryFailure: ProgramTarget<Values>.Rejection.End {
         rolling == nil ? .nextRead : .retry
@@ -336,7 +359,7 @@ struct ProgramState<Values: ProgramValues> {
     /// The program has failed with its values.
     private mutating func rejectCurrent(_ reason: String) {
         guard isChange || !isBehind else { return }
-        guard !isChange || judgesChange else { return reject(current, reason, until: .recovery) }
+        guard !isChange || isJudging else { return reject(current, reason, until: .recovery) }
         let hasStarted: Bool = if case .launching = phase { false } else { true }
         reject(current, reason, until: hasStarted ? .retry : endOfDeliveryFailure)
         if isJudging { rolling?.report(reason, of: current, good: fallbacks[0], target) }
@@ -387,12 +410,13 @@ struct ProgramState<Values: ProgramValues> {
         if standing != .change { fallbacks = [current] + fallbacks.suffix(1) }
         current = target.version
         standing = .change
-        judgesChange = isHealthy
+        role = isHealthy ? .judge : .follower
         losesTurn = policy.checksReadiness
     }
 
     private mutating func launch() {
-        let validates: Bool = mayChange ? !target.isValidated : standing == .first
+        let isUnchecked: Bool = standing == .first || standing == .change && role == .lastResort
+        let validates: Bool = mayChange ? !target.isValidated : isUnchecked
         if mayChange { adoptTarget() }
         enter(.launching, .start(current.values, validates: validates))
     }
@@ -413,7 +437,7 @@ struct ProgramState<Values: ProgramValues> {
 
     /// Another instance's verdict on the values that are on trial here.
     private var failureOfOwnChange: Application.Failure? {
-        guard standing == .change, !isBehind, endSignal == nil,
+        guard standing == .change, role != .lastResort, !isBehind, endSignal == nil,
             fallbacks.contains(where: { $0.values != current.values })
         else { return nil }
         return rolling?.failure(of: target)
@@ -421,7 +445,7 @@ struct ProgramState<Values: ProgramValues> {
 
     /// Whether the healthy instances have finished the change that is on trial here.
     private var isProvenElsewhere: Bool {
-        guard standing == .change, !judgesChange, !isBehind, let rolling else { return false }
+        guard standing == .change, !isJudging, !isBehind, let rolling else { return false }
         return rolling.allows(target) && !rolling.isSpreading
             && rolling.worksElsewhere(target, since: good)
     }

@@ -54,6 +54,12 @@ struct ProgramTarget<Values: ProgramValues> {
     var objection: String? { invalidity?.reason ?? rejection?.reason }
     var seenRevision: Int64 { invalidity?.revision ?? version.revision }
 
+    /// When the values may have changed. Each instance dates a deletion by its own next read.
+    var changeWindow: ClosedRange<Int64> {
+        let latest: Int64 = version.changedAt
+        return (differedAt > 0 ? min(differedAt + 1, latest) : latest)...latest
+    }
+
     mutating func update(_ new: ProgramVersion<Values>) {
         let old: ProgramVersion<Values> = version
         let isSameHistory: Bool = old.revision > 0 && old.revision <= new.revision
