@@ -1,3 +1,5 @@
+import EtcdWire
+
 /// The uncompacted revision history of some keys.
 public struct KeyHistory: Equatable, Sendable {
     /// The changes, oldest first. After a compaction, a key's first event can be older than the
@@ -22,14 +24,25 @@ extension KVClient {
     /// Reads a range's revision history, back to the last compaction.
     public func history(of range: KeyRange) async throws(KVClientError) -> KeyHistory {
         var history = KeyHistory()
-        history.revision = try await self.range(.keys(.key(range.start))).header.revision
+        var request = Etcd.RangeRequest.keys(range)
+        request.sortTarget = .mod
+        request.sortOrder = .descend
+        request.keysOnly = true
+        request.limit = 1
+        let newest: Etcd.RangeResponse = try await self.range(request)
+        let lastPut: Int64 = newest.kvs.first?.modRevision ?? 0
+        history.revision = newest.header.revision
         var options = WatchOptions(range)
         options.startRevision = 1
         let watch = watch(options)
-        let asking: Task<Void, any Error> = Self.keepRequestingProgress(of: watch)
-        defer { asking.cancel() }
+        var asking: Task<Void, any Error>?
+        defer { asking?.cancel() }
         var delivered: Int64 = 0
         while delivered < history.revision {
+            // etcd 3.5.1 reports progress ahead of events, so await those that are known to come.
+            if asking == nil, max(delivered, history.compactedRevision - 1) >= lastPut {
+                asking = Self.keepRequestingProgress(of: watch)
+            }
             switch try await watch.next() {
             case .established: break
             case .events(let events, _):
@@ -52,13 +65,20 @@ extension KVClient {
     package func events(at revision: Int64, in range: KeyRange) async throws(KVClientError)
         -> [Etcd.Event]?
     {
+        do throws(KVClientError) {
+            // A watch cannot tell that no event will come.
+            guard revision > 1, try await differs(range, at: revision, from: revision - 1) else {
+                return []
+            }
+        } catch {
+            guard error.cause == EtcdError.compacted.message else { throw error }
+            return nil
+        }
         var options = WatchOptions(range)
         // The replaced values need the revision before.
-        options.startRevision = max(revision - 1, 1)
+        options.startRevision = revision - 1
         options.previousValues = true
         let watch = watch(options)
-        let asking: Task<Void, any Error> = Self.keepRequestingProgress(of: watch)
-        defer { asking.cancel() }
         var found: [Etcd.Event]? = []
         var delivered: Int64 = 0
         while delivered < revision, found != nil {
@@ -76,6 +96,25 @@ extension KVClient {
         }
         await watch.cancel()
         return found
+    }
+
+    /// Whether a range has a newer key, or another number of keys, than at an earlier revision.
+    ///
+    /// - Parameter revision: 0 for the latest.
+    package func differs(_ range: KeyRange, at revision: Int64 = 0, from earlier: Int64)
+        async throws(KVClientError) -> Bool
+    {
+        var puts = Etcd.RangeRequest.keys(range)
+        puts.revision = revision
+        puts.minModRevision = earlier + 1
+        puts.keysOnly = true
+        puts.limit = 1
+        let later: Etcd.RangeResponse = try await self.range(puts)
+        guard later.kvs.isEmpty else { return true }
+        var count = Etcd.RangeRequest.keys(range)
+        count.revision = earlier
+        count.countOnly = true
+        return try await self.range(count).count != later.count
     }
 
     private static func keepRequestingProgress(of watch: Watch) -> Task<Void, any Error> {

@@ -47,7 +47,7 @@ struct LocksCommand: AsyncParsableCommand {
                 prefix.isEmpty ? LockQueue() : try await LockQueue.read(prefix.rawBytes, client)
             } ?? LockQueue()
         if consulLocks == nil, queue.entries.isEmpty {
-            if await !mayNameConsulLock(queue, client) { denial = nil }
+            if try await !mayNameConsulLock(queue, client) { denial = nil }
             // A script would take an empty list for a free Consul lock.
             if let denial, globals.writeOut == .json { throw denial }
         }
@@ -69,9 +69,17 @@ struct LocksCommand: AsyncParsableCommand {
     }
 
     /// A Consul lock is always on an existing key.
-    private func mayNameConsulLock(_ queue: LockQueue, _ client: KVClient) async -> Bool {
+    private func mayNameConsulLock(_ queue: LockQueue, _ client: KVClient)
+        async throws(KVClientError) -> Bool
+    {
         if prefix.hasSuffix("/") { return queue.hasData }
-        return (try? await client.get(prefix.rawBytes)) != nil
+        do throws(KVClientError) {
+            return try await client.get(prefix.rawBytes) != nil
+        } catch {
+            // The permission for a lock's queue does not cover the key of its name.
+            guard error.kind == .refused(.permissionDenied) else { throw error }
+            return false
+        }
     }
 
     private func noteBlockers(of queue: LockQueue) {

@@ -78,16 +78,7 @@ struct UndoChoice {
     /// Whether a key was put after a revision, or the number of keys has changed.
     private func hasWrites(after revision: Int64) async throws(KVClientError) -> Bool {
         for range in try await HistoryReader.readable(subtree.ranges, by: client).0 {
-            var puts: Etcd.RangeRequest = .keys(range)
-            puts.minModRevision = revision + 1
-            puts.keysOnly = true
-            puts.limit = 1
-            let now: Etcd.RangeResponse = try await client.range(puts)
-            guard now.kvs.isEmpty else { return true }
-            var then: Etcd.RangeRequest = .keys(range)
-            then.countOnly = true
-            then.revision = revision
-            if try await client.range(then).count != now.count { return true }
+            if try await client.differs(range, from: revision) { return true }
         }
         return false
     }
@@ -150,7 +141,7 @@ struct UndoChoice {
         while let later = try await log.nextRevision()?.first,
             later.kv.modRevision > undo.kv.modRevision
         {
-            if later.note.identity.id == undo.note.identity.id, later.note.identity.finished {
+            if ChangeKey(later) == ChangeKey(undo), later.note.identity.finished {
                 return true
             }
         }
