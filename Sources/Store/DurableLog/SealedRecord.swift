@@ -1,5 +1,4 @@
 import ByteCoding
-import DurableLog
 
 /// A small file in the data directory: magic, body and CRC-32C, always replaced as a whole.
 package protocol SealedRecord {
