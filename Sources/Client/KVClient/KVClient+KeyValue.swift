@@ -54,14 +54,10 @@ extension KVClient {
     package func readTogether(
         _ ranges: [KeyRange], keysOnly: Bool = false
     ) async throws(KVClientError) -> Etcd.TxnResponse {
-        var request = Etcd.TxnRequest()
-        request.success = ranges.map { range in
-            var operation = Etcd.RequestOp()
-            operation.requestRange = .keys(range)
-            operation.requestRange.keysOnly = keysOnly
-            return operation
+        let reads: [KVTransaction.Operation] = ranges.map { range in
+            .get(range) { $0.keysOnly = keysOnly }
         }
-        return try await txn(request)
+        return try await txn(KVTransaction(then: reads).request)
     }
 
     /// Checks with a linearizable read that some endpoint reaches a leader with a quorum.

@@ -22,12 +22,7 @@ public struct LockHandle: Equatable, Sendable {
 
     /// A transaction condition that is true only while the lock is held.
     public var isHeld: Etcd.Compare {
-        var condition = Etcd.Compare()
-        condition.key = Data(key)
-        condition.target = .create
-        condition.result = .equal
-        condition.createRevision = fencingToken
-        return condition
+        KVTransaction.Condition.createRevision(of: key, .equal, fencingToken).compare
     }
 }
 

@@ -49,7 +49,7 @@ extension KVTransaction {
     /// A comparison. A missing key has version, revisions and lease 0, and fails every comparison
     /// of its value.
     public struct Condition: Equatable, Sendable {
-        fileprivate var compare: Etcd.Compare
+        package var compare: Etcd.Compare
 
         /// Wraps a protobuf comparison, such as one over a range.
         public init(_ compare: Etcd.Compare) { self.compare = compare }
@@ -117,22 +117,52 @@ extension KVTransaction {
             modRevision(of: pair.key, .equal, pair.modRevision)
         }
 
+        /// No key in the range was put after this revision.
+        package static func noPuts(in range: KeyRange, after revision: Int64) -> Condition {
+            var condition: Condition = modRevision(of: range.start, .less, revision + 1)
+            condition.compare.rangeEnd = Data(range.end)
+            return condition
+        }
+
         /// The lock or leadership is still held.
         public static func held(_ lock: LockHandle) -> Condition { Condition(lock.isHeld) }
     }
 
     /// A step of a branch.
     public struct Operation: Equatable, Sendable {
-        fileprivate var request: Etcd.RequestOp = Etcd.RequestOp()
+        package var request: Etcd.RequestOp = Etcd.RequestOp()
 
         /// Wraps a protobuf operation, for options that the other constructors lack.
         public init(_ request: Etcd.RequestOp) { self.request = request }
 
-        private init(_ kind: Etcd.RequestOp.OneOf_Request) { request.request = kind }
+        package init(_ kind: Etcd.RequestOp.OneOf_Request) { request.request = kind }
 
         /// Reads keys.
         public static func get(_ range: KeyRange) -> Operation {
             Operation(.requestRange(.keys(range)))
+        }
+
+        /// Reads keys with further options.
+        package static func get(_ range: KeyRange, configure: (inout Etcd.RangeRequest) -> Void)
+            -> Operation
+        {
+            var request = Etcd.RangeRequest.keys(range)
+            configure(&request)
+            return Operation(.requestRange(request))
+        }
+
+        /// Counts keys.
+        package static func count(_ range: KeyRange) -> Operation {
+            get(range) { $0.countOnly = true }
+        }
+
+        /// Writes a key unless it exists. That does not affect the other operations.
+        package static func putIfAbsent(_ key: some KVBytes, _ value: some KVBytes, lease: Int64)
+            -> Operation
+        {
+            transaction(
+                KVTransaction(
+                    if: [.modRevision(of: key, .equal, 0)], then: [put(key, value, lease: lease)]))
         }
 
         /// Writes a key, and attaches it to a lease unless that is 0.

@@ -44,18 +44,18 @@ extension KVClient {
         isSerializable: Bool = false, rolloutsDenied: (KVClientError) -> Void
     ) async throws(KVClientError) -> StagedValues {
         let values: KeyRange = Rollout.valueRange(keys)
-        var request: Etcd.TxnRequest = Etcd.TxnRequest()
-        for range in [.prefix(ReservedKeys.rolloutRecords), .prefix(ReservedKeys.refusals), values]
-        {
-            var operation: Etcd.RequestOp = Etcd.RequestOp()
-            operation.requestRange = .keys(range)
-            operation.requestRange.revision = revision
-            operation.requestRange.serializable = isSerializable
-            request.success.append(operation)
+        let ranges: [KeyRange] = [
+            .prefix(ReservedKeys.rolloutRecords), .prefix(ReservedKeys.refusals), values,
+        ]
+        let reads: [KVTransaction.Operation] = ranges.map { range in
+            .get(range) {
+                $0.revision = revision
+                $0.serializable = isSerializable
+            }
         }
         let response: Etcd.TxnResponse
         do throws(KVClientError) {
-            response = try await txn(request)
+            response = try await txn(KVTransaction(then: reads).request)
         } catch {
             guard error.kind == .refused(.permissionDenied) else { throw error }
             rolloutsDenied(error)

@@ -50,7 +50,7 @@ struct RollbackPlan {
         guard changeset.items.count > 1 else { return }
         do {
             _ = try await changeset.sendWhole {
-                try await client.txn(Etcd.TxnRequest(rehearsing: $0))
+                try await client.txn(KVTransaction(rehearsing: $0).request)
             }
         } catch is KVClientError {
             // A user who may only read can still preview the change.
@@ -111,7 +111,7 @@ struct RollbackPlan {
         let check: String = "kvctl history \(text(writes.first?.key ?? Data()))"
         let response: Etcd.TxnResponse = try await ChangeScope.$identity.withValue(identity) {
             try await writing(check: check) { () throws(KVClientError) in
-                try await writer.txn(Etcd.TxnRequest(writes))
+                try await writer.txn(KVTransaction(writes).request)
             }
         }
         guard !response.succeeded else { return response.header.revision }

@@ -14,7 +14,7 @@ struct ImportWriter: Sendable {
         /// Maps a file's key to the key that is written. The default is the identity.
         var place: @Sendable ([UInt8]) -> [UInt8] = { $0 }
         /// A condition for every write, and the error message if it fails.
-        var condition: (compare: Etcd.Compare, otherwise: String)?
+        var condition: (compare: KVTransaction.Condition, otherwise: String)?
     }
 
     private typealias Pair = (change: ImportPlan.Change, write: KeyWrite)
@@ -44,7 +44,7 @@ struct ImportWriter: Sendable {
     /// Throws what the server would answer to `writeTogether`, without writing.
     func rehearse(_ changes: [ImportPlan.Change], of plan: ImportPlan) async throws {
         let writes: [KeyWrite] = try changes.map { try write(for: $0, of: plan) }
-        _ = try await writer.txn(Etcd.TxnRequest(rehearsing: writes))
+        _ = try await writer.txn(KVTransaction(rehearsing: writes).request)
     }
 
     /// Deletions come last, and only if all files were written: a file may have been renamed.
@@ -105,7 +105,7 @@ struct ImportWriter: Sendable {
     /// Runs a transaction. An import is idempotent, so a write with an unknown outcome is retried
     /// if a read shows that it was not applied. Returns a message if a condition fails.
     private func commit(_ writes: [KeyWrite]) async throws(KVClientError) -> String? {
-        let request: Etcd.TxnRequest = Etcd.TxnRequest(
+        let transaction = KVTransaction(
             writes, if: destination.condition.map { [$0.compare] } ?? [])
         var tries = 1
         while true {
@@ -118,7 +118,7 @@ struct ImportWriter: Sendable {
                         return nil
                     }
                 }
-                if try await writer.txn(request).succeeded { return nil }
+                if try await writer.txn(transaction.request).succeeded { return nil }
                 return destination.condition?.otherwise
                     ?? "another client changed a key that --prune would delete; import again"
             } catch {

@@ -94,8 +94,7 @@ struct ChangeWriter: Sendable {
 
     func put(_ request: Etcd.PutRequest) async throws(KVClientError) -> Etcd.PutResponse {
         guard lease != nil else { return try await client.put(request) }
-        var operation = Etcd.RequestOp()
-        operation.requestPut = request
+        let operation = KVTransaction.Operation(.requestPut(request))
         let (header, answer) = try await runInTransaction(operation)
         var response = answer.responsePut
         response.header = header
@@ -106,8 +105,7 @@ struct ChangeWriter: Sendable {
         _ request: Etcd.DeleteRangeRequest
     ) async throws(KVClientError) -> Etcd.DeleteRangeResponse {
         guard lease != nil else { return try await client.delete(request) }
-        var operation = Etcd.RequestOp()
-        operation.requestDeleteRange = request
+        let operation = KVTransaction.Operation(.requestDeleteRange(request))
         let (header, answer) = try await runInTransaction(operation)
         var response = answer.responseDeleteRange
         response.header = header
@@ -115,11 +113,9 @@ struct ChangeWriter: Sendable {
     }
 
     private func runInTransaction(
-        _ operation: Etcd.RequestOp
+        _ operation: KVTransaction.Operation
     ) async throws(KVClientError) -> (Etcd.ResponseHeader, Etcd.ResponseOp) {
-        var request = Etcd.TxnRequest()
-        request.success = [operation]
-        let response = try await txn(request)
+        let response = try await txn(KVTransaction(then: [operation]).request)
         return (response.header, response.responses.first ?? Etcd.ResponseOp())
     }
 

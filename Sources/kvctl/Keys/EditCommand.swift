@@ -78,21 +78,10 @@ struct EditCommand: AsyncParsableCommand {
 
     /// A transaction that writes only if the key is unchanged since the read, and keeps its lease.
     func saveRequest(_ text: [UInt8], over current: Etcd.KeyValue?) -> Etcd.TxnRequest {
-        var compare = Etcd.Compare()
-        compare.key = Data(key.rawBytes)
-        compare.target = .mod
-        compare.result = .equal
-        compare.modRevision = current?.modRevision ?? 0
-        var put = Etcd.PutRequest()
-        put.key = Data(key.rawBytes)
-        put.value = Data(text)
-        put.ignoreLease = current != nil
-        var operation = Etcd.RequestOp()
-        operation.requestPut = put
-        var request = Etcd.TxnRequest()
-        request.compare = [compare]
-        request.success = [operation]
-        return request
+        let write = KeyWrite(
+            key: Data(key.rawBytes), value: Data(text), expectedRevision: current?.modRevision ?? 0,
+            keepsLease: current != nil)
+        return KVTransaction([write]).request
     }
 
     /// The value to save; nil if it is unchanged. Editors append a newline, which is removed if the

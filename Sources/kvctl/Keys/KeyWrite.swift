@@ -11,46 +11,25 @@ struct KeyWrite: Sendable {
     /// Whether the key, which must exist, stays attached to its lease.
     var keepsLease: Bool = false
 
-    fileprivate var operation: Etcd.RequestOp {
-        var operation: Etcd.RequestOp = Etcd.RequestOp()
-        if let value {
-            (operation.requestPut.key, operation.requestPut.value) = (key, value)
-            operation.requestPut.ignoreLease = keepsLease
-        } else {
-            operation.requestDeleteRange.key = key
-        }
-        return operation
+    fileprivate var operation: KVTransaction.Operation {
+        guard let value else { return .delete(.key(Array(key))) }
+        var put: KVTransaction.Operation = .put(key, value)
+        put.request.requestPut.ignoreLease = keepsLease
+        return put
+    }
+
+    fileprivate var condition: KVTransaction.Condition? {
+        expectedRevision.map { .modRevision(of: key, .equal, $0) }
     }
 }
 
-extension Etcd.Compare {
-    /// Holds if the key was last modified at this revision, where 0 means that it is absent.
-    static func unchanged(_ key: Data, since revision: Int64) -> Etcd.Compare {
-        var compare: Etcd.Compare = Etcd.Compare()
-        (compare.key, compare.target, compare.result) = (key, .mod, .equal)
-        compare.modRevision = revision
-        return compare
-    }
-
-    /// Holds if no key in the range was put after this revision.
-    static func noPuts(in range: KeyRange, after revision: Int64) -> Etcd.Compare {
-        var compare: Etcd.Compare = unchanged(Data(range.start), since: revision + 1)
-        (compare.rangeEnd, compare.result) = (Data(range.end), .less)
-        return compare
-    }
-}
-
-extension Etcd.TxnRequest {
+extension KVTransaction {
     /// A transaction that performs all of the writes, or none if a key has changed or a condition
     /// fails.
-    init(_ writes: [KeyWrite], if conditions: [Etcd.Compare] = []) {
-        self.init()
-        compare =
-            conditions
-            + writes.compactMap { write in
-                write.expectedRevision.map { .unchanged(write.key, since: $0) }
-            }
-        success = writes.map(\.operation)
+    init(_ writes: [KeyWrite], if conditions: [Condition] = [], followedBy others: [Operation] = [])
+    {
+        self.init(
+            if: conditions + writes.compactMap(\.condition), then: writes.map(\.operation) + others)
     }
 
     /// A transaction that passes the server's checks if these writes do, but is never applied.

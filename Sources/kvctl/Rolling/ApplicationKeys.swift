@@ -104,7 +104,7 @@ struct ApplicationKeys: ExpressibleByArgument, Sendable {
             .modRevision(of: failure, .equal, write.basis.failureWritten),
         ]
         if write.isClaim {
-            conditions.append(.init(.noPuts(in: all, after: write.basis.revision)))
+            conditions.append(.noPuts(in: all, after: write.basis.revision))
         }
         var operations: [KVTransaction.Operation] = [
             .put(instance(id), Self.encoded(write.status), lease: lease),

@@ -103,7 +103,7 @@ extension RolloutCommand {
             try await StoredRules.check([(key, content)], client)
             let write: KeyWrite = KeyWrite(key: Data(Rollout.valueKey(key)), value: Data(content))
             try await rollouts.start(rollout) { isOwn in
-                try await rollouts.change(Etcd.TxnRequest([write], if: [isOwn]))
+                try await rollouts.change(KVTransaction([write], if: [isOwn]))
             }
             return change
         }
@@ -143,7 +143,9 @@ extension RolloutCommand {
             return plan.changes
         }
 
-        private func stage(_ plan: ImportPlan, if isOwn: Etcd.Compare, _ client: KVClient)
+        private func stage(
+            _ plan: ImportPlan, if isOwn: KVTransaction.Condition, _ client: KVClient
+        )
             async throws
         {
             let writer: ImportWriter = ImportWriter(

@@ -47,17 +47,17 @@ extension Rollouts {
 
     /// The last transaction also ends the rollout.
     private func commit(_ promotions: [Promotion], _ entry: Entry, isLast: Bool) async throws {
-        var request: Etcd.TxnRequest = Etcd.TxnRequest(
-            promotions.map(\.write), if: [entry.isUnchanged] + Self.noNewFailures(entry))
-        if isLast { request.success += Self.ending(entry) }
-        try await change(request)
+        let transaction = KVTransaction(
+            promotions.map(\.write), if: [entry.isUnchanged] + Self.noNewFailures(entry),
+            followedBy: isLast ? Self.ending(entry) : [])
+        try await change(transaction)
     }
 
     private func promoteInBatches(_ changeset: Changeset<Promotion>, _ entry: Entry) async throws {
         // No subscriber may see a partial promotion. First target all of them, and ignore failure
         // reports from then on.
         var entry: Entry = entry
-        let conditions: [Etcd.Compare] = Self.noNewFailures(entry)
+        let conditions: [KVTransaction.Condition] = Self.noNewFailures(entry)
         (entry.rollout.target, entry.rollout.stopsOnFailure) = (.share(100), false)
         entry.revision = try await put(entry.rollout, over: entry.revision, if: conditions)
         var identity: Etcd.ChangeIdentity = ChangeScope.newIdentity()
@@ -126,7 +126,7 @@ extension Rollouts {
 
     /// A condition that no subscriber has reported a failure since the rollout was read. Empty if
     /// the rollout continues on failure.
-    private static func noNewFailures(_ entry: Entry) -> [Etcd.Compare] {
+    private static func noNewFailures(_ entry: Entry) -> [KVTransaction.Condition] {
         guard entry.rollout.stopsOnFailure else { return [] }
         let range = KeyRange.prefix(Rollout.failureKey(entry.rollout.prefix))
         return [.noPuts(in: range, after: entry.readAt)]

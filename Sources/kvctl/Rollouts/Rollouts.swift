@@ -30,8 +30,8 @@ struct Rollouts {
         }
 
         /// The condition that no other client has widened or ended the rollout.
-        var isUnchanged: Etcd.Compare {
-            .unchanged(Data(Rollout.recordKey(rollout.prefix)), since: revision)
+        var isUnchanged: KVTransaction.Condition {
+            .modRevision(of: Data(Rollout.recordKey(rollout.prefix)), .equal, revision)
         }
     }
 
@@ -158,7 +158,9 @@ struct Rollouts {
     /// Claims the prefix with a draft, stages the values, and then publishes the target.
     ///
     /// - Parameter stage: writes the staged values, under the condition that it receives.
-    func start(_ rollout: Rollout, stage: (Etcd.Compare) async throws -> Void) async throws {
+    func start(_ rollout: Rollout, stage: (KVTransaction.Condition) async throws -> Void)
+        async throws
+    {
         var draft = Entry(rollout: rollout, revision: 0)
         draft.rollout.isDraft = true
         draft.revision = try await put(draft.rollout, over: 0)
@@ -168,7 +170,7 @@ struct Rollouts {
             try await checkNoOverlap(rollout.prefix, for: draft.revision)
         } catch {
             // Delete only the record. Any staged values belong to the other rollout.
-            try? await end(draft, with: [Self.deletion(.key(Rollout.recordKey(rollout.prefix)))])
+            try? await end(draft, with: [.delete(.key(Rollout.recordKey(rollout.prefix)))])
             throw error
         }
         do {
@@ -206,19 +208,19 @@ struct Rollouts {
 
     /// Writes the record if it is still at `revision`, and returns its new revision.
     func put(
-        _ rollout: Rollout, over revision: Int64, if conditions: [Etcd.Compare] = []
+        _ rollout: Rollout, over revision: Int64, if conditions: [KVTransaction.Condition] = []
     ) async throws -> Int64 {
         let record: KeyWrite = KeyWrite(
             key: Data(Rollout.recordKey(rollout.prefix)), value: Data(rollout.stored),
             expectedRevision: revision)
-        return try await change(Etcd.TxnRequest([record], if: conditions))
+        return try await change(KVTransaction([record], if: conditions))
     }
 
     @discardableResult
-    func change(_ request: Etcd.TxnRequest) async throws -> Int64 {
+    func change(_ transaction: KVTransaction) async throws -> Int64 {
         let response = try await writing(check: "kvctl rollout status") {
             () throws(KVClientError) in
-            try await client.txn(request)
+            try await client.txn(transaction.request)
         }
         guard response.succeeded else {
             throw CommandFailure(
@@ -227,31 +229,17 @@ struct Rollouts {
         return response.header.revision
     }
 
-    private static func deletion(_ range: KeyRange) -> Etcd.RequestOp {
-        var operation = Etcd.RequestOp()
-        operation.requestDeleteRange.key = Data(range.start)
-        operation.requestDeleteRange.rangeEnd = Data(range.end)
-        return operation
-    }
-
-    /// Deletes the staged values.
-    private static func deletion(of rollout: Rollout) -> Etcd.RequestOp {
-        deletion(.prefix(Rollout.valueKey(rollout.prefix)))
-    }
-
     /// Deletes the rollout, so that all subscribers see the stable values.
-    func end(_ entry: Entry, with operations: [Etcd.RequestOp]? = nil) async throws {
-        var request = Etcd.TxnRequest()
-        request.compare = [entry.isUnchanged]
-        request.success = operations ?? Self.ending(entry)
-        try await change(request)
+    func end(_ entry: Entry, with operations: [KVTransaction.Operation]? = nil) async throws {
+        try await change(
+            KVTransaction(if: [entry.isUnchanged], then: operations ?? Self.ending(entry)))
     }
 
-    static func ending(_ entry: Entry) -> [Etcd.RequestOp] {
+    static func ending(_ entry: Entry) -> [KVTransaction.Operation] {
         let prefix = entry.rollout.prefix
         return [
-            deletion(.key(Rollout.recordKey(prefix))), deletion(of: entry.rollout),
-            deletion(.prefix(Rollout.failureKey(prefix))),
+            .delete(.key(Rollout.recordKey(prefix))), .delete(.prefix(Rollout.valueKey(prefix))),
+            .delete(.prefix(Rollout.failureKey(prefix))),
         ]
     }
 }

@@ -86,7 +86,7 @@ struct ConsulLockTests {
         func contents(_ entries: [KVEntry]) -> [String] {
             entries.map { "\($0.pair.keyText)=\($0.pair.valueText) \($0.flags) \($0.lock)" }
         }
-        _ = store.run(try #require(Etcd.TxnRequest(nesting: [.put(Array("b/hidden".utf8), [])])))
+        _ = store.run(KVTransaction(then: [.put(Array("b/hidden".utf8), [])]).request)
         for _ in 0..<150 {
             let operations: [KVOperation] = (0...random.below(8)).map { _ in
                 operation(
@@ -151,7 +151,7 @@ struct ConsulLockTests {
         if write == .after || write == .sameValueAfter { _ = run(set) }
         if write == .etcdOnceNoticed { _ = run(get) }
         if write == .etcd || write == .etcdOnceNoticed {
-            _ = store.run(try #require(Etcd.TxnRequest(nesting: [.put(set[0].key, set[0].value)])))
+            _ = store.run(KVTransaction(then: [.put(set[0].key, set[0].value)]).request)
         }
         _ = run(get)
         store.expire(at: 20_000)

@@ -219,21 +219,20 @@ struct LockModel {
     private mutating func writeAsEtcdClient() {
         guard let session = nodes[random.below(nodes.count)].lastHeld else { return }
         let key: [UInt8] = key(of: session)
-        var txn: Etcd.TxnRequest = Etcd.TxnRequest()
-        txn.success = [.put(key, [1])]
+        var writes: [KVTransaction.Operation] = [.put(key, [1])]
         if defect == .writeOrderIgnored, let record = store[ConsulKeys.locks + key] {
-            txn.success.append(.put(Array(record.key), Array(record.value)))
+            writes.append(.put(Array(record.key), Array(record.value)))
         }
         // It also removes the keys of former contenders.
         for other in store.pairs.keys.map(Array.init)
         where other.starts(with: Self.key) && other != key && other != Self.slotsKey
             && Self.holder(of: other, store) == nil
         {
-            txn.success += [[], ConsulKeys.flags, ConsulKeys.locks].map {
-                .deletion(.key($0 + other))
+            writes += [[], ConsulKeys.flags, ConsulKeys.locks].map {
+                .delete(.key($0 + other))
             }
         }
-        _ = store.run(txn)
+        _ = store.run(KVTransaction(then: writes).request)
         if Self.liveHolder(of: key, store) == nil { lateWrites.insert(store.revision) }
     }
 

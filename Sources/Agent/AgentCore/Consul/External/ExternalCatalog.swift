@@ -73,23 +73,21 @@ struct ExternalCatalog: Sendable {
         var node = ExternalNode(name: name, record: record, instances: before)
         try node.apply(change.action)
         let claimed: Set<ExactText> = try newKeys(of: node.instances, in: view.known.directory)
-        let batches: [[Etcd.RequestOp]] = batches(from: before, to: node.instances)
+        let batches: [[KVTransaction.Operation]] = batches(from: before, to: node.instances)
         guard node.record != record || batches.contains(where: { !$0.isEmpty }) else { return true }
         // The record changes last, so that a request that fails halfway can be repeated.
         var revision: Int64 = pair?.modRevision ?? 0
         for (index, operations) in batches.enumerated() {
             let next: NodeRecord? = index == batches.count - 1 ? node.record : record ?? node.record
-            var request = Etcd.TxnRequest()
-            request.compare = [.unchanged(Array(key.utf8), since: revision)]
-            request.compare += operations.map {
-                Array($0.requestPut.key) + $0.requestDeleteRange.key
-            }
-            .filter { claimed.contains(String(decoding: $0, as: UTF8.self).exact) }
-            .map { .unchanged($0, since: 0) }
-            request.success =
-                [next.map { .put(Array(key.utf8), $0.bytes) } ?? .deletion(.key(key))] + operations
+            let claims: [KVTransaction.Condition] =
+                operations.map { $0.request.requestPut.key + $0.request.requestDeleteRange.key }
+                .filter { claimed.contains(String(decoding: $0, as: UTF8.self).exact) }
+                .map { .modRevision(of: $0, .equal, 0) }
+            let transaction = KVTransaction(
+                if: [.modRevision(of: key, .equal, revision)] + claims,
+                then: [next.map { .put(key, $0.bytes) } ?? .delete(.key(key))] + operations)
             let response: Etcd.TxnResponse
-            do { response = try await client.txn(request) } catch {
+            do { response = try await client.txn(transaction.request) } catch {
                 throw ConsulError(store: error)
             }
             guard response.succeeded else { return false }
@@ -124,23 +122,23 @@ struct ExternalCatalog: Sendable {
     /// the same batch.
     private func batches(
         from before: [ServiceInstance], to after: [ServiceInstance]
-    ) -> [[Etcd.RequestOp]] {
+    ) -> [[KVTransaction.Operation]] {
         func key(_ instance: ServiceInstance, isInService: Bool) -> String {
             keys.key(service: instance.service, id: instance.id, isInService: isInService)
         }
         let unchanged: Set<ServiceInstance> = Set(before)
         let kept: Set<ExactText> = Set(after.map { key($0, isInService: true).exact })
-        var writes: [[Etcd.RequestOp]] = after.filter { !unchanged.contains($0) }.map {
+        var writes: [[KVTransaction.Operation]] = after.filter { !unchanged.contains($0) }.map {
             let isInService: Bool = $0.status.isInService
             return [
                 .put(Array(key($0, isInService: isInService).utf8), InstanceRecord.bytes(of: $0)),
-                .deletion(.key(key($0, isInService: !isInService))),
+                .delete(.key(key($0, isInService: !isInService))),
             ]
         }
         for instance in before where !kept.contains(key(instance, isInService: true).exact) {
-            writes.append([true, false].map { .deletion(.key(key(instance, isInService: $0))) })
+            writes.append([true, false].map { .delete(.key(key(instance, isInService: $0))) })
         }
-        var (batches, bytes): ([[Etcd.RequestOp]], Int) = ([[]], 0)
+        var (batches, bytes): ([[KVTransaction.Operation]], Int) = ([[]], 0)
         for write in writes {
             if batches[batches.count - 1].count >= Self.maxOperations
                 || bytes >= Self.maxTransactionBytes
@@ -148,7 +146,7 @@ struct ExternalCatalog: Sendable {
                 (batches, bytes) = (batches + [[]], 0)
             }
             batches[batches.count - 1] += write
-            bytes += write[0].requestPut.value.count
+            bytes += write[0].request.requestPut.value.count
         }
         return batches
     }

@@ -73,7 +73,8 @@ struct ConsulTransaction {
         attempts += 1
         (stored, requested, unsettled, phase) = (StoredKeys(), namedKeys, [], .reading)
         let limit: Int64 = Int64(Self.maxTreeKeys / max(trees.count, 1))
-        let reads: [Etcd.RequestOp] = requested.map { .read(.key($0)) } + treeReads(limit: limit)
+        let reads: [KVTransaction.Operation] =
+            requested.map { .get(.key($0)) } + treeReads(limit: limit)
         return reads.isEmpty ? evaluate() : send(reads)
     }
 
@@ -121,14 +122,16 @@ struct ConsulTransaction {
         operations.filter { $0.verb == .getTree }.flatMap { exposed.intervals(under: $0.key) }
     }
 
-    private func treeReads(limit: Int64) -> [Etcd.RequestOp] {
+    private func treeReads(limit: Int64) -> [KVTransaction.Operation] {
         Set(trees).flatMap { tree in
-            families.map { .read(tree.shifted(under: $0).range, limit: limit) }
+            families.map { family in .get(tree.shifted(under: family).range) { $0.limit = limit } }
         }
     }
 
-    private func send(_ steps: [Etcd.RequestOp], if guards: [Etcd.Compare] = []) -> Step {
-        Etcd.TxnRequest(nesting: steps, if: guards).map(Step.send) ?? .finish(.tooLarge)
+    private func send(_ steps: [KVTransaction.Operation], if guards: [KVTransaction.Condition] = [])
+        -> Step
+    {
+        KVTransaction(nesting: steps, if: guards).map { .send($0.request) } ?? .finish(.tooLarge)
     }
 
     // MARK: - Ended sessions
@@ -158,9 +161,9 @@ struct ConsulTransaction {
     private mutating func checkHolders() -> Step {
         let (missing, ended) = liveness
         guard missing.isEmpty else {
-            let batch = missing.prefix(Etcd.TxnRequest.maxNestedOperations)
+            let batch = missing.prefix(KVTransaction.maxNestedOperations)
             requested.formUnion(batch)
-            return send(batch.map { .read(.key($0)) })
+            return send(batch.map { .get(.key($0)) })
         }
         unsettled = ended.sorted { $0.pair.key.lexicographicallyPrecedes($1.pair.key) }[...]
         return unsettled.isEmpty ? evaluate() : settle()

@@ -8,8 +8,8 @@ struct KVCommit {
     /// would not do, because a semaphore's slot is free as soon as its key has no session.
     static let graceSeconds: Int64 = 20
 
-    private(set) var guards: [Etcd.Compare] = []
-    private(set) var writes: [Etcd.RequestOp] = []
+    private(set) var guards: [KVTransaction.Condition] = []
+    private(set) var writes: [KVTransaction.Operation] = []
 
     /// Writes each key's final state once, because the store rejects a second write of a key.
     ///
@@ -29,20 +29,20 @@ struct KVCommit {
                 }
             } else if new != nil {
                 // Plain writes of a key do not conflict with each other.
-                guards.append(.created(key, at: old?.pair.createRevision ?? 0))
+                guards.append(.createRevision(of: key, .equal, old?.pair.createRevision ?? 0))
             }
             guard old != new else { continue }
             if let new {
                 put(new, over: old)
             } else {
-                writes += families.map { .deletion(.key($0 + key)) }
+                writes += families.map { .delete(.key($0 + key)) }
             }
         }
         guards += evaluation.conditions.sorted { $0.lexicographicallyPrecedes($1) }
             .map(stored.unchanged)
         for interval in Set(evaluation.deletedTrees.flatMap(exposed.intervals)) {
             for part in interval.removing(keys) {
-                writes += families.map { .deletion(part.shifted(under: $0).range) }
+                writes += families.map { .delete(part.shifted(under: $0).range) }
             }
         }
     }
@@ -53,7 +53,7 @@ struct KVCommit {
         if new.flags != 0 {
             writes.append(.put(ConsulKeys.flags + key, Array(String(new.flags).utf8)))
         } else if old?.flags ?? 0 != 0 {
-            writes.append(.deletion(.key(ConsulKeys.flags + key)))
+            writes.append(.delete(.key(ConsulKeys.flags + key)))
         }
         // A plain write is not guarded against a change of the holder, so it leaves the record.
         // The exception is a holder that deletes the key: see `KVEvaluation.set`.
@@ -69,7 +69,7 @@ struct KVCommit {
     ///
     /// - Parameter leases: a new lease for each of the entries' `seconds`.
     init(settling entries: [KVEntry], on stored: StoredKeys, leases: [Int64: Int64]) {
-        var graceWrite: Etcd.RequestOp?
+        var graceWrite: KVTransaction.Operation?
         for entry in entries {
             let (delay, grace): (Int64, Int64) = Self.seconds(after: entry, on: stored)
             let key: [UInt8] = Array(entry.pair.key)
@@ -81,7 +81,7 @@ struct KVCommit {
                 writes.append(.put(ConsulKeys.locks + key, lock.bytes))
                 graceWrite = .put(ConsulKeys.agent(name), [], lease: lease)
             } else if entry.lock.holder?.deletesKey == true {
-                writes += [[], ConsulKeys.flags, ConsulKeys.locks].map { .deletion(.key($0 + key)) }
+                writes += [[], ConsulKeys.flags, ConsulKeys.locks].map { .delete(.key($0 + key)) }
             } else {
                 writes.append(
                     .put(ConsulKeys.locks + key, LockRecord(index: entry.lock.index).bytes))

@@ -64,7 +64,7 @@ struct StoredKeys: Sendable {
     }
 
     /// Holds while a key is as it was read.
-    func unchanged(_ key: [UInt8]) -> Etcd.Compare {
-        .unchanged(key, since: pairs[key]?.modRevision ?? 0)
+    func unchanged(_ key: [UInt8]) -> KVTransaction.Condition {
+        .modRevision(of: key, .equal, pairs[key]?.modRevision ?? 0)
     }
 }

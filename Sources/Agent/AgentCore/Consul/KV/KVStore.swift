@@ -207,15 +207,16 @@ struct KVStore: Sendable {
         _ keys: [[UInt8]], _ cursor: inout Cursor
     ) async throws(KVClientError) -> [Etcd.KeyValue] {
         var pairs: [Etcd.KeyValue] = []
-        for start in stride(from: 0, to: keys.count, by: Etcd.TxnRequest.maxOperations) {
-            var request: Etcd.TxnRequest = Etcd.TxnRequest()
-            request.success = keys[start...].prefix(Etcd.TxnRequest.maxOperations).map { key in
-                var operation: Etcd.RequestOp = .read(.key(key))
-                operation.requestRange.revision = cursor.revision
-                operation.requestRange.serializable = cursor.isSerializable
-                return operation
+        for start in stride(from: 0, to: keys.count, by: KVTransaction.maxOperations) {
+            let batch: ArraySlice<[UInt8]> = keys[start...].prefix(KVTransaction.maxOperations)
+            let reads: [KVTransaction.Operation] = batch.map { key in
+                .get(.key(key)) {
+                    $0.revision = cursor.revision
+                    $0.serializable = cursor.isSerializable
+                }
             }
-            let response: Etcd.TxnResponse = try await client.txn(request)
+            let response: Etcd.TxnResponse = try await client.txn(
+                KVTransaction(then: reads).request)
             pairs += response.ranges.flatMap(\.kvs)
             if cursor.revision == 0 { cursor.revision = response.header.revision }
         }

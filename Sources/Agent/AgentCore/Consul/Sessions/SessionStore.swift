@@ -81,22 +81,22 @@ final class SessionStore: Sendable {
     static func creation(of record: SessionRecord, lease: Int64, agentLease: Int64)
         -> Etcd.TxnRequest
     {
-        var request: Etcd.TxnRequest = Etcd.TxnRequest()
-        request.success = [
+        var operations: [KVTransaction.Operation] = [
             .put(ConsulKeys.session(record.id), record.bytes, lease: lease),
             .count(.prefix(ConsulKeys.sessions)),
         ]
         if let key = record.agent.map(ConsulKeys.agent) {
-            request.success.append(.putIfAbsent(key, Array(record.node.utf8), lease: agentLease))
+            operations.append(.putIfAbsent(key, Array(record.node.utf8), lease: agentLease))
         }
-        return request
+        return KVTransaction(then: operations).request
     }
 
     private func checkCount() async throws(ConsulError) {
         guard sessionCount.load(ordering: .relaxed) >= Self.maxSessions else { return }
         let count: Int64 = try await ConsulError.onStore {
-            try await client.range(Etcd.RequestOp.count(.prefix(ConsulKeys.sessions)).requestRange)
-                .count
+            var request = Etcd.RangeRequest.keys(.prefix(ConsulKeys.sessions))
+            request.countOnly = true
+            return try await client.range(request).count
         }
         sessionCount.store(count, ordering: .relaxed)
         guard count < Self.maxSessions else {
@@ -167,9 +167,7 @@ final class SessionStore: Sendable {
     /// Deletes a session's key, and its lease if it has one.
     func remove(_ session: Etcd.KeyValue) async throws(KVClientError) {
         guard session.lease != 0 else {
-            var request: Etcd.TxnRequest = Etcd.TxnRequest()
-            request.success = [.deletion(.key(Array(session.key)))]
-            _ = try await client.txn(request)
+            _ = try await client.commit(KVTransaction(then: [.delete(.key(Array(session.key)))]))
             return
         }
         do {
@@ -182,14 +180,13 @@ final class SessionStore: Sendable {
     private func locks(of id: String, since revision: Int64) async throws(KVClientError)
         -> [[UInt8]]
     {
-        var request: Etcd.TxnRequest = Etcd.TxnRequest()
-        request.success = keys.exposed.intervals(under: []).map { interval in
-            var read: Etcd.RequestOp = .read(
-                interval.shifted(under: ConsulKeys.locks).range, limit: Self.maxScannedLocks)
-            read.requestRange.minModRevision = revision
-            return read
+        let reads: [KVTransaction.Operation] = keys.exposed.intervals(under: []).map { interval in
+            .get(interval.shifted(under: ConsulKeys.locks).range) {
+                $0.limit = Self.maxScannedLocks
+                $0.minModRevision = revision
+            }
         }
-        return try await client.txn(request).ranges.flatMap(\.kvs)
+        return try await client.commit(KVTransaction(then: reads)).pairs
             .filter { LockRecord($0).holder?.session == id }
             .map { Array($0.key.dropFirst(ConsulKeys.locks.count)) }
     }

@@ -42,14 +42,14 @@ struct SessionSweeper: Sendable {
         guard let lease = sessions.ownLease else { return false }
         let scope: UInt64 = StableHash.of("\(lockRanges.map { $0.start + $0.end })")
         let key: [UInt8] = ConsulKeys.agent("sweeper-" + String(scope, radix: 16))
-        var request: Etcd.TxnRequest = Etcd.TxnRequest()
-        request.success =
-            [.read(.key(key))] + ([.prefix(ConsulKeys.sessions)] + lockRanges).map { .count($0) }
-        let found: [Etcd.RangeResponse] = try await client.txn(request).ranges
+        let reads: [KVTransaction.Operation] =
+            [.get(.key(key))] + ([.prefix(ConsulKeys.sessions)] + lockRanges).map { .count($0) }
+        let found: [Etcd.RangeResponse] = try await client.txn(KVTransaction(then: reads).request)
+            .ranges
         guard found.dropFirst().contains(where: { $0.count > 0 }) else { return false }
         if let sweeper = found.first?.kvs.first { return sweeper.lease == lease }
-        request.success = [.putIfAbsent(key, Array(sessions.node.utf8), lease: lease)]
-        return try await client.txn(request).responses.first?.responseTxn.succeeded == true
+        let claim = KVTransaction(then: [.putIfAbsent(key, sessions.node, lease: lease)])
+        return try await client.txn(claim.request).responses.first?.responseTxn.succeeded == true
     }
 
     private func sweep() async throws {
@@ -81,13 +81,12 @@ struct SessionSweeper: Sendable {
         try await sessions.keys.settle(
             ended.map { Array($0.key.dropFirst(ConsulKeys.locks.count)) })
         // A record that is still unchanged has lost its key to an etcd client.
-        let deletions: [Etcd.RequestOp] = ended.map { record in
-            .conditional(
-                .unchanged(Array(record.key), since: record.modRevision),
-                .deletion(.key(Array(record.key))))
+        let deletions: [KVTransaction.Operation] = ended.map { record in
+            .transaction(
+                KVTransaction(if: [.unchanged(record)], then: [.delete(.key(Array(record.key)))]))
         }
-        if !deletions.isEmpty, let request = Etcd.TxnRequest(nesting: deletions) {
-            _ = try await client.txn(request)
+        if !deletions.isEmpty, let transaction = KVTransaction(nesting: deletions) {
+            _ = try await client.commit(transaction)
         }
     }
 }
