@@ -40,7 +40,7 @@ extension ConnectionPool {
             let failed = FailedAttempt(
                 error, effect: effect, endpoint: endpoints[index].description)
             if Task.isCancelled, case .retryable = failed { throw .permanent(.cancelledByCaller) }
-            if requiresLeader, error.status.message == EtcdError.noLeader.message {
+            if requiresLeader, error.status.matches(.noLeader) {
                 throw .retryable(failed.cause)
             }
             throw failed

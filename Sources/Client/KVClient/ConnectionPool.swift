@@ -307,9 +307,11 @@ final class ConnectionPool: Sendable {
             remedy += ". If it is still starting, /readyz gives the reason"
         default: cause = Self.text(error)
         }
-        return KVClientError(
+        var failure = KVClientError(
             .unreachable, endpoint: endpoint.description, cause: "cannot connect: \(cause)",
             remedy: remedy)
+        if case ChannelError.connectTimeout = error { failure.isDialTimeout = true }
+        return failure
     }
 
     private static func text(_ error: any Error) -> String {

@@ -71,7 +71,7 @@ extension KVClient {
                 return []
             }
         } catch {
-            guard error.cause == EtcdError.compacted.message else { throw error }
+            guard error.matches(.compacted) else { throw error }
             return nil
         }
         var options = WatchOptions(range)

@@ -32,6 +32,8 @@ public struct KVClientError: Error, Equatable, Sendable, CustomStringConvertible
     public let detail: String
     /// The suggested remedy; empty if there is none.
     public let remedy: String
+    /// Whether the endpoint is `unreachable` because it did not respond in time.
+    package var isDialTimeout: Bool = false
 
     /// Creates an error.
     public init(
@@ -57,7 +59,7 @@ public struct KVClientError: Error, Equatable, Sendable, CustomStringConvertible
 
     /// Whether a member that is behind its cluster rejected the request without executing it.
     package var isMemberBehind: Bool {
-        kind == .refused(.unavailable) && cause == "there is no connection available"
+        kind == .refused(.unavailable) && matches(.useAnotherMember)
     }
 
     /// Whether another endpoint may serve the next request better.
@@ -144,24 +146,24 @@ enum FailedAttempt: Error, Equatable {
 
     /// Whether the error guarantees that the server did not propose the write.
     private static func wroteNothing(_ status: GRPCStatus) -> Bool {
-        [EtcdError.noLeader, .unhealthyCluster].contains { $0.message == status.message }
+        status.matches(.noLeader) || status.matches(.unhealthyCluster)
     }
 
-    private static func remedy(_ status: GRPCStatus) -> String {
-        switch status.message {
-        case EtcdError.compacted.message: "use a newer revision"
-        case EtcdError.leaseNotFound.message:
-            "the lease has expired or was revoked; grant a new one"
-        case EtcdError.requestTooLarge.message:
-            "split the request, or raise the server's --max-request-bytes"
-        case EtcdError.userNameEmpty.message:
-            "authentication is enabled; provide a user and a password"
-        case EtcdError.permissionDenied.message:
+    private static let remedies: [(error: EtcdError, remedy: String)] = [
+        (.compacted, "use a newer revision"),
+        (.leaseNotFound, "the lease has expired or was revoked; grant a new one"),
+        (.userNameEmpty, "authentication is enabled; provide a user and a password"),
+        (
+            .permissionDenied,
             "ask an administrator to grant the permission to one of the user's roles"
-        // gRPC's error for a request that is too large to be read at all.
-        case _ where status.message.hasPrefix("grpc: received message larger than max"):
-            "split the request, or raise the server's --max-request-bytes"
-        default: status.code == .unimplemented ? "the server does not implement this method" : ""
+        ),
+    ]
+
+    private static func remedy(_ status: GRPCStatus) -> String {
+        if let known = remedies.first(where: { status.matches($0.error) }) { return known.remedy }
+        if status.isTooLarge {
+            return "split the request, or raise the server's --max-request-bytes"
         }
+        return status.code == .unimplemented ? "the server does not implement this method" : ""
     }
 }

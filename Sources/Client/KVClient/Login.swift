@@ -141,7 +141,7 @@ final class Login: Sendable {
                 .authenticate, KVClient.encode(request), effect: .reads, at: endpoint,
                 timeout: timeout, waitLimit: timeout)
         } catch {
-            guard error.cause.cause == EtcdError.authNotEnabled.message else { throw error }
+            guard error.cause.matches(.authNotEnabled) else { throw error }
             return nil
         }
         do throws(KVClientError) {
@@ -159,11 +159,11 @@ extension KVClientError {
     /// it.
     var requiresLogin: Bool {
         [EtcdError.invalidAuthToken, .authRevisionOld, .userNameEmpty].contains {
-            $0.message == cause && kind == .refused($0.code)
+            matches($0) && kind == .refused($0.code)
         }
     }
 
-    var isLoginFailure: Bool { requiresLogin || cause == EtcdError.authenticationFailed.message }
+    var isLoginFailure: Bool { requiresLogin || matches(.authenticationFailed) }
 
     /// Whether other credentials might be allowed the request, which was not executed.
     var isDenial: Bool { requiresLogin || kind == .refused(.permissionDenied) }

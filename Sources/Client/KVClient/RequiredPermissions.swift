@@ -93,7 +93,7 @@ enum RequiredPermissions {
 extension KVClient {
     /// Adds the required permissions to a permission error. Returns any other error unchanged.
     func explain(_ error: KVClientError, needs: @autoclosure () -> String?) -> KVClientError {
-        guard error.cause == EtcdError.permissionDenied.message, let needs = needs() else {
+        guard error.matches(.permissionDenied), let needs = needs() else {
             return error
         }
         let user: String =

@@ -252,6 +252,9 @@ extension EtcdError {
     public static let unhealthyCluster = EtcdError(
         code: .unavailable,
         message: "etcdserver: unhealthy cluster")
+    /// The request was not executed. etcd's Go client retries a write only on this text.
+    public static let useAnotherMember = EtcdError(
+        code: .unavailable, message: "there is no connection available")
 }
 
 // MARK: DataLoss

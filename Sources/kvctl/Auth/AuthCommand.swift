@@ -26,12 +26,12 @@ struct AuthCommand: AsyncParsableCommand {
                 do throws(KVClientError) {
                     return try await client.authEnable()
                 } catch {
-                    guard error.cause == EtcdError.rootRoleNotGranted.message else { throw error }
+                    guard error.matches(.rootRoleNotGranted) else { throw error }
                 }
                 do throws(KVClientError) {
                     try await client.roleAdd("root")
                 } catch {
-                    guard error.cause == EtcdError.roleExists.message else { throw error }
+                    guard error.matches(.roleExists) else { throw error }
                 }
                 try await client.userGrantRole("root", to: "root")
                 return try await client.authEnable()

@@ -146,7 +146,7 @@ struct ClusterExaminer: Sendable {
         case .rejects: return port(.handshake)
         case .starting(let reason): return port(.starting, reason)
         case .responds:
-            guard error.kind != .unreachable || error.cause.contains("no response within") else {
+            guard error.kind != .unreachable || error.isDialTimeout else {
                 return port(.handshake)
             }
             return await probe.quorumFailure().map { port(.quorum, $0) } ?? port(.delay)

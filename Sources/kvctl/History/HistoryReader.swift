@@ -200,7 +200,7 @@ struct HistoryReader {
             state.pairs = try await pairs(at: wanted)
             return state
         } catch {
-            guard error.cause == EtcdError.compacted.message else { throw error }
+            guard error.matches(.compacted) else { throw error }
         }
         let retained = try await changeHistory()
         guard wanted >= retained.oldestRevision else {

@@ -123,7 +123,7 @@ struct ImportWriter: Sendable {
                     ?? "another client changed a key that --prune would delete; import again"
             } catch {
                 let isHopeless =
-                    error.isRequestRejected || error.cause == EtcdError.noSpace.message
+                    error.isRequestRejected || error.matches(.noSpace)
                 guard error.isRetryable, !isHopeless, tries < Self.maxAttempts else { throw error }
                 tries += 1
             }

@@ -71,7 +71,7 @@ extension KVClientError {
     var isRequestRejected: Bool {
         switch kind {
         // gRPC rejects an oversized message with this code, which is otherwise retryable.
-        case .refused(.resourceExhausted): cause.hasPrefix("grpc: ")
+        case .refused(.resourceExhausted): isFromTransport
         case .refused: !isRetryable
         case .invalidEndpoint, .unreachable, .timedOut, .outcomeUnknown, .invalidAnswer, .cancelled:
             false

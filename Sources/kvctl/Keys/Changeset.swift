@@ -86,9 +86,9 @@ private enum RequestLimit: String {
 extension KVClientError {
     fileprivate var exceededLimit: RequestLimit? {
         guard isRequestRejected else { return nil }
-        if cause == EtcdError.tooManyOperations.message { return .operations }
+        if matches(.tooManyOperations) { return .operations }
         // gRPC rejects a message that is too large to be read at all.
         let isUnread: Bool = kind == .refused(.resourceExhausted)
-        return isUnread || cause == EtcdError.requestTooLarge.message ? .bytes : nil
+        return isUnread || matches(.requestTooLarge) ? .bytes : nil
     }
 }

@@ -109,7 +109,7 @@ struct PutCommand: AsyncParsableCommand {
         do throws(KVClientError) {
             found = try await client.range(request).kvs.first
         } catch {
-            guard error.cause == EtcdError.compacted.message else { throw error }
+            guard error.matches(.compacted) else { throw error }
             // The change history retains manual changes after compaction.
             var reader = try await HistoryReader(client, Subtree(text: key, isKey: true))
             let state = try await reader.state(at: .revision(revision))

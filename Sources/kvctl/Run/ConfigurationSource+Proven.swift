@@ -20,7 +20,7 @@ extension ConfigurationSource {
             do throws(KVClientError) {
                 pairs = try await stablePairs(range, at: record.revision)
             } catch {
-                guard error.cause == EtcdError.compacted.message,
+                guard error.matches(.compacted),
                     let rebuilt = try? await rebuild(range, record)
                 else { return nil }
                 (pairs, mayLackDeletions) = (rebuilt, mayLackDeletions || record.isOpen)

@@ -79,7 +79,7 @@ struct SpaceSurvey {
             do throws(KVClientError) {
                 page = try await scan.next()
             } catch {
-                guard error.cause == EtcdError.compacted.message, scan.request.revision != 0 else {
+                guard error.matches(.compacted), scan.request.revision != 0 else {
                     throw error
                 }
                 scan.request.revision = 0

@@ -35,7 +35,7 @@ struct UndoMarker {
             _ = try await client.leaseGrant(ttlSeconds: Self.ttlSeconds, id: lease)
             return true
         } catch {
-            guard error.isRequestRejected || error.cause == EtcdError.noSpace.message else {
+            guard error.isRequestRejected || error.matches(.noSpace) else {
                 throw error
             }
             return try await isSet()

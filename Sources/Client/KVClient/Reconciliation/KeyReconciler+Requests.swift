@@ -177,6 +177,6 @@ extension KVClientError {
             .refused(.invalidArgument), .refused(.permissionDenied), .refused(.resourceExhausted),
         ]
         return kinds.contains(kind) && !isLoginFailure
-            && cause != EtcdError.tooManyRequests.message
+            && !matches(.tooManyRequests)
     }
 }

@@ -117,9 +117,6 @@ extension NodeState {
 }
 
 extension EtcdError {
-    /// The request was not executed. etcd's Go client retries a write only on this text.
-    public static let useAnotherMember: EtcdError = EtcdError(
-        code: .unavailable, message: "there is no connection available")
     /// Ends a watch or a waiting lock request, which its client can resume at another member.
     public static let memberBehind: EtcdError = EtcdError(
         code: .unavailable, message: "martlet: this member is behind its cluster")
