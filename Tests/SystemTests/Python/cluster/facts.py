@@ -92,7 +92,8 @@ def missing_tls(martlet):
     await_service(martlet)
     member = martlet.members["n1"]
 
-    martlet.kvctl("--endpoints", member.peer_url.replace("http:", "https:"), "get", "key", check=False)
+    martlet.endpoint = member.peer_url.replace("http:", "https:")
+    martlet.kvctl("get", "key", check=False)
     assert wait_for(lambda: "it needs the client port" in martlet.log("n1"))
     assert "the peer uses TLS" not in martlet.log("n1")
 
