@@ -22,5 +22,6 @@ struct KVLoad: AsyncParsableCommand {
         subcommands: [
             RunCommand.self, FillCommand.self, WatchCommand.self, LeasesCommand.self,
             ListCommand.self, StatusCommand.self, LoginCommand.self, BodyCommand.self,
+            FleetCommand.self,
         ])
 }

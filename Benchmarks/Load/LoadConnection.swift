@@ -29,7 +29,7 @@ final class LoadConnection: ChannelInboundHandler {
     // Each access ends with its statement. Exclusivity checks took a tenth of a renewal's time.
     @exclusivity(unchecked) private var core: ClientCore
     private var blocks: RequestBlocks
-    private let metadata: [(name: String, value: String)]
+    var metadata: [(name: String, value: String)]
     private var context: ChannelHandlerContext?
     private var isDelivering = false
     private var isLost = false
@@ -72,6 +72,14 @@ final class LoadConnection: ChannelInboundHandler {
     func send(_ message: [UInt8], on stream: StreamID) {
         core.engine.sendMessage(stream, head: [], message: message)
         flushUnlessDelivering()
+    }
+
+    /// Sends the messages of a closure together. Do not call it while messages are delivered.
+    func inOneWrite(_ send: () -> Void) {
+        isDelivering = true
+        send()
+        isDelivering = false
+        flush()
     }
 
     private func flushUnlessDelivering() {

@@ -15,11 +15,9 @@ struct LoginCommand: AsyncParsableCommand {
 
     func run() async throws {
         let server = try serverOptions.server
-        let request: [UInt8] = try Etcdserverpb_AuthenticateRequest.with {
-            ($0.name, $0.password) = (user, password)
-        }.serializedBytes()
+        let request: [UInt8] = Requests.login(user, password: password)
         let response = try await SingleCall.run { loop in
-            SingleCall(server, "/etcdserverpb.Auth/Authenticate", request, on: loop)
+            SingleCall(server, Requests.loginPath, request, on: loop)
         }
         print(try Etcdserverpb_AuthenticateResponse(serializedBytes: response).jsonString())
     }

@@ -146,6 +146,15 @@ struct Requests {
     }
 
     /// The method of `grant`.
+    static let loginPath: String = "/etcdserverpb.Auth/Authenticate"
+
+    static func login(_ user: String, password: String) -> [UInt8] {
+        var request = Etcdserverpb_AuthenticateRequest()
+        request.name = user
+        request.password = password
+        return serialized(request)
+    }
+
     static let grantPath = "/etcdserverpb.Lease/LeaseGrant"
 
     static func grant(id: Int64, ttlSeconds: Int64) -> [UInt8] {

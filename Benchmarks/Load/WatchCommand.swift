@@ -61,7 +61,7 @@ final class WatchLoad: Load {
     private var requests = Requests(keyCount: 1, valueBytes: 256)
     private var done: ((Result<Report, LoadError>) -> Void)?
 
-    private static let path = "/etcdserverpb.Watch/Watch"
+    static let path = "/etcdserverpb.Watch/Watch"
     private static let connectionCount = 10
     /// Watches per stream with `--hold`.
     private static let heldPerStream = 100
