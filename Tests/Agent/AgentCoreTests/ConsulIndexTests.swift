@@ -44,10 +44,10 @@ struct CatalogIndexTests {
             .interrupted(KVClientError(.cancelled, cause: "down")), .state([web], revision: 5),
         ] {
             step { $0.update(with: update) }
-            #expect(index[.service("web")] == cachedIndex)
+            #expect(index[.service("web")] == 5)
         }
         step { $0.update(with: change(pair("/services/web/2", at: 6))) }
-        #expect(index[.service("web")] == cachedIndex + 1)
+        #expect(index[.service("web")] == 6)
     }
 
     @Test("an index advances only when its own topic changes")
@@ -94,13 +94,18 @@ struct CatalogIndexTests {
         step { $0.update(with: .state(pairs, revision: 50)) }
         step { $0.update(with: .state([], revision: revision)) }
         #expect(!known.isComplete && known.directory.names == ["db", "web"])
-        #expect(index[.service("web")] == 50)
+        #expect(index[.service("web")] == min(50, revision - 1))
         step { $0.update(with: change(pair("/services/.critical/web/1", at: revision + 1))) }
         #expect(known.directory.instances(of: "web").map(\.status) == [.critical])
-        #expect(index[.service("web")] > 50)
+        #expect(index[.service("web")] == revision)
         step { $0.endRecovery() }
         #expect(known.isComplete && known.directory.names == ["web"])
-        #expect(index[.service("db")] > 50)
+        #expect(index[.service("db")] == revision + 1)
+
+        // Another agent gives the next state the same index.
+        step { $0.update(with: change(pair("/services/db/2", at: revision + 2))) }
+        #expect(index[.service("db")] == revision + 2)
+        #expect(index[.service("web")] == revision + 1)
     }
 }
 

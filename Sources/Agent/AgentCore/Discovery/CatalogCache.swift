@@ -37,7 +37,7 @@ struct CatalogCache: Sendable {
         let written: Date = attributes?[.modificationDate] as? Date ?? Date()
         known.load(
             cached: instances, nodes: nodes, revision: number(revisionPath) ?? 0,
-            index: number(indexPath) ?? 1,
+            index: number(indexPath),
             of: UInt64(text(clusterPath), radix: 16),
             age: .seconds(max(Date().timeIntervalSince(written), 0)))
     }

@@ -21,8 +21,9 @@ struct KnownInstances: Sendable {
     private(set) var source: Source = .nothing
     /// The view includes every change up to this revision.
     private(set) var revision: Int64 = 0
-    /// Rises with every change of the view, also across a restart. It is the revision, unless the
-    /// view has changed without a higher one, as at the end of a recovery.
+    /// Identifies the view to Consul clients. It never exceeds the revision, because other agents
+    /// will give a higher index to a later state. While the view retains instances it is one less,
+    /// which leaves the revision itself for the end of the recovery.
     private(set) var index: Int64 = 1
     /// The cluster that the view comes from; nil if it is unknown, as in the cache of an older
     /// release.
@@ -51,6 +52,9 @@ struct KnownInstances: Sendable {
 
     /// Whether an instance that is missing from the directory is known not to exist.
     var isComplete: Bool { source == .store && !isRecovering }
+
+    /// Whether the view has instances or nodes that the store does not have.
+    var hasRetained: Bool { !retained.isEmpty || !retainedNodes.isEmpty }
 
     /// True until the first attempt to read the store has succeeded or failed.
     var isStarting: Bool { source != .store && interruption == nil }
@@ -81,14 +85,14 @@ struct KnownInstances: Sendable {
     /// - Parameter age: the time since the cache was written.
     mutating func load(
         cached instances: [ServiceInstance], nodes: [ExactText: NodeRecord] = [:], revision: Int64,
-        index: Int64 = 1, of cluster: UInt64? = nil, age: Duration = .zero
+        index: Int64? = nil, of cluster: UInt64? = nil, age: Duration = .zero
     ) {
         (clusterID, lastContact) = (cluster, .now - age)
         catalog = InstanceCatalog(instances, keys: directory.keys, preferring: catalog.preference)
         for (name, record) in nodes { catalog.setRecord(record, ofNode: name.text) }
         _ = catalog.takeChanges()
         self.revision = revision
-        self.index = max(index, revision)
+        self.index = max(min(index ?? revision, revision), 1)
         source = .cache
     }
 
@@ -98,18 +102,20 @@ struct KnownInstances: Sendable {
     mutating func update(with update: RangeUpdate, of cluster: UInt64? = nil) -> Set<
         InstanceCatalog.Topic
     > {
-        // After a crash, the previous run may have counted on from a cached index that was ahead.
-        let lead: Int64 =
-            source == .cache && revision > 0 && cluster == clusterID ? index - revision : 0
         switch update {
         case .interrupted(let error):
             isAfterOutage = true
-            (interruption, lastContact) = (error, lastContact ?? .now)
-        case .resumed: (interruption, lastContact) = (nil, nil)
+            interruption = error
+            lastContact = lastContact ?? .now
+            return []
+        case .resumed:
+            interruption = nil
+            lastContact = nil
+            return []
         case .state(let pairs, let revision): replace(pairs, at: revision, of: cluster)
         case .changes(let events, _): apply(events)
         }
-        return takeChanges(lead: lead)
+        return takeChanges()
     }
 
     /// Drops the retained instances that have not been registered again.
@@ -117,12 +123,15 @@ struct KnownInstances: Sendable {
         for name in retainedNodes { catalog.setRecord(nil, ofNode: name.text) }
         catalog.apply(.changes(retained.values.map(Self.deletion), revision: revision))
         (isRecovering, retained, retainedNodes) = (false, [:], [])
-        return takeChanges(lead: 0)
+        return takeChanges()
     }
 
-    private mutating func takeChanges(lead: Int64) -> Set<InstanceCatalog.Topic> {
+    private mutating func takeChanges() -> Set<InstanceCatalog.Topic> {
         let changed: Set<InstanceCatalog.Topic> = catalog.takeChanges()
-        index = max(revision + lead, changed.isEmpty ? index : index + 1)
+        var next = hasRetained ? revision - 1 : revision
+        // A restore without a revision bump can arrive at the previous index.
+        if isRecovering, next == index, !changed.isEmpty { next -= 1 }
+        index = max(next, 1)
         return changed
     }
 

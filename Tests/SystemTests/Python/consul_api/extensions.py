@@ -223,7 +223,7 @@ def outages(martlet):
     martlet.restore(backup, "--bump-revision", str(restored.index + 1000))
     martlet.start_store()
     martlet.start_agent("a", "--consul-api")
-    assert wait_for(lambda: a.get("health/service/web").index > restored.index + 1000)
+    assert wait_for(lambda: a.get("health/service/web").index >= restored.index + 1000)
     assert [entry["Service"]["Service"] for entry in a.get("health/service/web").json] == ["web"]
 
 

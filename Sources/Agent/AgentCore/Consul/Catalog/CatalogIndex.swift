@@ -17,8 +17,11 @@ struct CatalogIndex {
     mutating func note(
         _ topics: Set<Topic>, from old: KnownInstances, to new: KnownInstances
     ) -> Set<Topic>? {
-        precondition(topics.isEmpty || new.index > old.index, "two views have the same index")
-        guard old.source == new.source, indexes.count < Self.maxTopics else {
+        // After a recovery, every index must again be at least the revision of its last change.
+        let hasRecovered = old.hasRetained && !new.hasRetained
+        guard old.source == new.source, new.index >= old.index, !hasRecovered,
+            indexes.count < Self.maxTopics
+        else {
             base = new.index
             indexes = [:]
             return nil

@@ -36,7 +36,7 @@ actor ConsulCatalog {
     func update(_ known: KnownInstances, changed: Set<InstanceCatalog.Topic>) {
         let topics = index.note(changed, from: view.known, to: known)
         let hasReconnected: Bool = view.known.lastContact != nil && known.lastContact == nil
-        if known.revision < view.known.revision || hasReconnected { signals.fireAll() }
+        if hasReconnected { signals.fireAll() }
         view = CatalogView(known: known, ownNode: view.ownNode)
         if let topics {
             for topic in topics {
@@ -89,13 +89,13 @@ actor ConsulCatalog {
             }
             guard view.known.source != .nothing, index[topic] <= options.index, options.mayWait
             else { break }
-            let revision: Int64 = view.known.revision
+            let earlier = view.known.index
             await signals.next(topic).wait(until: options.deadline)
             // A restored store may take long to reach the client's index again.
-            guard view.known.revision >= revision else { return 0 }
+            guard view.known.index >= earlier else { return 0 }
         }
-        let includesIndex: Bool =
-            options.index <= view.known.index || isInStore && view.known.lastContact == nil
+        let matchesStore = view.known.lastContact == nil && !view.known.hasRetained
+        let includesIndex = options.index <= view.known.index || isInStore && matchesStore
         return includesIndex ? options.index : 0
     }
 
