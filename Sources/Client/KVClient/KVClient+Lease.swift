@@ -31,14 +31,26 @@ extension KVClient {
     func release(lease id: Int64) async throws(KVClientError) {
         let revocation = Task(executorPreference: DedicatedExecutor.requests) {
             () -> KVClientError? in
-            do throws(KVClientError) {
-                _ = try await self.leaseRevoke(id)
-                return nil
-            } catch {
-                return error
-            }
+            // Repeating a revocation is safe, so half of the time is kept for another member.
+            let timeout = self.configuration.commandTimeout
+            let deadline = ContinuousClock.now + timeout
+            let failure = await self.attemptRevocation(of: id, timeout: timeout / 2)
+            guard failure?.isRetryable == true else { return failure }
+            return await self.attemptRevocation(of: id, timeout: deadline - .now)
         }
         if let error = await revocation.value, error.kind != .refused(.notFound) { throw error }
+    }
+
+    private func attemptRevocation(of id: Int64, timeout: Duration) async -> KVClientError? {
+        var request = Etcdserverpb_LeaseRevokeRequest()
+        request.id = id
+        do throws(KVClientError) {
+            let _: Etcd.LeaseRevokeResponse = try await call(
+                .leaseRevoke, request, effect: .writes, timeout: timeout)
+            return nil
+        } catch {
+            return error
+        }
     }
 
     /// Renews a lease once. Renewals are idempotent, so this fails over like a read.

@@ -1,10 +1,25 @@
 import Foundation
-import KVClient
 import ProcessSupport
 import Testing
 
-@Suite("A client whose only member pauses")
+@testable import KVClient
+
+@Suite("A client whose member pauses")
 struct PausedMemberTests {
+    @Test("a lease is released through another member")
+    func release() async throws {
+        let cluster = try await ProcessCluster.started(size: 3)
+        let client = try cluster.makeClient(commandTimeout: .seconds(20))
+        let lease = try await client.leaseGrant(ttlSeconds: Int64(beyondHangLimitSeconds)).id
+        let member = try cluster.processIdentifier(client.pool.preferred)
+        try await freeze(member)
+        defer { kill(member, SIGCONT) }
+        try await client.release(lease: lease)
+        #expect(try await client.leaseTimeToLive(lease).ttl == -1)
+        await client.shutdown()
+        withExtendedLifetime(cluster) {}
+    }
+
     @Test("a watch reports the silence and resumes, and a pending write still gets its response")
     func pause() async throws {
         let cluster: ProcessCluster = try await ProcessCluster.started(size: 1)
