@@ -65,6 +65,19 @@ import Testing
         #expect(read(resource, "a.toml").items.first?.check?.words.last == expected)
     }
 
+    @Test(
+        "a path is one word, with or without the command's own quotes",
+        arguments: [
+            ("{{.src}}", "/it's $a; b"), ("'{{.src}}'", "/a b"), (#""{{.src}}""#, "/a b"),
+            (#""$(printf %s "{{.src}}")""#, "/a b"), (#""$(printf %s {{.src}})""#, "/a b"),
+        ])
+    func quoting(argument: String, path: String) async {
+        let action = TemplateDefinition.Action(
+            words: ["/bin/sh", "-c", "printf '<%s>' " + argument], timeout: nil)
+        let words = action.inserting(path: path, for: "{{.src}}").words
+        #expect(await Command.run(words, timeout: nil).output == "<\(path)>")
+    }
+
     @Test("a published consul-template configuration loads, with a warning for Vault")
     func consulTemplateSettings() async throws {
         let content = read(

@@ -64,7 +64,7 @@ struct FileInstaller {
     /// Runs the check command; returns its failure, or nil if it succeeds.
     func runCheck() async -> String? {
         guard let check = definition.check else { return nil }
-        let words = check.words.map { $0.replacing(Self.stagedPlaceholder, with: stagedPath) }
+        let words = check.inserting(path: stagedPath, for: Self.stagedPlaceholder).words
         let outcome = await Command.run(words, timeout: check.timeout)
         return outcome.isSuccess
             ? nil : "the check command rejected the new file: \(redactor.describe(outcome))"

@@ -106,8 +106,7 @@ package struct TemplateFile {
         template.prefix = try object.string("prefix") ?? ""
         template.keys = try object.strings("keys") ?? []
         template.check = try action(&object, ["check", "check_cmd"])?
-            .expanding("src", to: FileInstaller.stagedPlaceholder).expanding(
-                "dest", to: template.destination)
+            .normalizing("src").expanding("dest", to: template.destination)
         template.reload = try reload(&object, destination: template.destination)
         template.access = try access(&object)
         template.keepsBackup = try object.bool("backup") ?? false
@@ -252,13 +251,17 @@ package struct TemplateFile {
 }
 
 extension TemplateDefinition.Action {
-    /// Replaces one of confd's placeholders, however it is spaced. Other actions stay, because
+    fileprivate func expanding(_ field: String, to path: String) -> Self {
+        normalizing(field).inserting(path: path, for: "{{.\(field)}}")
+    }
+
+    /// Removes the spacing from one of confd's placeholders. Other actions stay, because
     /// commands such as `docker inspect --format` have their own.
-    fileprivate func expanding(_ field: String, to value: String) -> Self {
+    fileprivate func normalizing(_ field: String) -> Self {
         var action = self
         action.words = words.map { word in
             word.replacing(/(?:\s*\{\{-\s|\{\{)\s*\.(\w+)\s*(?:\s-\}\}\s*|\}\})/) { match in
-                match.1 == field ? value : String(match.0)
+                match.1 == field ? "{{.\(field)}}" : String(match.0)
             }
         }
         return action
