@@ -54,6 +54,27 @@ import Testing
         #expect(group.next(at: start) == .reload)
     }
 
+    @Test(
+        "retries leave an edited file alone until it is rendered again", arguments: [false, true])
+    func edit(isDown: Bool) {
+        var group = group()
+        group.setDesired(new, at: "a")
+        place(&group, ["a": .installed(before: old)], at: start)
+        group.reloaded("exit code 1", at: start)
+        group.restored(["a"])
+        group.reloaded(isDown ? "exit code 1" : nil, at: start)
+        group.noteEdit(of: "a")
+        let later = start + .seconds(60)
+        if isDown {
+            #expect(group.next(at: later) == .reload)
+            group.reloaded(nil, at: later)
+        }
+        #expect(group.next(at: later) == .wait(until: nil))
+        #expect(group.condition(of: "a") == .failed("exit code 1"))
+        group.setDesired(new, at: "a")
+        #expect(group.next(at: later) == .install(["a": new]))
+    }
+
     @Test("a failed reload restores the old file, and the new one is retried after a backoff")
     func restoration() {
         var group = group()

@@ -31,6 +31,8 @@ actor FileDeployer {
     private var inspections: [String: Inspection] = [:]
     /// The files that were rendered since the last round. They replace another program's changes.
     private var rendered: Set<String> = []
+    /// The failed files as the last round left them. Its commands may have changed them too.
+    private var stampsAfterFailure: [String: FileStamp] = [:]
     /// The files that this deployer is writing.
     private var installing: Set<String> = []
     /// The previous contents of the files that the last run was replacing, until their first check.
@@ -74,6 +76,7 @@ actor FileDeployer {
     /// Whether another program has changed a file since it was installed, which is logged once.
     @discardableResult
     func detectOverwrite(of path: String) -> Bool {
+        if group.isEdited(path) { return true }
         guard !installing.contains(path), let file = files[path],
             let contents = group.installedContents(of: path)
         else { return false }
@@ -97,6 +100,7 @@ actor FileDeployer {
     /// Executes the next step; returns false if there is none.
     private func takeStep() async -> Bool {
         if group.isBetweenRounds {
+            protectEdits()
             for path in rendered where group.condition(of: path) != .due {
                 if detectOverwrite(of: path) { group.noteOverwrite(of: path) }
             }
@@ -128,7 +132,21 @@ actor FileDeployer {
             return false
         case .wait(until: nil): return false
         }
+        stampsAfterFailure = [:]
+        for path in files.keys {
+            if case .failed = group.condition(of: path) {
+                stampsAfterFailure[path] = FileStamp(path)
+            }
+        }
         return true
+    }
+
+    /// An operator may repair a failed file by hand, and a retry must not undo that.
+    private func protectEdits() {
+        for (path, stamp) in stampsAfterFailure where !rendered.contains(path) {
+            guard stamp != FileStamp(path), files[path]?.exists == true else { continue }
+            if detectOverwrite(of: path) { group.noteEdit(of: path) }
+        }
     }
 
     private func install(_ contents: [String: [UInt8]]) async {

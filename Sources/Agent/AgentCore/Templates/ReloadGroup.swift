@@ -90,6 +90,8 @@ struct ReloadGroup {
 
     private let hasCommand: Bool
     private var files: [String: File] = [:]
+    /// Files that someone has edited after a failure. They take no part in retries.
+    private var edited: [String: File] = [:]
     /// The contents that the service last loaded, by path.
     private var loaded: [String: [UInt8]]
     private var phase: Phase = .idle
@@ -110,7 +112,7 @@ struct ReloadGroup {
     }
 
     func condition(of path: String) -> Condition {
-        switch files[path]?.progress {
+        switch (files[path] ?? edited[path])?.progress {
         case nil: .waiting
         case .due: .due
         case .rejected(let reason), .failedReload(let reason): .failed(reason)
@@ -121,7 +123,7 @@ struct ReloadGroup {
 
     /// The version of a file's desired contents, which identifies the contents that a failure
     /// refers to.
-    func version(of path: String) -> Int { files[path]?.version ?? 0 }
+    func version(of path: String) -> Int { (files[path] ?? edited[path])?.version ?? 0 }
 
     /// What the file should hold, unless another program has written it.
     func installedContents(of path: String) -> [UInt8]? { files[path]?.installed }
@@ -144,6 +146,11 @@ struct ReloadGroup {
     /// Sets a file's desired contents. New contents reset the backoff, because they may fix the
     /// failure.
     mutating func setDesired(_ contents: [UInt8], at path: String, hasCheck: Bool = false) {
+        if var file = edited.removeValue(forKey: path) {
+            file.installed = nil
+            file.progress = .due
+            files[path] = file
+        }
         var file: File = files[path] ?? File(desired: contents)
         file.hasCheck = hasCheck
         let replacesFailure: Bool = file.desired != contents && file.hasFailedReload
@@ -164,9 +171,18 @@ struct ReloadGroup {
         files[path]?.progress = .due
     }
 
+    /// Leaves a file alone until it is rendered again.
+    mutating func noteEdit(of path: String) {
+        precondition(phase == .idle, "a round relies on the contents that it has installed")
+        if let file = files.removeValue(forKey: path) { edited[path] = file }
+    }
+
+    func isEdited(_ path: String) -> Bool { edited[path] != nil }
+
     /// Stops managing a file, which stays on disk.
     mutating func forget(_ path: String) {
         files[path] = nil
+        edited[path] = nil
         loaded[path] = nil
     }
 

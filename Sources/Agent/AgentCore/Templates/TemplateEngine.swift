@@ -483,16 +483,17 @@ package actor TemplateEngine {
                 let deployer: FileDeployer? = deployers[watched.definition.reload]?.0
                 let condition = await deployer?.condition(of: path).0 ?? .waiting
                 var doubt: String? = doubt(about: watched, unconfirmed: unconfirmed)
-                if !isOneShot, await deployer?.detectOverwrite(of: path) == true {
-                    doubt = FileDeployer.overwrittenText
-                }
+                let isOverwritten =
+                    isOneShot ? false : await deployer?.detectOverwrite(of: path) == true
+                if isOverwritten { doubt = FileDeployer.overwrittenText }
                 let text: String
                 switch condition {
                 case .waiting: text = "not rendered yet"
                 case .due: text = "installing a new file"
                 case .upToDate: text = doubt ?? "up to date"
                 case .installed: text = "installed; waiting for the reload command"
-                case .failed(let reason): text = reason
+                case .failed(let reason):
+                    text = isOverwritten ? "\(reason); \(FileDeployer.overwrittenText)" : reason
                 }
                 let isUpToDate: Bool = condition == .upToDate && doubt == nil
                 status.append(Status(path: path, isUpToDate: isUpToDate, text: text))
