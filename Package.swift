@@ -289,7 +289,10 @@ let package = Package(
             ]),
         tests(
             "Tests/Client/KVConfigurationTests",
-            ["ConfigDocuments", "Configuration", "FileAccess", "KVClient", "KVConfiguration"]),
+            [
+                "ConfigDocuments", "Configuration", "FileAccess", "KVClient", "KVConfiguration",
+                "KVRollouts",
+            ]),
         tests("Tests/Client/KVDiscoveryTests", ["JSONCoding", "KVClient", "KVDiscovery"]),
         tests("Tests/Client/KVRolloutsTests", ["KVClient", "KVRollouts"]),
         tests(

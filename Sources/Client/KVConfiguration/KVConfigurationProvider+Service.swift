@@ -17,7 +17,7 @@ extension KVConfigurationProvider: Service {
     /// Follows the store until the task is cancelled.
     func follow() async {
         for await update in followed.retryingRejections() {
-            take(update)
+            await take(update)
             await report(update)
         }
     }
@@ -29,7 +29,7 @@ extension KVConfigurationProvider: Service {
         switch update {
         case .state(_, let revision), .changes(_, let revision):
             do throws(KVClientError) {
-                if let invalid = current.errors.first {
+                if let invalid = await current.errors(staged: stagedKeys).first {
                     try await reports.reportFailure(invalid.description, at: revision)
                 } else {
                     try await reports.reportApplied(revision: revision)
@@ -44,13 +44,14 @@ extension KVConfigurationProvider: Service {
         }
     }
 
-    private func take(_ notice: RangeUpdate) {
+    private func take(_ notice: RangeUpdate) async {
         switch notice {
-        case .state(let pairs, _):
-            if update({ $0.replace(with: pairs) }) { writeCache() }
+        case .state(let pairs, let revision):
+            if await load(pairs, at: revision) { writeCache() }
             noteConnection()
         case .changes(let events, _):
-            if update({ $0.apply(events) }) { writeCache() }
+            let staged = await stagedKeys
+            if update({ $0.apply(events, staged: staged) }) { writeCache() }
         case .interrupted(let error) where !error.isRetryable:
             setFailure(error)
             options.logger.error(

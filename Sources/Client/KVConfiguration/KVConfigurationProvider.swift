@@ -119,12 +119,12 @@ public final class KVConfigurationProvider: Sendable {
         var notices = followed.makeAsyncIterator()
         switch try await notices.next() {
         case .interrupted(let error): try startWithout(error)
-        case .state(let pairs, _):
+        case .state(let pairs, let revision):
             // The cache file supplies the last valid version of a document that is broken now.
-            if let cached = options.cachePath.flatMap({ ConfigurationCache(path: $0).read() }) {
-                update { $0.replace(with: cached) }
+            if let cached = options.cachePath.flatMap({ ProviderCache(path: $0).read() }) {
+                update { $0.load(cached: cached) }
             }
-            update { $0.replace(with: pairs) }
+            await load(pairs, at: revision)
             // Write the file even for an empty configuration, because an older cache would be
             // wrong.
             writeCache()
@@ -184,8 +184,8 @@ public final class KVConfigurationProvider: Sendable {
 
     private func startWithout(_ error: KVClientError) throws(KVClientError) {
         setFailure(error)
-        if let path = options.cachePath, let pairs = ConfigurationCache(path: path).read() {
-            update { $0.replace(with: pairs) }
+        if let path = options.cachePath, let cached = ProviderCache(path: path).read() {
+            update { $0.load(cached: cached) }
             options.logger.warning(
                 "no endpoint is reachable; using the configuration from the cache file",
                 metadata: ["path": "\(path)", "error": "\(error)"])
@@ -228,8 +228,8 @@ public final class KVConfigurationProvider: Sendable {
     func writeCache() {
         guard let path = options.cachePath else { return }
         do throws(FileError) {
-            try ConfigurationCache(path: path).write(
-                current.pairs(withSecrets: options.cachesSecrets))
+            try ProviderCache(path: path).write(
+                current.cacheEntries(withSecrets: options.cachesSecrets))
         } catch {
             options.logger.warning("cannot write the configuration's cache file: \(error)")
         }

@@ -1,6 +1,7 @@
 import ConfigDocuments
 import Configuration
 import KVClient
+import KVRollouts
 import TextDecoding
 
 /// A snapshot of the configuration under a prefix. Performs no I/O.
@@ -33,8 +34,12 @@ struct StoredConfiguration: Sendable {
     private let declaredSecrets: SecretNames
     /// Includes the copies of the declared secrets.
     private var secrets: SecretNames
-    /// Why the stored values are not all in effect. kvctl rejects the same files.
-    private(set) var errors: [KVConfigurationError] = []
+    /// Shared by all snapshots.
+    private let uses: KeyUses = .init()
+    /// The errors at the last update.
+    private var knownErrors: [KVConfigurationError] = []
+    /// False while the entries come from the cache file.
+    private(set) var hasReadStore: Bool = false
     /// Indexed by key, without the prefix.
     private(set) var entries: [ExactText: StoredValue] = [:]
 
@@ -45,7 +50,7 @@ struct StoredConfiguration: Sendable {
     private var outdatedDirectories: Set<String> = []
     /// The errors of the files that apply.
     private var fileErrors: [KVConfigurationError] = []
-    /// The errors of the documents that are no files, by key.
+    /// Why the keys that are no files supply no settings, by key.
     private var valueErrors: [ExactText: KVConfigurationError] = [:]
     /// The directory that each file's settings belong to. For Rails, it is not the file's own.
     private var scopes: [String: String] = [:]
@@ -67,75 +72,167 @@ struct StoredConfiguration: Sendable {
 
     // MARK: - Updates
 
-    /// Replaces all entries.
-    mutating func replace(with pairs: [(key: String, value: [UInt8])]) -> UpdateResult {
-        let before = entries
-        entries = [:]
-        valueErrors = [:]
-        needsResolving = true
-        var taken = UpdateResult()
-        for (key, value) in pairs {
-            guard let name = name(of: key) else { continue }
-            put(value, under: name, replacing: before[name.exact], &taken)
+    /// Replaces all entries with those of the cache file.
+    mutating func load(cached: [ProviderCache.Entry]) -> UpdateResult {
+        let valid = cached.map(\.pair)
+        var newest = valid
+        for (index, entry) in cached.enumerated() {
+            newest[index].value = entry.newerValue ?? entry.pair.value
         }
-        taken.hasChanges = entries != before
-        finish(&taken)
-        return taken
+        return replace(with: newest, after: [valid])
+    }
+
+    /// Replaces all entries with those of the store.
+    ///
+    /// - Parameter past: earlier states, oldest first, which supply last valid versions.
+    mutating func load(_ pairs: [StoredPair], after past: [[StoredPair]] = []) -> UpdateResult {
+        hasReadStore = true
+        return replace(with: pairs, after: past)
+    }
+
+    /// Replaces all entries, as if each key had been edited.
+    mutating func replace(with pairs: [(key: String, value: [UInt8])]) -> UpdateResult {
+        load(pairs.map { StoredPair(key: $0.key, value: $0.value) })
     }
 
     mutating func replace(with pairs: [Etcd.KeyValue]) -> UpdateResult {
         replace(with: pairs.map { (String(untrusted: $0.key), Array($0.value)) })
     }
 
-    /// Applies watch events.
-    mutating func apply(_ events: [Etcd.Event]) -> UpdateResult {
+    private mutating func replace(with pairs: [StoredPair], after past: [[StoredPair]])
+        -> UpdateResult
+    {
+        let original = entries
         var taken = UpdateResult()
-        for event in events {
-            guard let name = name(of: String(untrusted: event.kv.key)) else { continue }
-            if event.type == .put {
-                put(Array(event.kv.value), under: name, replacing: entries[name.exact], &taken)
-            } else if let removed = entries.removeValue(forKey: name.exact) {
-                valueErrors[name.exact] = nil
-                noteChange(of: name, removed)
-                taken.hasChanges = true
+        for state in past + [pairs] {
+            removeRecreated(state)
+            let before = exchange(&entries, with: [:])
+            valueErrors = [:]
+            needsResolving = true
+            taken = UpdateResult()
+            for pair in state {
+                guard let name = name(of: pair.key) else { continue }
+                put(pair, under: name, replacing: before[name.exact], &taken)
             }
+            resolve()
         }
-        finish(&taken)
+        taken.hasChanges = entries != original
+        taken.documentErrors = takeNewErrors()
         return taken
     }
 
+    /// Applies watch events.
+    mutating func apply(_ events: [Etcd.Event], staged: StagedKeys = StagedKeys()) -> UpdateResult {
+        var taken = UpdateResult()
+        let changes = events.map {
+            (isPut: $0.type == .put, pair: StoredPair($0.kv, staged: staged))
+        }
+        removeRecreated(changes.filter(\.isPut).map(\.pair))
+        for (isPut, pair) in changes {
+            guard let name = name(of: pair.key) else { continue }
+            if isPut {
+                put(pair, under: name, replacing: entries[name.exact], &taken)
+            } else if remove(name) {
+                taken.hasChanges = true
+            }
+        }
+        resolve()
+        taken.documentErrors = takeNewErrors()
+        return taken
+    }
+
+    /// Applies the deletions that new create revisions reveal.
+    private mutating func removeRecreated(_ pairs: [StoredPair]) {
+        var hasRemoved = false
+        for pair in pairs {
+            guard let name = name(of: pair.key), let known = entries[name.exact]?.createRevision,
+                let created = pair.createRevision, created != known
+            else { continue }
+            hasRemoved = remove(name)
+        }
+        if hasRemoved { resolve() }
+    }
+
+    /// Returns whether the key existed.
+    private mutating func remove(_ name: String) -> Bool {
+        guard let removed = entries.removeValue(forKey: name.exact) else { return false }
+        valueErrors[name.exact] = nil
+        noteChange(of: name, removed)
+        return true
+    }
+
     private mutating func put(
-        _ value: [UInt8], under name: String, replacing before: StoredValue?,
+        _ pair: StoredPair, under name: String, replacing before: StoredValue?,
         _ taken: inout UpdateResult
     ) {
         let entry = StoredValue(
-            value, fileName: Self.fileName(of: name), expansion: expansion,
+            pair, fileName: Self.fileName(of: name), expansion: expansion,
             tracesCopies: !declaredSecrets.isEmpty, replacing: before)
         noteChange(of: name, entry)
         entries[name.exact] = entry
         if entry.format == nil { valueErrors[name.exact] = parseError(of: name) }
-        if entry != before { taken.hasChanges = true }
-        guard before?.reading.holdsSettings == true, !entry.reading.holdsSettings else { return }
-        taken.warnings.append(
-            KVConfigurationError(
-                place: prefix + name,
-                cause: "the value no longer holds named settings; if it should, write `name: value`"
-            ))
-    }
-
-    private func parseError(of name: String) -> KVConfigurationError? {
-        entries[name.exact]?.parseError.map {
-            KVConfigurationError(
-                place: prefix + name, cause: "\($0); the previous version stays in use")
+        guard entry != before else { return }
+        taken.hasChanges = true
+        if let error = valueErrors[name.exact] {
+            let mayBeDocument = entry.reading.holdsSettings || entry.resemblesDocument
+            if mayBeDocument, uses[name.exact].isEmpty { taken.warnings.append(error) }
+        } else if before?.reading.holdsSettings == true, !entry.reading.holdsSettings {
+            let cause =
+                "the value no longer holds named settings; if it should, write `name: value`"
+            taken.warnings.append(KVConfigurationError(place: prefix + name, cause: cause))
         }
     }
 
-    private mutating func finish(_ taken: inout UpdateResult) {
+    private func parseError(of name: String) -> KVConfigurationError? {
+        guard let entry = entries[name.exact], let reason = entry.parseError else { return nil }
+        guard entry.reading.holdsSettings else { return invalidDocument(name, reason) }
+        let loss = entry.lastValid?.isRedacted == true ? ", without its secrets" : ""
+        return KVConfigurationError(
+            place: prefix + name, cause: "\(reason); the previous version stays in use\(loss)")
+    }
+
+    private mutating func resolve() {
         resolveFiles()
         traceSecrets()
-        let known = errors
-        errors = fileErrors + valueErrors.sorted { $0.key < $1.key }.map(\.value)
-        taken.documentErrors = errors.filter { !known.contains($0) }
+    }
+
+    private mutating func takeNewErrors() -> [KVConfigurationError] {
+        let known = knownErrors
+        knownErrors = errors()
+        return knownErrors.filter { !known.contains($0) }
+    }
+
+    /// Why the stored values are not all in effect. kvctl rejects the same files. Any other key is
+    /// text, as it is for kvctl, unless the program reads settings from it.
+    ///
+    /// An unread key that resembles a document counts only while a rollout changes it, because a
+    /// stopped rollout can be retried.
+    func errors(staged: StagedKeys = StagedKeys()) -> [KVConfigurationError] {
+        let ofDocuments = valueErrors.filter { name, _ in
+            guard let entry = entries[name] else { return false }
+            let use = uses[name]
+            guard !use.isEmpty else {
+                return staged.changed.contains(Array((prefix + name.text).utf8))
+                    && entry.resemblesDocument
+            }
+            return entry.reading.holdsSettings ? use.contains(.parts) : use == .parts
+        }
+        return fileErrors + ofDocuments.sorted { $0.key < $1.key }.map(\.value)
+    }
+
+    /// The keys that can hold secrets, and whose values are not in effect.
+    var invalidKeysWithSecrets: Set<ExactText> {
+        let invalid = entries.filter { name, entry in
+            let scope = scope(of: entry, name.text)
+            let path = scope.isEmpty ? "" : scope + "/"
+            var isUnresolved = outdatedDirectories.contains(path)
+            if case .failure? = directories[path] { isUnresolved = true }
+            guard entry.parseError != nil || entry.format != nil && isUnresolved else {
+                return false
+            }
+            return secrets.cover(name.text) || secrets.reachBelow(scope)
+        }
+        return Set(invalid.keys.map { (prefix + $0.text).exact })
     }
 
     private mutating func noteChange(of name: String, _ entry: StoredValue) {
@@ -168,7 +265,7 @@ struct StoredConfiguration: Sendable {
                     fileErrors.append(disagreement(at: place, with: conflict.secondFile))
                 }
             case .failure(let error):
-                fileErrors.append(error)
+                if !fileErrors.contains(error) { fileErrors.append(error) }
                 if case .success(let previous)? = before[path], !previous.layers.isEmpty {
                     outdatedDirectories.insert(path)
                     directories[path] = .success(previous)
@@ -257,6 +354,7 @@ struct StoredConfiguration: Sendable {
     private func find(_ name: [String]) throws(KVConfigurationError) -> FoundValue? {
         for count in stride(from: name.count, through: 0, by: -1) {
             let above = name.prefix(count).joined(separator: "/")
+            uses.record(count < name.count ? .parts : .whole, of: above.exact)
             guard count < name.count else {
                 if let entry = entries[above.exact] { return found(entry, above) }
                 continue
@@ -271,10 +369,11 @@ struct StoredConfiguration: Sendable {
     private func find(_ name: [String], from count: Int, inFilesOf directory: String)
         throws(KVConfigurationError) -> FoundValue?
     {
+        let path = directory.isEmpty ? "" : directory + "/"
+        guard let resolved = try directories[path]?.get() else { return nil }
+        for (file, entry) in resolved.files { try checkRedaction(of: name, in: entry, named: file) }
         var first: FoundValue?
-        for (file, document) in try directories[directory.isEmpty ? "" : directory + "/"]?.get()
-            .layers ?? []
-        {
+        for (file, document) in resolved.layers {
             guard let found = find(name, from: count, in: document, of: file) else { continue }
             if let first, first.document != found.document {
                 throw disagreement(at: first.place, with: file)
@@ -289,6 +388,7 @@ struct StoredConfiguration: Sendable {
         throws(KVConfigurationError) -> FoundValue?
     {
         guard let entry = entries[entryName.exact], entry.format == nil else { return nil }
+        try checkRedaction(of: name, in: entry, named: entryName)
         switch entry.reading {
         case .plain, .file: return nil
         case .broken(let reason): throw invalidDocument(entryName, reason)
@@ -314,6 +414,17 @@ struct StoredConfiguration: Sendable {
             bytes: nil, document: part)
     }
 
+    /// A secret that the cache file omitted is unknown, not unset: no other layer may supply it.
+    private func checkRedaction(of name: [String], in entry: StoredValue, named entryName: String)
+        throws(KVConfigurationError)
+    {
+        guard hasReadStore, entry.lastValid?.isRedacted == true,
+            secrets.cover(name.joined(separator: "."))
+        else { return }
+        throw invalidDocument(
+            entryName, "its last valid version is cached without secrets; correct the value")
+    }
+
     private func disagreement(at place: String, with file: String) -> KVConfigurationError {
         KVConfigurationError(
             place: place,
@@ -327,10 +438,9 @@ struct StoredConfiguration: Sendable {
 
     private func found(_ entry: StoredValue, _ name: String) -> FoundValue {
         let isSecret = secrets.cover(name) || secrets.reachBelow(scope(of: entry, name))
-        var document: StoredDocument?
-        if case .document(let read) = entry.reading { document = read }
         return FoundValue(
-            place: prefix + name, isSecret: isSecret, bytes: entry.value, document: document)
+            place: prefix + name, isSecret: isSecret, bytes: entry.value,
+            document: entry.ownDocument)
     }
 
     /// The path that a document's settings are relative to.
@@ -342,28 +452,45 @@ struct StoredConfiguration: Sendable {
 
     /// All pairs, sorted by key. Without `withSecrets`, secret keys and the secret parts of
     /// documents are omitted. An invalid document is replaced by its last valid version.
-    func pairs(withSecrets: Bool) -> [(key: String, value: [UInt8])] {
+    func cacheEntries(withSecrets: Bool) -> [ProviderCache.Entry] {
         sortedEntries.compactMap { name, stored in
             guard let entry = versionInUse(of: name, stored) else { return nil }
-            let value = entry.lastValid?.value ?? entry.value
-            guard !withSecrets else { return (prefix + name, value) }
-            guard !secrets.cover(name) else { return nil }
+            guard withSecrets || !secrets.cover(name) else { return nil }
+            var pair = StoredPair(
+                key: prefix + name, value: entry.lastValid?.value ?? entry.value,
+                createRevision: entry.createRevision,
+                isRedacted: entry.lastValid?.isRedacted ?? false)
             let scope = scope(of: entry, name)
-            guard secrets.reachBelow(scope) else {
-                return (prefix + name, value)
+            guard !withSecrets, secrets.reachBelow(scope) else {
+                let mayBeText =
+                    entry.format == nil && entry.parseError != nil && entry.reading.holdsSettings
+                return .init(
+                    pair: pair, isDocument: entry.lastValid != nil,
+                    newerValue: mayBeText ? entry.value : nil)
             }
             // Without a valid version the secret parts cannot be identified, so omit the whole
             // value. A plain one may be a document with a typo.
-            let text: String? =
-                switch entry.lastValid?.reading {
-                case .document(let document): document.json(without: secrets, at: scope)?.text
-                case .file(let sections):
-                    entry.format.map {
-                        secrets.redact(documents(of: name, sections, $0), $0, in: scope)
-                    }
-                case .plain, .broken, nil: nil
-                }
-            return text.map { (prefix + name, Array($0.utf8)) }
+            guard let redacted = text(of: entry, name, without: secrets) else { return nil }
+            pair.value = Array(redacted.utf8)
+            if redacted != text(of: entry, name, without: SecretNames([])) {
+                pair.isRedacted = true
+            }
+            return .init(pair: pair, isDocument: true)
+        }
+    }
+
+    /// The last valid version of a document.
+    private func text(of entry: StoredValue, _ name: String, without secrets: SecretNames)
+        -> String?
+    {
+        let scope = scope(of: entry, name)
+        switch entry.lastValid?.reading {
+        case .document(let document): return document.json(without: secrets, at: scope)?.text
+        case .file(let sections):
+            return entry.format.map {
+                secrets.redact(documents(of: name, sections, $0), $0, in: scope)
+            }
+        case .plain, .broken, nil: return nil
         }
     }
 }

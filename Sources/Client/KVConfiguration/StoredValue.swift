@@ -22,13 +22,16 @@ struct StoredValue: Equatable, Sendable {
     struct Document: Equatable, Sendable {
         let value: [UInt8]
         let reading: Reading
+        /// Whether it comes from the cache file, which omitted its secrets.
+        let isRedacted: Bool
         /// Empty unless there are secrets to trace.
         var copies: [ValueCopy] = []
     }
 
     let value: [UInt8]
+    let createRevision: Int64?
     private(set) var reading: Reading = .plain
-    /// The parse error, if the previous valid document is used in place of this value.
+    /// Why the value supplies no settings. That is no fault if the program uses it as text.
     private(set) var parseError: String?
     /// Set if the key holds a file whose settings belong to the key's directory.
     let format: DocumentFormat?
@@ -40,22 +43,26 @@ struct StoredValue: Equatable, Sendable {
     /// If `former`, the key's previous value, held settings and the new value is invalid or has
     /// none, those stay in use, so that a typo does not remove them.
     init(
-        _ value: [UInt8], fileName: String, expansion: StoredConfiguration.Expansion?,
+        _ pair: StoredPair, fileName: String, expansion: StoredConfiguration.Expansion?,
         tracesCopies: Bool, replacing former: StoredValue?
     ) {
-        self.value = value
+        value = pair.value
+        createRevision = pair.createRevision ?? former?.createRevision
         format = expansion == nil ? nil : DocumentFormat(fileName: fileName.utf8)
-        let mustHoldSettings = former?.expectsSettings(in: value) ?? false
+        let mustHoldSettings =
+            former?.reading.holdsSettings == true && pair.value != former?.valueBeforeSettings
         do throws(StoredDocument.Fault) {
             reading = try parse(fileName, expansion?.encoding, mustHoldSettings: mustHoldSettings)
-            if reading != .plain { lastValid = Document(value: value, reading: reading) }
+            if reading != .plain {
+                lastValid = Document(value: value, reading: reading, isRedacted: pair.isRedacted)
+            }
             let copies = tracesCopies ? findCopies(expansion?.encoding) : []
             lastValid?.copies = copies
         } catch {
+            parseError = error.reason
             lastValid = former?.lastValid
             if let former, former.reading.holdsSettings {
                 reading = former.reading
-                parseError = error.reason
             } else {
                 reading = .broken(error.reason)
             }
@@ -68,16 +75,22 @@ struct StoredValue: Equatable, Sendable {
         }
     }
 
-    /// Whether the key's next value is invalid unless it holds settings too.
-    private func expectsSettings(in next: [UInt8]) -> Bool {
-        guard reading.holdsSettings, next != valueBeforeSettings else { return false }
-        // A sentence such as `Note: closed today` is a YAML map too. Other text may follow it.
-        guard case .document(.map(let members)) = reading, members.count == 1,
-            case (let name, .text)? = members.first,
-            lastValid?.value.starts(with: name.utf8) == true
-        else { return true }
-        let isBlank = next.allSatisfy { $0 <= UInt8(ascii: " ") }
-        return isBlank || next.contains(name.utf8)
+    /// The value itself as a document, even while an earlier version supplies the settings.
+    var ownDocument: StoredDocument? {
+        guard case .document(let document) = reading else { return nil }
+        return parseError == nil ? document : try? StoredDocument.read(value)
+    }
+
+    /// Whether the value or its last valid version starts like a JSON object, or like YAML with
+    /// several lines. This matters only until the program has read the key.
+    var resemblesDocument: Bool {
+        [value, lastValid?.value ?? []].contains { text in
+            let start = Array(text.lazy.filter { $0 > UInt8(ascii: " ") }.prefix(2))
+            guard !start.starts(with: "{".utf8), !start.starts(with: "[".utf8) else {
+                return start.elementsEqual(#"{""#.utf8)
+            }
+            return text.split(separator: UInt8(ascii: "\n")).count > 1
+        }
     }
 
     private func parse(_ fileName: String, _ encoding: TextEncoding?, mustHoldSettings: Bool)

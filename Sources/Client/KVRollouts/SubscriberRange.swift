@@ -93,11 +93,13 @@ public struct SubscriberRange: AsyncSequence, Sendable {
                 (hasDeliveredState, isInterrupted) = (true, false)
                 let pairs = view.all()
                 await followed.reports?.recordRange(followed.range)
+                await followed.reports?.recordStaged(view.stagedKeys)
                 await followed.reports?.recordDelivery(
                     view.newestRevision, rollouts: view.visibleRollouts, hasChanges: true)
                 return .state(pairs, revision: view.newestRevision)
             }
             let events = view.takeChanges()
+            if !events.isEmpty { await followed.reports?.recordStaged(view.stagedKeys) }
             await followed.reports?.recordDelivery(
                 view.newestRevision, rollouts: view.visibleRollouts, hasChanges: !events.isEmpty)
             return events.isEmpty ? nil : .changes(events, revision: view.newestRevision)

@@ -10,6 +10,8 @@ public actor SubscriberStatusReporter {
     /// Nil until the first report.
     private var publisher: (keys: KeyReconciler, task: Task<Void, Never>)?
     private var isRetired: Bool = false
+    /// The staged keys at the latest delivery of changes.
+    package private(set) var stagedKeys: StagedKeys = .init()
     /// A revision that was delivered to the subscriber, and the rollouts that contributed to it.
     private struct Delivery {
         var revision: Int64
@@ -51,6 +53,8 @@ public actor SubscriberStatusReporter {
     func recordRange(_ range: KeyRange) {
         if case .key = range { report.isKey = true }
     }
+
+    func recordStaged(_ keys: StagedKeys) { stagedKeys = keys }
 
     /// Records a delivery to the subscriber.
     ///
@@ -156,8 +160,30 @@ public actor SubscriberStatusReporter {
         guard !isRetired else { return }
         let keys: KeyReconciler =
             publisher?.keys ?? KeyReconciler(client, ttlSeconds: Self.ttlSeconds, isManaged: nil)
-        if publisher == nil { publisher = (keys, Task { await keys.run() }) }
+        if publisher == nil {
+            let task = Task { [client, key = report.key] in
+                async let _ = Self.repairDeletions(of: key, keys, client)
+                await keys.run()
+            }
+            publisher = (keys, task)
+        }
         keys.declare([(report.key, KeyDeclaration(report.stored, isAuxiliary: true))])
         try await keys.settle()
+    }
+
+    /// Two copies of a subscriber share a key, which ends with the lease of its last writer. The
+    /// other copy then writes it again. Read permission is optional, so a denial is not retried.
+    private static func repairDeletions(of key: [UInt8], _ keys: KeyReconciler, _ client: KVClient)
+        async
+    {
+        guard await keys.firstStatus(where: { _ in keys.isStored(key) }) != nil else { return }
+        var updates = client.follow(.key(key)).makeAsyncIterator()
+        while let update = try? await updates.next() {
+            switch update {
+            case .state(let pairs, _): if pairs.isEmpty { keys.observe(update) }
+            case .changes(let events, _): if events.last?.type == .delete { keys.observe(update) }
+            case .interrupted, .resumed: break
+            }
+        }
     }
 }

@@ -134,12 +134,23 @@ struct SubscriberView {
                 && failures.values.contains { $0.rollout == running.revision })
     }
 
-    private func pair(_ key: Data) -> Etcd.KeyValue? {
+    private func pair(_ key: Data) -> Etcd.KeyValue? { stagedPair(key) ?? stable[key] }
+
+    private func stagedPair(_ key: Data) -> Etcd.KeyValue? {
         guard let value = values[key], range.contains([UInt8](key)),
             let running = rollouts.values.first(where: { key.starts(with: $0.rollout.prefix) }),
             isRunning(running)
-        else { return stable[key] }
+        else { return nil }
         return value
+    }
+
+    var stagedKeys: StagedKeys {
+        var keys = StagedKeys()
+        for pair in values.keys.compactMap(stagedPair) {
+            keys.all.insert(Array(pair.key))
+            if pair.value != stable[pair.key]?.value { keys.changed.insert(Array(pair.key)) }
+        }
+        return keys
     }
 
     /// Whether there is any rollout.

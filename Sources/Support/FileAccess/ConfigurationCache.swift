@@ -14,18 +14,21 @@ package struct ConfigurationCache: Sendable {
 
     /// Replaces the file atomically.
     package func write(_ pairs: [(key: String, value: [UInt8])]) throws(FileError) {
-        try file.write(
-            pairs.map { key, value in
-                let text = String(validating: value, as: UTF8.self)
-                return (key, Array((text.map(JSON.quoted) ?? Base64.encode(value)).utf8))
-            })
+        try file.write(pairs.map { ($0.key, Self.payload(of: $0.value)) })
     }
 
     /// The cached pairs; nil if the file does not exist. Malformed lines are skipped.
     package func read() -> [(key: String, value: [UInt8])]? {
-        file.read()?.compactMap { key, payload in
-            var reader = JSONReader(payload, maxDepth: 1)
-            return ((try? reader.readString()) ?? Base64.decode(payload)).map { (key, $0) }
-        }
+        file.read()?.compactMap { key, payload in Self.value(in: payload).map { (key, $0) } }
+    }
+
+    package static func payload(of value: [UInt8]) -> [UInt8] {
+        let text = String(validating: value, as: UTF8.self)
+        return Array((text.map(JSON.quoted) ?? Base64.encode(value)).utf8)
+    }
+
+    package static func value(in payload: [UInt8]) -> [UInt8]? {
+        var reader = JSONReader(payload, maxDepth: 1)
+        return (try? reader.readString()) ?? Base64.decode(payload)
     }
 }

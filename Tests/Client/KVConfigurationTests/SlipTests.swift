@@ -1,5 +1,8 @@
 import ConfigDocuments
 import Configuration
+import FileAccess
+import Foundation
+import KVRollouts
 import Testing
 
 @testable import KVConfiguration
@@ -14,11 +17,16 @@ import Testing
     }
 
     /// What a start from the cache file gives. The file must not have the secret.
-    private func cached(_ live: StoredConfiguration) -> StoredConfiguration {
-        let pairs = live.pairs(withSecrets: false)
-        #expect(!pairs.contains { $0.value.contains("hidden".utf8) })
+    private func cached(_ live: StoredConfiguration) throws -> StoredConfiguration {
+        let path = FileManager.default.temporaryDirectory.appending(path: UUID().uuidString).path
+        defer { unlink(path) }
+        try ProviderCache(path: path).write(live.cacheEntries(withSecrets: false))
+        let entries = try #require(ProviderCache(path: path).read())
+        let bytes: [UInt8] = entries.flatMap { $0.pair.value + ($0.newerValue ?? []) }
+        #expect(!bytes.contains("hidden".utf8))
+        #expect(ConfigurationCache(path: path).read()?.count == entries.count, "as released")
         var configuration = stored([:])
-        _ = configuration.replace(with: pairs)
+        _ = configuration.load(cached: entries)
         return configuration
     }
 
@@ -29,6 +37,7 @@ import Testing
         ])
     func scalar(text: String) throws {
         var live = stored(["db": "key: hidden\nport: 80"], secrets: ["db.key"])
+        _ = try live.content("db.port")
         #expect(live.put(["/app/db": text]).documentErrors.count == 1)
         #expect(try live.content("db.port") == .string("80"))
         #expect(try cached(live).content("db.port") == .string("80"))
@@ -36,17 +45,53 @@ import Testing
         #expect(try fresh.isSecret("db") == true)
         #expect(try cached(fresh).content("db") == nil)
         _ = live.put(["/app/db": "port: 82"])
-        #expect(live.errors.isEmpty)
+        #expect(live.errors().isEmpty)
     }
 
     @Test(
         "text may replace a sentence with a colon, and a change to a document may be undone",
-        arguments: [["Note: closed", "Welcome"], ["off", "a: 1\nb: 2", "a: 2\nb: 2", "off"]])
+        arguments: [
+            ["Note: closed", "Note that we are open"], ["Note: closed", ""],
+            ["off", "a: 1\nb: 2", "a: 2\nb: 2", "off"],
+        ])
     func intendedScalar(texts: [String]) throws {
         var live = stored([:])
         #expect(texts.flatMap { live.put(["/app/x": $0]).warnings }.count == 1)
-        #expect(live.errors.isEmpty)
+        #expect(live.errors().isEmpty)
         #expect(try cached(live).content("x") == texts.last.map(ConfigContent.string))
+    }
+
+    @Test(
+        "the program's reads decide whether a key is a document",
+        arguments: [
+            (#"{"port": 80"#, true), ("port 80\nhost: h", true), ("[::1]:80", false),
+            ("Note: open: daily", false), ("{name} says: hi", false),
+        ])
+    func uses(text: String, resemblesDocument: Bool) throws {
+        var staged = StagedKeys()
+        staged.changed = [Array("/app/x".utf8)]
+        let asText = stored(["x": text])
+        #expect(asText.errors().isEmpty, "an unread key stops no other rollout")
+        #expect(asText.errors(staged: staged).count == (resemblesDocument ? 1 : 0))
+        _ = try asText.content("x")
+        #expect(asText.errors(staged: staged).isEmpty)
+
+        var asDocument = stored([:])
+        _ = try asDocument.content("x.port")
+        #expect(asDocument.put(["/app/x": text]).documentErrors.count == 1)
+    }
+
+    @Test("only an edited key keeps its cached settings", arguments: ["db", "db/a.yaml"], [2, 9])
+    func recreated(name: String, createRevision: Int64) throws {
+        var pair = StoredPair(key: "/app/" + name, value: Array("port: 1".utf8), createRevision: 2)
+        var live = stored([:])
+        _ = live.load([pair])
+        var restarted = try cached(live)
+        pair.value = Array("[a".utf8)
+        pair.createRevision = createRevision
+        _ = restarted.load([pair])
+        let port = try? restarted.content("db.port")
+        #expect(port == (createRevision == 2 ? .string("1") : nil))
     }
 
     @Test(
@@ -59,7 +104,7 @@ import Testing
             (["application.yml": "x: 1", "application-prod.yml": "x: 2"], 0),
         ] as [([String: String], Int)])
     func errors(values: [String: String], count: Int) {
-        #expect(stored(values).errors.count == count)
+        #expect(stored(values).errors().count == count)
     }
 
     @Test(

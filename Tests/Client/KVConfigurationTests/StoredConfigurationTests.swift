@@ -22,6 +22,10 @@ extension StoredConfiguration {
             })
     }
 
+    func pairs(withSecrets: Bool) -> [(key: String, value: [UInt8])] {
+        cacheEntries(withSecrets: withSecrets).map { ($0.pair.key, $0.pair.value) }
+    }
+
     func content(_ key: String, _ type: ConfigType = .string) throws -> ConfigContent? {
         try value(forKey: AbsoluteConfigKey(ConfigKey(key)), type: type).value?.content
     }
@@ -162,9 +166,8 @@ extension StoredConfiguration {
         #expect(try configuration.content("http.port", .int) == .int(81))
         #expect(configuration.put(["/app/http": broken]).hasChanges == false)
 
-        // A plain string replaces the document deliberately.
-        #expect(configuration.put(["/app/http": "off"]).documentErrors.isEmpty)
-        #expect(try configuration.content("http.port", .int) == nil)
+        #expect(configuration.put(["/app/http": "port 82"]).documentErrors.count == 1)
+        #expect(try configuration.content("http.port", .int) == .int(81))
     }
 
     @Test(

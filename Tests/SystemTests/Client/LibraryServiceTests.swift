@@ -29,6 +29,20 @@ struct LibraryServiceTests {
         #expect(try await store.root.get("/services/web/1")?.valueText.contains(":80") == true)
     }
 
+    @Test("a subscriber's status returns after another copy has ended")
+    func overlappingSubscribers() async throws {
+        let store = try await LibraryCluster()
+        let copies = try (1...2).map { _ in
+            SubscriberStatusReporter(try store.app(), of: Subscriber(name: "a"), range: "/app/")
+        }
+        for copy in copies { try await copy.reportApplied(revision: 1) }
+        await copies[1].end()
+        try await eventually("the status") {
+            try await store.root.range(.keys(.prefix("martlet/instances/"))).count == 1
+        }
+        await copies[0].end()
+    }
+
     @Test("a service that is invalid or denied does not start")
     func failedStart() async throws {
         let store = try await LibraryCluster()
@@ -87,12 +101,13 @@ struct LibraryServiceTests {
         await store.root.shutdown()
     }
 
-    @Test("a canary that cannot parse a staged file stops the rollout")
-    func canary() async throws {
+    @Test(
+        "a canary that cannot parse a staged document stops the rollout",
+        arguments: ["/app/application.yaml", "/app/new"])
+    func canary(key: String) async throws {
         let cluster = try await ProcessCluster.started(size: 1)
         let client = try cluster.makeClient()
-        let key = "/app/application.yaml"
-        try await client.put(key, "port: 80")
+        try await client.put("/app/application.yaml", "port: 80")
         var options = KVConfigurationProvider.Options()
         options.subscriber = try Subscriber("a,region=eu")
         options.expandsDocuments = true
@@ -104,12 +119,12 @@ struct LibraryServiceTests {
         try await eventually("the status") { try await count("martlet/instances/") == 1 }
         try cluster.control("rollout", "start", key, "port: 81\n host: a", "--to", "region=eu")
         try await eventually("the report") { try await count("martlet/rollouts/refusals/") == 1 }
+        #expect(try cluster.control("rollout", "status", key).output.contains("line 2"))
         #expect(try await ConfigReader(provider: provider).fetchInt(forKey: "port") == 80)
         running.cancel()
         try await running.value
         try await provider.reportFailure("too late")
         #expect(try await count("martlet/instances/") == 0)
-        #expect(try cluster.control("rollout", "status", key).output.contains("line 2"))
     }
 
     @Test("readers share a watch, which ends at a compaction and when it is cancelled")

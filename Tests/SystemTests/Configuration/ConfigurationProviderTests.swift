@@ -152,6 +152,39 @@ struct ConfigurationProviderTests {
     }
 
     @Test(
+        "a restart during a broken document keeps its secrets, or fails to read them",
+        arguments: [
+            ("db", "host: a\npassword: hidden", "host a\npassword: other"),
+            ("a.yaml", "db: {host: a, password: hidden}", "db: {"),
+            (".env", "DB_HOST=a\nDB_PASSWORD=hidden", "DB_HOST=${TYPO}"),
+        ])
+    func brokenAtRestart(name: String, valid: String, broken: String) async throws {
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try cluster.makeClient()
+        var options = KVConfigurationProvider.Options()
+        options.secrets = ["db.password"]
+        options.expandsDocuments = true
+        options.cachePath = cluster.directory.appendingPathComponent("configuration").path
+        func passwordAfterStart() async throws -> String {
+            let config = ConfigReader(
+                provider: try await KVConfigurationProvider(
+                    client, prefix: "/app/", options: options))
+            #expect(config.string(forKey: "db.host") == "a")
+            return try config.requiredString(forKey: "db.password")
+        }
+        for value in [valid, broken, broken + "\n"] {
+            try await client.put("/app/" + name, value)
+            #expect(try await passwordAfterStart() == "hidden")
+        }
+        _ = try await client.compact(client.state(of: .prefix("/app/")).revision)
+        for _ in 1...2 {
+            await #expect(throws: KVConfigurationError.self) { try await passwordAfterStart() }
+        }
+        await client.shutdown()
+        withExtendedLifetime(cluster) {}
+    }
+
+    @Test(
         "after a permission error the provider keeps its values and retries", .needs(.etcdctl)
     )
     func refusal() async throws {

@@ -1,0 +1,60 @@
+import FileAccess
+import JSONCoding
+import TextDecoding
+
+/// The provider's cache file: a `ConfigurationCache` with a second line for each document.
+///
+/// Its payload is `@CREATE_REVISION complete|redacted`, and then the newer value in base64 if there
+/// is one. Earlier releases skip it, because it is neither a string nor base64.
+struct ProviderCache {
+    struct Entry {
+        /// Holds the last valid version of a document.
+        var pair: StoredPair
+        var isDocument: Bool = false
+        /// The key's value, if it is not that version.
+        var newerValue: [UInt8]?
+    }
+
+    private let file: LocalCacheFile
+
+    init(path: String) { file = LocalCacheFile(path: path, isPrivate: true) }
+
+    func write(_ entries: [Entry]) throws(FileError) {
+        let values = entries.map { ($0.pair.key, ConfigurationCache.payload(of: $0.pair.value)) }
+        let notes = entries.filter(\.isDocument).map { ($0.pair.key, Self.note(on: $0)) }
+        try file.write(values + notes)
+    }
+
+    /// Nil if the file cannot be read. Malformed lines are skipped.
+    func read() -> [Entry]? {
+        guard let records = file.read() else { return nil }
+        var entries: [ExactText: Entry] = [:]
+        for (key, payload) in records {
+            if let value = ConfigurationCache.value(in: payload) {
+                entries[key.exact] = Entry(pair: StoredPair(key: key, value: value))
+            } else if payload.first == UInt8(ascii: "@"), let entry = entries[key.exact] {
+                entries[key.exact] = Self.adding(note: payload.dropFirst(), to: entry)
+            }
+        }
+        return Array(entries.values)
+    }
+
+    private static func note(on entry: Entry) -> [UInt8] {
+        var text = "@\(entry.pair.createRevision.map(String.init) ?? "unknown")"
+        text += entry.pair.isRedacted ? " redacted" : " complete"
+        // The colon keeps an empty value visible.
+        if let value = entry.newerValue { text += " :" + Base64.encode(value) }
+        return Array(text.utf8)
+    }
+
+    private static func adding(note: ArraySlice<UInt8>, to entry: Entry) -> Entry {
+        let fields = note.split { $0 <= UInt8(ascii: " ") }
+        guard fields.count >= 2 else { return entry }
+        var entry = entry
+        entry.isDocument = true
+        entry.pair.createRevision = Int64(String(untrusted: fields[0]))
+        entry.pair.isRedacted = fields[1].elementsEqual("redacted".utf8)
+        if fields.count > 2 { entry.newerValue = Base64.decode(Array(fields[2].dropFirst())) }
+        return entry
+    }
+}

@@ -1,0 +1,8 @@
+/// The keys whose values a subscriber gets from rollouts.
+package struct StagedKeys: Sendable {
+    package var all: Set<[UInt8]> = []
+    /// Those whose staged value differs from the stable one.
+    package var changed: Set<[UInt8]> = []
+
+    package init() {}
+}
