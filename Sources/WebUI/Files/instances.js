@@ -9,6 +9,7 @@ export const maxWeight = 65535;
 
 export const outOfService = '.critical/';
 const overrides = '.override:';
+const owners = '.owner:';
 
 const isText = (value) => typeof value === 'string';
 const isObject = (value) => value !== null && typeof value === 'object' && !Array.isArray(value);
@@ -89,9 +90,16 @@ function readOverride(key, value) {
   return { service, id, override };
 }
 
+/** The node that the overrides of a plain ID belong to (OverrideOwner.swift). */
+function readOwner(key, value) {
+  const match = /^([^:]+):(.+)$/s.exec(key.slice(owners.length));
+  const { node } = JSON.parse(value);
+  return match && isText(node) ? { service: unescape(match[1]), id: match[2], owner: node } : null;
+}
+
 /**
  * What a key without the prefix holds: `{service, id, registered}`, `{service, id, override}`,
- * `{fault}`, or null if it is none of these.
+ * `{service, id, owner}`, `{fault}`, or null if it is none of these.
  */
 export function readEntry(key, value) {
   const isHidden = key.startsWith(outOfService);
@@ -101,6 +109,7 @@ export function readEntry(key, value) {
       const [, service, id] = place;
       return { service, id, registered: readInstance(id, isHidden, value) };
     }
+    if (key.startsWith(owners)) return readOwner(key, value);
     return key.startsWith(overrides) ? readOverride(key, value) : null;
   } catch (error) {
     return { fault: error.message };
@@ -110,18 +119,19 @@ export function readEntry(key, value) {
 const byKey = ([left], [right]) => (left < right ? -1 : 1);
 
 /**
- * The services, by name, as `{name, instances}`. An instance is `{id, registered, override, status}`.
+ * The services, by name, as `{name, instances}`. An instance is `{id, registered, override, status, owner}`.
  * If only its override exists, `registered` and `status` are null.
  */
 export function groupServices(entries) {
   const services = new Map();
-  for (const { service, id, registered, override, fault } of entries) {
+  for (const { service, id, registered, override, owner, fault } of entries) {
     if (fault) continue;
     if (!services.has(service)) services.set(service, new Map());
     const earlier = services.get(service).get(id);
     services.get(service).set(id, {
       id, registered: registered ?? earlier?.registered ?? null,
       override: { ...earlier?.override, ...override },
+      owner: owner ?? earlier?.owner,
     });
   }
   const withStatus = ([, instance]) => ({
@@ -129,12 +139,37 @@ export function groupServices(entries) {
     status: instance.registered &&
       ('drainReason' in instance.override ? 'maintenance' : instance.registered.status),
   });
+  const exists = ({ registered, override }) => registered || Object.keys(override).length > 0;
   return [...services].sort(byKey)
-    .map(([name, instances]) => ({ name, instances: [...instances].sort(byKey).map(withStatus) }));
+    .map(([name, all]) => ({ name, instances: [...all].sort(byKey).map(withStatus).filter(exists) }))
+    .filter(({ instances }) => instances.length > 0);
+}
+
+function plainID(id, node) {
+  const ending = `@${node}`;
+  let plain = id;
+  while (plain.length > ending.length && plain.endsWith(ending)) plain = plain.slice(0, -ending.length);
+  return plain;
+}
+
+function belongsTo(node, { id, registered, owner }) {
+  if (registered) return registered.node === node;
+  return owner ? owner === node : id === node || plainID(id, node) !== id;
+}
+
+/** All IDs of an instance, as kvctl finds them. A recreated node can have `ID` and `ID@NODE`. */
+export function aliases({ instances }, id) {
+  const instance = instances.find((other) => other.id === id);
+  const node = instance && instances.map((other) => other.registered?.node ?? other.id.split('@').at(-1))
+    .find((name) => name && belongsTo(name, instance));
+  if (!node) return [id];
+  return instances.filter((other) => plainID(other.id, node) === plainID(id, node) && belongsTo(node, other))
+    .map((other) => other.id);
 }
 
 /** Whether an instance is the only one of its service that receives traffic. */
 export function isLastInService(service, id) {
   const serving = service.instances.filter(({ status }) => status && isInService(status));
-  return serving.length === 1 && serving[0].id === id;
+  const ids = aliases(service, id);
+  return serving.length > 0 && serving.every((instance) => ids.includes(instance.id));
 }

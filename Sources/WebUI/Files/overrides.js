@@ -3,16 +3,19 @@
 import { concat, toBase64, utf8 } from './bytes.js';
 import { ask, el, failure, say, show } from './dom.js';
 import { call } from './gateway.js';
-import { isLastInService, maxWeight, overrideKey } from './instances.js';
+import { aliases, isLastInService, maxWeight, overrideKey } from './instances.js';
 
 /** The server's limit for the reason of a change. */
 const maxReasonBytes = 256;
 
+const overrideKeys = (kind, service, id) =>
+  aliases(service, id).map((alias) => overrideKey(kind, service.name, alias));
+
 /**
  * Asks for a reason, and writes the override until that succeeds or the user cancels.
- * `value` maps the reason to the key's new value, or to null to delete the key.
+ * `value` maps the reason to the keys' new value, or to null to delete them.
  */
-async function change(prefix, key, { title, content, action, look, value, done }) {
+async function change(prefix, keys, { title, content, action, look, value, done }) {
   const reason = el('input', { id: 'reason', autocomplete: 'off', autofocus: true });
   const problem = el('div');
   const fields = el('div', {}, content, el('label', { for: 'reason' }, 'Reason'), reason, problem);
@@ -22,9 +25,9 @@ async function change(prefix, key, { title, content, action, look, value, done }
         throw new Error(`The reason is too long. Shorten it to ${maxReasonBytes} bytes.`);
       }
       const text = value(reason.value);
-      const request = { key: toBase64(concat(prefix, utf8(key))) };
-      if (text !== null) request.value = toBase64(utf8(text));
-      await call(text === null ? 'kv/deleterange' : 'kv/put', request, null, reason.value);
+      const success = keys.map((key) => toBase64(concat(prefix, utf8(key)))).map((key) => (text === null
+        ? { request_delete_range: { key } } : { request_put: { key, value: toBase64(utf8(text)) } }));
+      await call('kv/txn', { success }, null, reason.value);
       say(done);
       return;
     } catch (error) {
@@ -35,7 +38,7 @@ async function change(prefix, key, { title, content, action, look, value, done }
 }
 
 export function drain(prefix, service, { id }) {
-  return change(prefix, overrideKey('drain', service.name, id), {
+  return change(prefix, overrideKeys('drain', service, id), {
     title: `Drain ${service.name}/${id}?`, action: 'Drain', look: 'danger',
     content: [
       el('p', {}, 'The instance receives no new traffic until it is resumed, even if it restarts.'),
@@ -47,7 +50,7 @@ export function drain(prefix, service, { id }) {
 }
 
 export function resume(prefix, service, { id }) {
-  return change(prefix, overrideKey('drain', service.name, id), {
+  return change(prefix, overrideKeys('drain', service, id), {
     title: `Resume ${service.name}/${id}?`, action: 'Resume', look: 'main',
     content: el('p', {}, 'The instance receives traffic again while it is healthy.'),
     value: () => null, done: `${id} is resumed.`,
@@ -67,7 +70,7 @@ export function setWeight(prefix, service, { id, override, registered }) {
     }
     return String(Number(text));
   }
-  return change(prefix, overrideKey('weight', service.name, id), {
+  return change(prefix, overrideKeys('weight', service, id), {
     title: `Weight of ${service.name}/${id}`, action: 'Save', look: 'main',
     content: [el('label', { for: 'weight' }, 'Weight'), weight,
       el('p', { class: 'quiet' }, 'Leave it empty to use the registered weight.')],

@@ -610,6 +610,19 @@ def operates_services(page: browser.Page) -> None:
     for reason in (markup, "more traffic", "back again"):
         page.shows("main", reason)
 
+    # A recreated node has two IDs. Another node's instance has the same plain ID.
+    put("/services/.owner:queue:main", '{"node":"n1"}')
+    for node in "n1", "n2":
+        put(f"/services/queue/main@{node}", json.dumps({"Addr": "10.0.0.1:80", "node": node}))
+    drains = [f"/services/.override:queue:drain:{name}" for name in ("main", "main@n1", "main@n2")]
+    for key in drains:
+        put(key, "repair")
+    page.click("Services")
+    page.click("queue")
+    submit("Resume …", "Resume", "repaired")
+    page.shows(".foot", "1 passing, 1 maintenance.")
+    assert [get(key) for key in drains] == [None, None, b"repair"]
+
 
 def tells_how_the_cluster_is(page):
     page.open("#/cluster")
