@@ -320,6 +320,7 @@ final class ConnectionPool: Sendable {
         case let error as GRPCCallError: error.status.message
         case ChannelError.connectTimeout(let time):
             "no response within \(time.nanoseconds / 1_000_000) ms"
+        case is ChannelError: "the connection is closed"
         default: "\(error)"
         }
     }

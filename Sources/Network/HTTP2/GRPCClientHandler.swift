@@ -1,6 +1,12 @@
 import EtcdWire
 import NIOCore
 
+#if canImport(Glibc)
+    import Glibc
+#else
+    import Darwin
+#endif
+
 /// The settings of a client connection.
 public struct GRPCClientConfiguration: Sendable {
     /// The limits on the resources that the server can make the client use.
@@ -48,6 +54,7 @@ final class GRPCClientHandler: ChannelDuplexHandler {
 
     private let configuration: GRPCClientConfiguration
     private let ready: EventLoopPromise<Void>
+    private var hasReceivedSettings: Bool = false
     private var core: ClientCore
     private var blocks: RequestBlocks
     private var context: ChannelHandlerContext?
@@ -110,7 +117,9 @@ final class GRPCClientHandler: ChannelDuplexHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        end(GRPCStatus(.unavailable, "the connection failed: \(error)"))
+        // NIO describes its errors by the names of its own functions and enum cases.
+        let cause = (error as? IOError).map { ": " + String(cString: strerror($0.errnoCode)) }
+        end(GRPCStatus(.unavailable, "the connection was lost" + (cause ?? "")))
         context.close(promise: nil)
     }
 
@@ -321,14 +330,20 @@ final class GRPCClientHandler: ChannelDuplexHandler {
             case .finished(let tag, let outcome): finish(tag, outcome)
             case .drained(let stream, let tag):
                 if let call = calls[tag] { reportUnsent(call, stream, sent: 0) }
-            case .settingsReceived: ready.succeed()
+            case .settingsReceived:
+                hasReceivedSettings = true
+                ready.succeed()
             case .pingAcknowledged: break
             case .draining:
                 isDraining = true
                 failWaiting()
             case .failed(let error):
                 flush()
-                end(GRPCStatus(.unavailable, "the server violated the protocol: \(error.reason)"))
+                let cause =
+                    hasReceivedSettings
+                    ? "the server violated the protocol: \(error.reason)"
+                    : "the server's response is not HTTP/2"
+                end(GRPCStatus(.unavailable, cause))
                 context?.close(promise: nil)
             }
         }

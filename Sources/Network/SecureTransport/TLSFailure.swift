@@ -1,5 +1,12 @@
 import Certificates
+import NIOCore
 import NIOSSL
+
+#if canImport(Glibc)
+    import Glibc
+#else
+    import Darwin
+#endif
 
 /// A readable description of why a TLS handshake failed.
 package struct TLSFailure: Error, Equatable, Sendable, CustomStringConvertible {
@@ -43,6 +50,10 @@ package struct TLSFailure: Error, Equatable, Sendable, CustomStringConvertible {
     /// Returns a readable phrase for a NIOSSL error.
     static func text(of error: any Error) -> String {
         if let failure = error as? TLSFailure { return failure.description }
+        if let error = error as? IOError { return String(cString: strerror(error.errnoCode)) }
+        if case NIOSSLError.uncleanShutdown = error {
+            return "the other side closed the connection"
+        }
         let text = "\(error)"
         if let known = meanings.first(where: { text.contains($0.name) }) { return known.text }
         // Extract the reason from `error:10000065:SSL
