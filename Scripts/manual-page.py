@@ -106,7 +106,7 @@ def usage(command: Node) -> Iterator[str]:
 
 
 def markdown_table(arguments: Iterable[Node]) -> Iterator[str]:
-    rows = []
+    groups: dict[str, list[str]] = {"Argument": []}
     for argument in arguments:
         text = argument.get("abstract", "")
         if values := argument.get("allValues"):
@@ -114,9 +114,11 @@ def markdown_table(arguments: Iterable[Node]) -> Iterator[str]:
         if default := argument.get("defaultValue"):
             text += f" Default: `{default}`."
         cells = (f"`{spelling(argument)}`", text)
+        rows = groups.setdefault(argument.get("sectionTitle") or "Argument", [])
         rows.append("| " + " | ".join(cell.replace("|", "\\|") for cell in cells) + " |")
-    if rows:
-        yield "\n".join(["| Argument | Description |", "|---|---|", *rows])
+    for title, rows in groups.items():
+        if rows:
+            yield "\n".join([f"| {title} | Description |", "|---|---|", *rows])
 
 
 def markdown_discussion(command: Node) -> Iterator[str]:

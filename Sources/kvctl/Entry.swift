@@ -82,7 +82,7 @@ enum Entry {
         let text = KVCtl.fullMessage(for: error)
         switch KVCtl.exitCode(for: error) {
         case .success:
-            Output.write(text + "\n")
+            Output.write(HelpLayout.ownOptionsFirst(text) + "\n")
             return ExitStatus.success
         case .validationFailure:
             let failure: CommandFailure = .usage(error, of: KVCtl.self, arguments: arguments)

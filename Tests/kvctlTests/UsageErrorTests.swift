@@ -37,10 +37,25 @@ struct UsageErrorTests {
             ("lease grant --ttl 5", "it can follow kvctl lease run"),
             ("rollout list --app a", "it can follow kvctl rollout status, kvctl rollout retry"),
             ("put a -5", "put -- before it, after all options"),
+            ("get a -o json", "use -w json"),
+            ("get a --output=json", "use -w json"),
+            ("member list --json", "use -w json"),
             ("get a --prefx", "did you mean '--prefix'?"),
         ])
     func unknownOption(line: String, advice: String) throws {
         #expect(try failure(line).lines[0].hasSuffix(advice))
+    }
+
+    @Test("the help lists a command's own options first, and the others under headings")
+    func headings() {
+        let original = KVCtl.helpMessage(for: RunCommand.self)
+        let help = HelpLayout.ownOptionsFirst(original)
+        let headings = help.split(separator: "\n").filter { $0.hasSuffix("OPTIONS:") }
+        let groups = [
+            "", "ROLLING CHANGE ", "DELIVERY ", "REGISTRATION ", "OUTPUT ", "CONNECTION ",
+        ]
+        #expect(headings.map(String.init) == groups.map { $0 + "OPTIONS:" })
+        #expect(help.count == original.count)
     }
 
     @Test("a parser error starts in lower case and has no usage summary")

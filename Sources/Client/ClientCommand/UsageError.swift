@@ -32,6 +32,9 @@ private let synonyms: [String: [String]] = [
     "status": ["timetolive", "endpoint status"],
 ]
 
+/// The options with which other tools select JSON output.
+private let foreignOutputOptions: Set<Substring> = ["-o", "-ojson", "--output", "--json"]
+
 extension ParsableCommand {
     /// The parser's cause and the help of the offending argument, without its usage summary.
     fileprivate static func parserLines(_ error: any Error, _ arguments: [String]) -> [String] {
@@ -51,6 +54,9 @@ extension ParsableCommand {
         let parts: [Substring] = message(for: error).split(separator: "'")
         guard parts.count > 1, parts[0] == "Unknown option " else { return nil }
         let cause: String = "unknown option '\(parts[1])'"
+        if foreignOutputOptions.contains(parts[1]), hasOutputFormats {
+            return "\(cause); for JSON output, use -w json"
+        }
         guard parts[1].hasPrefix("--") else {
             return parts.count > 2
                 ? nil : "\(cause); if it is a key or a value, put -- before it, after all options"
@@ -61,6 +67,11 @@ extension ParsableCommand {
         let related: [[String]] = all.filter { $0.prefix(2) == path.prefix(2) }
         let owners: [String] = (related.isEmpty ? all : related).map { $0.joined(separator: " ") }
         return owners.isEmpty ? nil : "\(cause); it can follow \(owners.joined(separator: ", "))"
+    }
+
+    /// Stops at the first such command, because generating the help of all of them is slow.
+    private static var hasOutputFormats: Bool {
+        configuration.subcommands.contains { !$0.commands(taking: "--write-out").isEmpty }
     }
 
     /// The parser reveals a command's options only in its help.

@@ -9,15 +9,20 @@ struct GlobalOptions: ParsableArguments {
         case simple, table, json, fields
     }
 
-    @OptionGroup var connection: ConnectionOptions
+    private struct OutputOptions: ParsableArguments {
+        @Option(
+            name: [.customShort("w"), .customLong("write-out")],
+            help: ArgumentHelp("Output format.", valueName: "write-out"))
+        var format: FormatName = .simple
 
-    @Option(
-        name: [.customShort("w"), .customLong("write-out")],
-        help: ArgumentHelp("Output format.", valueName: "write-out"))
-    private var format: FormatName = .simple
+        @Flag(help: "Print keys and values in hexadecimal.")
+        var hex: Bool = false
+    }
 
-    @Flag(help: "Print keys and values in hexadecimal.")
-    var hex = false
+    @OptionGroup(title: "Output options") private var output: OutputOptions
+    @OptionGroup(title: "Connection options") var connection: ConnectionOptions
+
+    var hex: Bool { output.hex }
 
     /// Creates a client for the configured endpoints, or for a subset of them.
     ///
@@ -30,10 +35,10 @@ struct GlobalOptions: ParsableArguments {
         }
     }
 
-    var writeOut: OutputFormat { OutputFormat(rawValue: format.rawValue) ?? .simple }
+    var writeOut: OutputFormat { OutputFormat(rawValue: output.format.rawValue) ?? .simple }
 
     var printer: Printer {
-        Printer(format: writeOut, isHex: hex, showsFields: format == .fields)
+        Printer(format: writeOut, isHex: hex, showsFields: output.format == .fields)
     }
 
     /// Prints a result that appears on stdout only with `-w json`.

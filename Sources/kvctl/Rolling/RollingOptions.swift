@@ -33,15 +33,15 @@ struct RollingOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "The number of instances of --app that may be unavailable together. (default: 1)",
-            valueName: "n"))
-    var maxUnavailable: Int?
-
-    @Option(
-        help: ArgumentHelp(
             "Apply changes in turns with the other instances of this name, which has no slash.",
             valueName: "name"))
     var app: ApplicationKeys?
+
+    @Option(
+        help: ArgumentHelp(
+            "The number of instances of --app that may be unavailable together. (default: 1)",
+            valueName: "n"))
+    var maxUnavailable: Int?
 
     @Option(
         help: ArgumentHelp(

@@ -97,9 +97,9 @@ struct RunCommand: AsyncParsableCommand {
     @Flag(help: "Set no environment variables, and only write the files.")
     var noVariables: Bool = false
 
-    @OptionGroup var delivery: DeliveryOptions
-    @OptionGroup var registration: RegistrationOptions
-    @OptionGroup var rolling: RollingOptions
+    @OptionGroup(title: "Rolling change options") var rolling: RollingOptions
+    @OptionGroup(title: "Delivery options") var delivery: DeliveryOptions
+    @OptionGroup(title: "Registration options") var registration: RegistrationOptions
     @OptionGroup var globals: GlobalOptions
 
     @Argument(

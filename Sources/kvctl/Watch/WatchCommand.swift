@@ -52,7 +52,7 @@ struct WatchCommand: AsyncParsableCommand {
     @Flag(inversion: .prefixedNo, help: "Whether to run the command for the current state first.")
     var initial = true
 
-    @OptionGroup var delivery: DeliveryOptions
+    @OptionGroup(title: "Delivery options") var delivery: DeliveryOptions
 
     @Flag(help: "If the prefix has no keys, empty --dir too, and do not warn.")
     var allowEmpty: Bool = false
