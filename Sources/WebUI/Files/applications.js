@@ -1,14 +1,15 @@
 // The rolling changes of `kvctl run --app`. kvctl's Application.swift defines their keys.
 
-import { concat, fromBase64, keyText, prefixRange, toBase64, utf8 } from './bytes.js';
+import { concat, fromBase64, keyText, prefixRange, startsWith, toBase64, utf8 } from './bytes.js';
 import { button, el } from './dom.js';
 import { call } from './gateway.js';
+import { readKey } from './listing.js';
 import { mayRead, mayWrite, readPermitted } from './permissions.js';
 import { appsPrefix } from './reserved.js';
 import { confirmAndUndo } from './revert.js';
 import { readRecord } from './rollouts.js';
 import { prefixSpan } from './spans.js';
-import { readSuspects } from './undo.js';
+import { isSame, readSuspects } from './undo.js';
 
 const keysRead = 10000;
 
@@ -54,6 +55,54 @@ export function obstacleOf({ instances, failure }) {
 }
 
 /**
+ * The prefixes whose change has stopped, each with its last good revision.
+ * @param {Application} application
+ * @returns {{prefix: Uint8Array, revision: number}[]}
+ */
+function stoppedPrefixes(application) {
+  const cause = obstacleOf(application);
+  return cause ? application.changed.filter(({ prefix }) => cause.prefixes?.includes?.(toBase64(prefix)) ?? true) : [];
+}
+
+/**
+ * The revisions that the failed instance has applied, and the keys that it does not read.
+ * @param {Application} application Its change has stopped.
+ * @param {number} proven
+ * @returns {{after: number, through: number, ignored: string[]}}
+ */
+function evidenceOf({ instances, failure }, proven) {
+  // Invalid values have no failure record, and are newer than any that is left.
+  const objector = instances.find(({ reason, invalid }) => reason && (invalid || !failure));
+  return objector
+    ? { after: proven, through: objector.seen ?? Infinity, ignored: objector.ignored ?? [] }
+    : { after: Math.max(proven, failure.goodRevision ?? 0), through: failure.revision ?? Infinity, ignored: failure.ignored ?? [] };
+}
+
+/**
+ * One sentence for each application that has failed with this version of a key.
+ * @param {Uint8Array} key
+ * @param {{value: Uint8Array, mod_revision: string}} kv
+ * @param {AbortSignal} signal
+ * @returns {Promise<string[]>}
+ */
+export async function readFailuresWith(key, kv, signal) {
+  const written = Number(kv.mod_revision);
+  const sentences = [];
+  for (const application of await readApplications(signal)) {
+    const stopped = stoppedPrefixes(application).find(({ prefix }) => startsWith(key, prefix));
+    if (!stopped) continue;
+    const { after, through, ignored } = evidenceOf(application, stopped.revision);
+    if (written <= after || written > through || ignored.includes(toBase64(key))) continue;
+    // A key that has its good value back is not the cause. After a compaction, that is unknown.
+    const good = after > 0 ? await readKey(key, String(after), signal).catch(() => null) : null;
+    if (isSame(good, kv)) continue;
+    const { instance, name, reason } = obstacleOf(application);
+    sentences.push(`A change with this value has stopped in the application ${application.name} (${instance ?? name}: ${reason}).`);
+  }
+  return sentences;
+}
+
+/**
  * @param {Application} application
  * @returns {Promise<string>}
  */
@@ -72,13 +121,9 @@ async function retry({ root }) {
  * @param {number} proven
  * @returns {Promise<string | false>}
  */
-async function undo({ instances, failure }, prefix, proven) {
+async function undo(application, prefix, proven) {
   const { signal } = new AbortController();
-  // Invalid values have no failure record, and are newer than any that is left.
-  const objector = instances.find(({ reason, invalid }) => reason && (invalid || !failure));
-  const evidence = objector
-    ? { after: proven, through: objector.seen ?? Infinity, ignored: objector.ignored ?? [] }
-    : { after: Math.max(proven, failure.goodRevision ?? 0), through: failure.revision ?? Infinity, ignored: failure.ignored ?? [] };
+  const evidence = evidenceOf(application, proven);
   return await confirmAndUndo(await readSuspects(prefix, evidence, signal), signal) > 0 && 'The change is undone.';
 }
 
@@ -89,7 +134,7 @@ async function undo({ instances, failure }, prefix, proven) {
  * @param {(action: () => Promise<string | false>) => void} act Runs an action, which returns what it has done.
  */
 export function applicationView(application, page, act) {
-  const { name, root, instances, changed } = application;
+  const { name, root, instances } = application;
   const cause = obstacleOf(application);
   const availability = ({ available, unhealthy }) => (available ? 'yes' : unhealthy ? 'no, unhealthy or starting' : 'no');
   const rows = instances.map((each) =>
@@ -99,7 +144,7 @@ export function applicationView(application, page, act) {
     cause && [
       el('p', { class: 'failure' }, `The change was stopped by ${cause.instance ?? cause.name}: ${cause.reason}`),
       el('div', { class: 'tools' },
-        changed.filter(({ prefix }) => cause.prefixes?.includes?.(toBase64(prefix)) ?? true).map(({ prefix, revision }) => [
+        stoppedPrefixes(application).map(({ prefix, revision }) => [
           el('a', { href: page.address('changes', { in: prefix }) }, `Recorded changes of ${keyText(prefix)}, good until revision ${revision}`),
           mayRead(prefixSpan(prefix)) && mayWrite(prefixSpan(prefix)) && button('Undo …',
             () => act(() => undo(application, prefix, revision)),

@@ -1,6 +1,7 @@
-// What a key's page shows besides the value: its last author, its rule, a Consul lock, a pending
-// confirmation and a rollout. The last three are refreshed while the page is open.
+// What a key's page shows besides the value: its last author, its rule, a stopped rolling change, a
+// Consul lock, a pending confirmation and a rollout. The last four are refreshed while the page is open.
 
+import { readFailuresWith } from './applications.js';
 import { el, failure, show } from './dom.js';
 import { describeRule } from './keyrule.js';
 import { describeLock, readLockOf } from './locks.js';
@@ -36,7 +37,9 @@ export class KeyStatus {
     this.trouble = el('div');
     const [author, rule, fault] = ['last-change', 'quiet applied-rule', 'fault'].map((name) => el('div', { class: name }));
     this.lock = el('div', { class: 'lock' });
-    this.facts = [author, rule, fault, this.lock];
+    this.stopped = el('div', { class: 'stopped-change' });
+    this.drawnFailures = '';
+    this.facts = [author, rule, fault, this.stopped, this.lock];
     this.activity = [this.trouble, this.pending.node, this.control.problem, this.rollout];
     /** What the user should know before saving an edit. */
     this.cautions = el('div', { class: 'warning cautions' });
@@ -81,11 +84,13 @@ export class KeyStatus {
     this.round += 1;
     const { round } = this;
     try {
-      const [wills, rollout, lock] = await Promise.all([
+      const [wills, rollout, lock, failures] = await Promise.all([
         willsOf([this.key], this.signal), readRolloutOf(this.key, this.signal), readLockOf(this.key, this.signal),
+        this.kv ? readFailuresWith(this.key, this.kv, this.signal) : [],
       ]);
       if (round !== this.round) return;
       show(this.lock, lock && describeLock(lock));
+      this.showFailures(failures);
       this.showRollout(rollout);
       show(this.cautions,
         wills.length > 0 && el('p', {}, 'A change of this key awaits confirmation. If you save now, it is not reverted.'),
@@ -98,6 +103,15 @@ export class KeyStatus {
       show(this.trouble, el('p', { class: 'failure' }, `Locks, confirmations and rollouts could not be read. ${error.message}`));
     }
     if (round === this.round) this.timer = setTimeout(() => this.refresh(), refreshMilliseconds);
+  }
+
+  /** @param {string[]} failures */
+  showFailures(failures) {
+    // Drawing the same again would take the focus from its link.
+    if (failures.join() === this.drawnFailures) return;
+    this.drawnFailures = failures.join();
+    show(this.stopped, failures.map((text) =>
+      el('p', { class: 'failure' }, text, ' ', el('a', { href: '#/changes' }, 'Review the change'))));
   }
 
   /** @param {(import('./rolloutcontrol.js').Rollout & {revision: string, values: object[]}) | null} rollout */

@@ -1,11 +1,12 @@
 // What changes below a prefix, as it happens.
 
-import { fromBase64, keyFrom, keyText } from './bytes.js';
+import { fromBase64, keyFrom, keyText, startsWith } from './bytes.js';
 import { button, el, emptyHint, plural, show } from './dom.js';
 import { CallError, codes, converse } from './gateway.js';
 import { parentOf } from './listing.js';
 import { mayRead, notPermitted, readableParts } from './permissions.js';
 import { preview } from './preview.js';
+import { reservedPrefix } from './reserved.js';
 import { prefixSpan, toRange } from './spans.js';
 
 /** Older ones go. */
@@ -25,6 +26,7 @@ class LiveView {
       id: 'prefix', spellcheck: 'false', autocapitalize: 'off', autocomplete: 'off',
       placeholder: 'all keys',
     });
+    this.reserved = el('input', { type: 'checkbox', id: 'reserved' });
     this.pause = button('Pause', () => this.togglePause());
     this.state = el('span', { role: 'status', class: 'quiet' });
     this.rows = el('tbody');
@@ -32,7 +34,8 @@ class LiveView {
     place.append(el('h1', {}, 'Live'),
       el('form', { class: 'tools', submit: (event) => this.submit(event) },
         el('label', { for: 'prefix' }, 'Key prefix'), this.prefix,
-        el('button', { class: 'main' }, 'Watch'), this.pause, this.state),
+        el('button', { class: 'main' }, 'Watch'), this.pause, this.state,
+        el('label', {}, this.reserved, ' Include martlet/')),
       el('div', { class: 'scroll' }, el('table', { class: 'changes' }, el('thead', {}, el('tr', {},
         heads.map((head) => el('th', { scope: 'col' }, head)))), this.rows)),
       el('p', { class: 'quiet until-rows' }, emptyHint('Changes appear here as they happen.', 'kvctl put KEY VALUE')));
@@ -50,6 +53,7 @@ class LiveView {
   update(address) {
     const prefix = address.in ?? new Uint8Array();
     this.prefix.value = keyText(prefix);
+    this.reserved.checked = keyText(prefix).startsWith('martlet');
     this.#ending?.abort();
     this.#ending = new AbortController();
     this.#held = [];
@@ -93,6 +97,8 @@ class LiveView {
   }
 
   receive(change) {
+    // Status reports would crowd out the changes that caused them.
+    if (!this.reserved.checked && startsWith(fromBase64(change.kv.key), reservedPrefix)) return;
     const time = new Date().toLocaleTimeString();
     if (!this.#isPaused) return this.add(change, time);
     this.#held.push([change, time]);

@@ -10,6 +10,8 @@ const maxLines = 3;
 const leadCharacters = 20;
 const secretWords = 'passw(or)?d|passphrase|secret|token|credential|(api|access|private)key|[_.-]key(?![a-z])|' +
   '(?<![a-z])(pass|pwd|dsn)(?![a-z])';
+/** Names such as `max_tokens` hold a quantity. `api_tokens` is still a secret. */
+const tokenCounts = /(?<![a-z])(max|min|num)[_.-]?((new|input|output|completion|total)[_.-]?)?tokens/gi;
 const secretName = new RegExp(secretWords, 'i');
 /** A setting with such a name, a URL with a password, or a PEM key. */
 const secretContent = new RegExp(`(${secretWords})[\\w"' ]{0,40}[:=]|://[^\\s/:@]*:[^\\s/@]+@|PRIVATE KEY-`, 'i');
@@ -22,7 +24,8 @@ const secretContent = new RegExp(`(${secretWords})[\\w"' ]{0,40}[:=]|://[^\\s/:@
  * @returns {unknown} Children for `show`.
  */
 export function masked(name, text, content) {
-  if (!secretName.test(name.replace(/([a-z])([A-Z])/g, '$1_$2')) && !secretContent.test(text)) return content;
+  const words = name.replace(/([a-z])([A-Z])/g, '$1_$2').replace(tokenCounts, 'count');
+  if (!secretName.test(words) && !secretContent.test(text.replace(tokenCounts, 'count'))) return content;
   const mask = button('••••••', (event) => {
     // It may be within a link.
     event.preventDefault();

@@ -470,7 +470,17 @@ def repairs_a_stopped_rolling_change(page: Page) -> None:
     put("martlet/apps/cart/failure", json.dumps(failure))
     open_as(page, "dave", "#/keys")
     page.until("a badge", lambda: page.all('nav a[title*="stopped change"]'))
-    page.click("Changes", "nav")
+    blamed = page.evaluate("""async (names) => {
+        const { readFailuresWith } = await import('./applications.js');
+        const { readKey } = await import('./listing.js');
+        const { signal } = new AbortController();
+        return Promise.all(names.map((name) => new TextEncoder().encode(`/cart/${name}`)).map(async (key) =>
+            (await readFailuresWith(key, await readKey(key, '0', signal), signal)).length));
+    }""", ["port", "mode", "prod", "later"])
+    assert blamed == [1, 1, 0, 0], blamed
+    page.open("#/keys?in=/cart/&key=/cart/port")
+    page.shows(".stopped-change", "has stopped in the application cart (web2: exit code 3)")
+    page.click("Review the change")
     page.click(f"Recorded changes of /cart/, good until revision {revision}")
     page.shows(".change-log", "a slip")
     page.click("Undo …", ".applications")
@@ -517,7 +527,11 @@ def undoes_an_import(page: Page) -> None:
 def masks_secrets(page: Page) -> None:
     for key, value in {"db_password": "hunter2", "env": "API_KEY=hunter3", "myPass": "hunter", "z": "plain"}.items():
         put(f"/masked/{key}", value)
+    for key, value in {"max_tokens": "4096", "model": '{"maxTokens": 512}', "site_admin_tokens": "hunter"}.items():
+        put(f"/masked/{key}", value)
     open_as(page, "root", "#/keys?in=/masked/")
+    page.shows(".entries", "4096")
+    page.shows(".entries", "512")
     page.shows(".entries", "plain")
     assert "hunter" not in page.driver.page_source
     page.click("••••••")
@@ -527,6 +541,22 @@ def masks_secrets(page: Page) -> None:
     put("/masked/db_password", "hunter4")
     page.click("••••••")
     page.shows(".changes", "hunter4")
+
+
+def hides_reserved_keys_in_live(page: Page) -> None:
+    open_as(page, "root", "#/live")
+    page.shows("main", "Watching")
+    put("martlet/apps/live/probe", "hidden")
+    put("/live", "ordinary")
+    page.shows(".changes", "ordinary")
+    assert "hidden" not in page.text(".changes")
+    page.all("#reserved")[0].click()
+    put("martlet/apps/live/probe", "included")
+    page.shows(".changes", "included")
+    page.open("#/live?in=martlet/apps/")
+    page.shows("main", "Watching")
+    put("martlet/apps/live/probe", "requested")
+    page.shows(".changes", "requested")
 
 
 def finds_leases_and_critical_instances(page: Page) -> None:
@@ -550,5 +580,5 @@ run([
     warns_of_broken_documents, checks_syntax_only_for_writable_keys, lists_and_searches_values,
     bounds_the_values_that_it_reads, offers_only_permitted_actions, isolates_right_to_left_text,
     shows_a_stopped_rolling_change, repairs_a_stopped_rolling_change, undoes_an_import, masks_secrets,
-    finds_leases_and_critical_instances,
+    hides_reserved_keys_in_live, finds_leases_and_critical_instances,
 ], globals())
