@@ -55,7 +55,7 @@ put Packaging/kvagent.default etc/default/kvagent
 for folder in services templates ports; do install -d "$root/etc/kvagent/$folder"; done
 put Packaging/copyright usr/share/doc/martlet/copyright
 # The manual keeps its layout, so that its relative links work.
-for page in README.md CONTRIBUTING.md Tests/Mutants/README.md docs/README.md docs/*/*; do
+for page in README.md CONTRIBUTING.md {Benchmarks,Scripts/drill,Tests/Mutants,docs}/README.md docs/*/*; do
     put "$page" "usr/share/doc/martlet/$page"
 done
 for file in alerts.yml grafana-dashboard.json; do

@@ -118,7 +118,8 @@ COMPARISONS: list[Comparison] = [
 
 def advertised_leads() -> dict[str, float]:
     ours = manual(PERFORMANCE, "Martlet")
-    etcd = manual(PERFORMANCE, "etcd 3.5.1")
+    # The measurement uses the etcd that install-etcd.sh provides; see Benchmarks/README.md.
+    etcd = manual(PERFORMANCE, "etcd 3.7.1")
     try:
         return {each.row: each.lead(ours[each.row] / etcd[each.row]) for each in COMPARISONS}
     except KeyError as row:

@@ -1,1 +1,1 @@
-"""A modest client beside crowds, on Martlet and etcd. docs/reference/performance.md describes the method."""
+"""A modest client beside crowds, on Martlet and etcd. Benchmarks/README.md describes the method."""

@@ -1,4 +1,4 @@
-"""Failure drills on a scratch cluster. docs/guides/drills.md describes the method."""
+"""Failure drills on a scratch cluster. README.md describes the method."""
 
 
 class DrillError(Exception):

@@ -36,7 +36,8 @@ package struct MarkdownPage {
     package private(set) var links: [String] = []
 
     package static func all() throws -> [MarkdownPage] {
-        let nested = try files(in: ["docs", "Examples", "Tests"]).filter { $0.hasSuffix(".md") }
+        let directories = ["docs", "Benchmarks", "Examples", "Scripts", "Tests"]
+        let nested = try files(in: directories).filter { $0.hasSuffix(".md") }
         return try (["README.md", "CONTRIBUTING.md"] + nested).map { try MarkdownPage($0) }
     }
 

@@ -1,19 +1,46 @@
 # shellcheck shell=bash source=/dev/null
 source ./harness.sh
 
+# Revisions, ports, column widths and the instance that goes first differ between runs.
+normalized() { sed -E 's/(revision |127.0.0.1:|by shop-|^shop-. +)[0-9]+/\1N/; s/ +/ /g'; }
+
+# replay N CODE: runs the transcript's Nth command, and compares its exit code and standard output.
+replay() {
+    local code=0
+    block transcript | awk -v step="$1" '/^\$ / { count++ } count == step' >step
+    bash -c "$(sed -n '1s/^\$ //p' step)" >logs/replay || code=$?
+    diff <(sed 1d step | normalized) <(normalized <logs/replay) && [ "$code" = "$2" ]
+}
+
+has_instances() { [ "$(kvctl get --prefix --count-only martlet/apps/shop/instances/)" = "$1" ]; }
+
+rolling_change() {
+    : >shop.log
+    background instances
+    eventually has_instances 3
+    kvctl rollout status --app shop --wait
+
+    [ "$(block transcript | grep -c '^\$ ')" = 3 ]
+    replay 1 0
+    # The status can be read before every instance has reported that it is held.
+    eventually replay 2 1
+    replay 3 0
+    [ "$(grep -c 'restarting sh for revision' shop.log)" = 1 ]
+    grep -q 'restarting it with the previous values' shop.log
+
+    example change
+    printed change "more traffic"
+    stop instances
+    eventually has_instances 0
+}
+
 scenario() {
     example up
+    rolling_change
+
     example failover
     printed failover killed
     grep -qx hello logs/failover
-
-    background run
-    eventually printed run "started with hello"
-    eventually kvctl rollout status --app demo
-    example change
-    printed change "try French"
-    eventually printed run "started with bonjour"
-    stop run
 
     example lease
     [ "$(grep -cx /services/web/1 logs/lease)" = 1 ]
