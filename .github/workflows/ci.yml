@@ -3,6 +3,7 @@ name: CI
 on:
   push:
     branches: [main]
+    tags: ['v[0-9]+.[0-9]+.[0-9]+']
   pull_request:
 
 permissions:
@@ -23,3 +24,60 @@ jobs:
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run
+
+  package:
+    if: github.ref_type == 'tag'
+    needs: test
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    container:
+      image: swift:6.3-bookworm
+      options: --init
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - name: Check that the tag matches Release.version
+        run: grep -F "\"${GITHUB_REF_NAME#v}\"" Sources/Support/Release/Release.swift
+      - run: Scripts/install-packages.sh python3=python3
+      - run: Scripts/build-release.sh
+      - run: Scripts/package.sh --bin .build-release --out dist
+      - name: Make the archive and the checksums
+        run: |
+          name=martlet-${GITHUB_REF_NAME#v}-linux-$(dpkg --print-architecture)
+          Scripts/staging/stage.sh "$RUNNER_TEMP/$name" .build-release
+          strip --strip-debug "$RUNNER_TEMP/$name"/bin/*
+          install -D -m 644 Packaging/copyright "$RUNNER_TEMP/$name/share/doc/martlet/copyright"
+          tar -C "$RUNNER_TEMP" -czf "dist/$name.tar.gz" "$name"
+          cd dist
+          sha256sum martlet* >SHA256SUMS
+      - uses: actions/upload-artifact@v4
+        with:
+          name: release
+          path: dist
+          if-no-files-found: error
+
+  # A job of its own, so that no build step has a token that can write.
+  publish:
+    needs: package
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          name: release
+          path: dist
+      - name: Create the release
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
+        run: |
+          notes=$GITHUB_SERVER_URL/$GH_REPO/blob/$GITHUB_REF_NAME/docs/guides/upgrades.md
+          gh release create "$GITHUB_REF_NAME" dist/* --verify-tag \
+            --title "Martlet ${GITHUB_REF_NAME#v}" --notes "Read the [upgrade notes]($notes) first."
