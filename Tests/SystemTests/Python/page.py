@@ -735,11 +735,11 @@ def knows_a_truncated_change(page: browser.Page) -> None:
     put("/many/last", "1")
 
     def despite_timeouts(method: str, body: dict, reason: str | None = None) -> dict | None:
-        """On a slow machine, the deletion outlasts the server's request timeout."""
+        """On a slow machine, the deletion times out, and its retry is rejected while it is being applied."""
         try:
             return call(method, body, reason)
         except urllib.error.HTTPError as error:
-            assert error.code == 503, error
+            assert error.code in (429, 503), error
             return None
 
     everything = {"key": b64("/many/"), "range_end": b64("/many0")}
