@@ -44,7 +44,9 @@ private final class ListLoad: Load {
     private var latencies: Latencies = Latencies()
 
     init(_ command: ListCommand, _ server: Server, on loop: any EventLoop) {
-        (self.command, self.server, self.loop) = (command, server, loop)
+        self.command = command
+        self.server = server
+        self.loop = loop
     }
 
     func start(done: @escaping (Result<Report, LoadError>) -> Void) {
@@ -53,9 +55,12 @@ private final class ListLoad: Load {
     }
 
     func open(_ connection: LoadConnection) {
-        (request.key, request.rangeEnd) = (Requests.key(0)[...], Requests.key(command.keys)[...])
-        (request.limit, request.revision) = (command.pageKeys, 0)
-        (remaining, listStart) = (nil, .now())
+        request.key = Requests.key(0)[...]
+        request.rangeEnd = Requests.key(command.keys)[...]
+        request.limit = command.pageKeys
+        request.revision = 0
+        remaining = nil
+        listStart = .now()
         send(on: connection)
     }
 
@@ -82,7 +87,8 @@ private final class ListLoad: Load {
         }
         if page.more {
             if request.revision == 0 { request.revision = page.revision }
-            (request.key, remaining) = (page.lastKey + [0], rest)
+            request.key = page.lastKey + [0]
+            remaining = rest
             return send(on: connection)
         }
         latencies.add(from: listStart, to: .now())
@@ -108,11 +114,14 @@ private struct Page {
 
     init(_ message: ArraySlice<UInt8>) throws(WireError) {
         var reader = WireReader(message)
-        var (header, last): (ArraySlice<UInt8>, ArraySlice<UInt8>) = ([], [])
+        var header: ArraySlice<UInt8> = []
+        var last: ArraySlice<UInt8> = []
         while let tag = try reader.nextTag() {
             switch tag.fieldNumber {
             case 1: header = try reader.readBytes(tag)
-            case 2: (last, keyCount) = (try reader.readBytes(tag), keyCount + 1)
+            case 2:
+                last = try reader.readBytes(tag)
+                keyCount += 1
             case 3: more = try reader.readBool(tag)
             case 4: count = try reader.readInt64(tag)
             default: try reader.skip(tag)

@@ -81,8 +81,10 @@ struct Requests {
         case .compareAndPut: return compareAndPut()
         case .page, .count:
             var request = RangeRequest()
-            (request.key, request.rangeEnd) = (Array("bench/".utf8)[...], Array("bench0".utf8)[...])
-            (request.limit, request.countOnly) = (work == .page ? 500 : 0, work == .count)
+            request.key = Array("bench/".utf8)[...]
+            request.rangeEnd = Array("bench0".utf8)[...]
+            request.limit = work == .page ? 500 : 0
+            request.countOnly = work == .count
             return encoded(request.encode(into:))
         }
     }

@@ -4,9 +4,11 @@ import Settings
 /// Prompts for a password without echo. Uses the terminal even if stdin is redirected.
 package enum PasswordPrompt {
     /// The codes of Ctrl-C, Ctrl-D, Backspace (two variants) and Ctrl-U.
-    private static let (interrupt, end, backspace, erase, clear):
-        (UInt8, UInt8, UInt8, UInt8, UInt8) =
-            (3, 4, 8, 127, 21)
+    private static let interrupt: UInt8 = 3
+    private static let end: UInt8 = 4
+    private static let backspace: UInt8 = 8
+    private static let erase: UInt8 = 127
+    private static let clear: UInt8 = 21
 
     package static func ask(_ question: String) throws(CommandFailure) -> String {
         let terminal = open("/dev/tty", O_RDWR | O_CLOEXEC)

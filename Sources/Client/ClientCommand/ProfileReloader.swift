@@ -13,7 +13,9 @@ final class ProfileReloader: Sendable {
     init(
         _ options: ConnectionOptions, objection: String?, warn: @escaping @Sendable (String) -> Void
     ) {
-        (self.options, self.objection, self.warn) = (options, objection, warn)
+        self.options = options
+        self.objection = objection
+        self.warn = warn
         servers = Set(((try? options.endpointList()) ?? []).map(\.authority))
     }
 

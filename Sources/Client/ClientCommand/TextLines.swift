@@ -114,7 +114,8 @@ package struct TextLines {
     private mutating func decodeUTF16(isLittleEndian: Bool) throws(CommandFailure) {
         var units: [UInt16] = []
         for position in stride(from: 0, to: raw.count - 1, by: 2) {
-            let (first, second) = (UInt16(raw[position]), UInt16(raw[position + 1]))
+            let first = UInt16(raw[position])
+            let second = UInt16(raw[position + 1])
             units.append(isLittleEndian ? second << 8 | first : first << 8 | second)
         }
         // Keep a lead surrogate until its trail arrives.

@@ -30,7 +30,8 @@ package struct LockRecord: Equatable, Sendable {
 
     /// Creates a record; by default that of a key that was never locked.
     package init(holder: Holder? = nil, index: Int64 = 0) {
-        (self.holder, self.index) = (holder, index)
+        self.holder = holder
+        self.index = index
     }
 
     /// Decodes a stored record. One that cannot be read has no holder.

@@ -26,7 +26,10 @@ package struct SessionRecord: Equatable, Sendable {
     package var prefixes: [String] = []
 
     /// Creates a session with Consul's defaults.
-    package init(id: String, node: String) { (self.id, self.node) = (id, node) }
+    package init(id: String, node: String) {
+        self.id = id
+        self.node = node
+    }
 
     /// Decodes a key below `ConsulKeys.sessions`.
     package init(_ stored: Etcd.KeyValue) {

@@ -10,7 +10,8 @@ package struct Backoff: Sendable {
     private let last: Duration
 
     init(first: Duration = .milliseconds(50), last: Duration = .seconds(1)) {
-        (delay, self.last) = (first, last)
+        delay = first
+        self.last = last
     }
 
     /// Returns the next delay.

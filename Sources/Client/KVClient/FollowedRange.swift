@@ -45,8 +45,10 @@ public struct FollowedRange: AsyncSequence, Sendable {
         readsPairs: Bool = true,
         observe: @escaping @Sendable (Notice) throws(KVClientError) -> Void = { _ in }
     ) {
-        (self.client, self.options) = (client, options)
-        (self.startsWithState, self.readsPairs) = (startsWithState, readsPairs)
+        self.client = client
+        self.options = options
+        self.startsWithState = startsWithState
+        self.readsPairs = readsPairs
         self.observe = observe
     }
 

@@ -32,7 +32,10 @@ package struct ChangeLog {
             $0.revision = newest
             $0.keysOnly = keysOnly
             $0.ranges = ranges.map { range in
-                .with { ($0.key, $0.rangeEnd) = (Data(range.start), Data(range.end)) }
+                .with {
+                    $0.key = Data(range.start)
+                    $0.rangeEnd = Data(range.end)
+                }
             }
         }
     }
@@ -53,8 +56,10 @@ package struct ChangeLog {
                 .changes, next, effect: .reads)
             truncatedRevisions = response.truncatedRevisions
             oldestRevision = response.beginning
-            (next.revision, next.fromKey) = (response.nextRevision, response.nextKey)
-            (page, request) = (response.changes[...], next.revision > 0 ? next : nil)
+            next.revision = response.nextRevision
+            next.fromKey = response.nextKey
+            page = response.changes[...]
+            request = next.revision > 0 ? next : nil
         }
     }
 }

@@ -35,7 +35,8 @@ extension KVClient {
             let page: Martletpb_HistoryResponse = try await call(.history, request, effect: .reads)
             kept.changes += page.changes
             kept.truncatedRevisions = page.truncatedRevisions
-            (kept.oldestRevision, kept.revision) = (page.beginning, page.header.revision)
+            kept.oldestRevision = page.beginning
+            kept.revision = page.header.revision
             guard page.more, let last = page.changes.last else { return kept }
             request.key = last.kv.key
             request.beforeRevision = last.kv.modRevision
@@ -71,8 +72,10 @@ extension KVClient {
         -> TimeLookup
     {
         var request = Martletpb_HistoryRequest()
-        (request.key, request.rangeEnd) = (Data(range.start), Data(range.end))
-        (request.limit, request.keysOnly) = (1, true)
+        request.key = Data(range.start)
+        request.rangeEnd = Data(range.end)
+        request.limit = 1
+        request.keysOnly = true
         request.time = Int64(clamping: max(time, 1))
         let response: Martletpb_HistoryResponse = try await call(.history, request, effect: .reads)
         if response.revisionAtTime < 0 { return .ambiguous }
@@ -127,7 +130,8 @@ extension KVClient {
                 byteCount += key.count + value.count
                 guard request.kvs.isEmpty || byteCount <= Self.checkedBytes else { break }
                 var pair = Etcd.KeyValue()
-                (pair.key, pair.value) = (Data(key), Data(value))
+                pair.key = Data(key)
+                pair.value = Data(value)
                 request.kvs.append(pair)
             }
             let response: Martletpb_CheckValuesResponse = try await call(

@@ -10,7 +10,8 @@ public struct KVClientCredentials: Equatable, Sendable {
 
     /// Creates credentials.
     public init(user: KVClientUser?, tls: KVClientTLS? = nil) {
-        (self.user, self.tls) = (user, tls)
+        self.user = user
+        self.tls = tls
     }
 }
 

@@ -59,7 +59,9 @@ extension KVTransaction {
             _ operand: Etcd.Compare.OneOf_TargetUnion
         ) {
             compare = Etcd.Compare()
-            (compare.key, compare.target, compare.targetUnion) = (key.kvBytes, target, operand)
+            compare.key = key.kvBytes
+            compare.target = target
+            compare.targetUnion = operand
             compare.result =
                 switch relation {
                 case .equal: .equal
@@ -170,14 +172,17 @@ extension KVTransaction {
             -> Operation
         {
             var put = Etcd.PutRequest()
-            (put.key, put.value, put.lease) = (key.kvBytes, value.kvBytes, lease)
+            put.key = key.kvBytes
+            put.value = value.kvBytes
+            put.lease = lease
             return Operation(.requestPut(put))
         }
 
         /// Deletes keys.
         public static func delete(_ range: KeyRange) -> Operation {
             var deletion = Etcd.DeleteRangeRequest()
-            (deletion.key, deletion.rangeEnd) = (Data(range.start), Data(range.end))
+            deletion.key = Data(range.start)
+            deletion.rangeEnd = Data(range.end)
             return Operation(.requestDeleteRange(deletion))
         }
 
@@ -217,7 +222,8 @@ extension KVTransaction {
 
         /// A nested response has no revision of its own.
         fileprivate init(_ response: Etcd.TxnResponse, revision: Int64) {
-            (succeeded, self.revision) = (response.succeeded, revision)
+            succeeded = response.succeeded
+            self.revision = revision
             results = response.responses.compactMap { operation in
                 switch operation.response {
                 case .responseRange(let range): .get(range.kvs)

@@ -17,7 +17,8 @@ public struct LeaderChanges: AsyncSequence, Sendable {
         private var needsRead: Bool = false
 
         fileprivate init(_ changes: LeaderChanges) {
-            (client, candidates) = (changes.client, KVClient.candidates(changes.election))
+            client = changes.client
+            candidates = KVClient.candidates(changes.election)
             updates = FollowedRange(client, WatchOptions(candidates), readsPairs: false)
                 .makeAsyncIterator()
         }
@@ -45,7 +46,9 @@ public struct LeaderChanges: AsyncSequence, Sendable {
                     let first: Etcd.KeyValue? = try await client.firstCandidate(candidates).kvs
                         .first
                     let isNews: Bool = isFirst || first != leader
-                    (leader, needsRead, isFirst) = (first, false, false)
+                    leader = first
+                    needsRead = false
+                    isFirst = false
                     if isNews { return leader }
                 }
                 switch try await updates.next() {

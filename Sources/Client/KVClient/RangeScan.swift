@@ -42,7 +42,8 @@ package struct RangeScan: Sendable {
     /// Reads values of unknown size, in pages of about a megabyte. Revision 0 is the latest.
     package init(_ client: KVClient, _ range: KeyRange, revision: Int64 = 0) {
         var request = Etcd.RangeRequest.keys(range)
-        (request.revision, request.limit) = (revision, Self.firstPairs)
+        request.revision = revision
+        request.limit = Self.firstPairs
         self.init(client, request)
         sizesPages = true
     }
@@ -57,7 +58,8 @@ package struct RangeScan: Sendable {
 
     /// Continues after all keys with this prefix, which the last key that was read must have.
     package mutating func skip(_ prefix: [UInt8]) {
-        (stream, mayStream) = (nil, false)
+        stream = nil
+        mayStream = false
         let next = KeyRange.prefixEnd(prefix)
         request.key = Data(next)
         // `\0` means that there is no upper bound.

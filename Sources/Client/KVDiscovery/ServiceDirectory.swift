@@ -118,10 +118,8 @@ public struct ServiceDirectory: Sendable {
         }
         for (name, ids) in touched {
             for id in ids {
-                let (old, new) = (
-                    before.instances(of: name.text, id: id.text),
-                    instances(of: name.text, id: id.text)
-                )
+                let old = before.instances(of: name.text, id: id.text)
+                let new = instances(of: name.text, id: id.text)
                 if old != new { changed(old, new) }
             }
         }

@@ -129,7 +129,8 @@ public struct ServicePool: Sendable {
         case .weighted: return chooseByCredit(candidates)
         case .leastConnections:
             return candidates.min { left, right in
-                let (left, right) = (members[left], members[right])
+                let left = members[left]
+                let right = members[right]
                 // Compares connections / weight without dividing.
                 let load = (
                     left.connections * max(right.weight, 1), right.connections * max(left.weight, 1)

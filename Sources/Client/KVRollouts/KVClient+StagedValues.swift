@@ -65,7 +65,8 @@ extension KVClient {
         view.replaceRollouts(with: response.responses.flatMap(\.responseRange.kvs))
         var staged: StagedValues = StagedValues(
             revision: revision > 0 ? revision : response.header.revision)
-        (staged.pairs, staged.rollouts) = (view.all(), view.visibleRollouts)
+        staged.pairs = view.all()
+        staged.rollouts = view.visibleRollouts
         return staged
     }
 

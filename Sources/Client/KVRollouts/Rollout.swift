@@ -20,7 +20,9 @@ public struct Rollout: Equatable, Sendable {
 
     /// Creates a rollout.
     public init(prefix: [UInt8], target: RolloutTarget, salt: String) {
-        (self.prefix, self.target, self.salt) = (prefix, target, salt)
+        self.prefix = prefix
+        self.target = target
+        self.salt = salt
     }
 
     /// A placeholder for a rollout whose record cannot be parsed. It targets no subscriber.
@@ -103,7 +105,10 @@ public struct Rollout: Equatable, Sendable {
 
     /// Parses a record; nil if the value is invalid.
     public init?(prefix: [UInt8], stored value: [UInt8]) {
-        var (target, salt, goesOn, isDraft) = ("", "", false, false)
+        var target = ""
+        var salt = ""
+        var goesOn = false
+        var isDraft = false
         var reason = ""
         var reader = JSONReader(value, maxDepth: 8)
         do throws(JSONReader.ParseError) {
@@ -123,7 +128,9 @@ public struct Rollout: Equatable, Sendable {
         }
         guard let target = try? RolloutTarget(target) else { return nil }
         self.init(prefix: prefix, target: target, salt: salt)
-        (stopsOnFailure, self.isDraft, self.reason) = (!goesOn, isDraft, reason)
+        stopsOnFailure = !goesOn
+        self.isDraft = isDraft
+        self.reason = reason
     }
 }
 
@@ -149,7 +156,8 @@ public struct RolloutFailure: Equatable, Sendable {
 
     /// Parses a report; nil if the value is invalid.
     public init?(stored value: [UInt8]) {
-        var (rollout, reason) = (Int64(0), "")
+        var rollout = Int64(0)
+        var reason = ""
         var reader = JSONReader(value, maxDepth: 8)
         do throws(JSONReader.ParseError) {
             try reader.readObject { (reader, name) throws(JSONReader.ParseError) in
@@ -166,5 +174,8 @@ public struct RolloutFailure: Equatable, Sendable {
         self.init(rollout: rollout, reason: reason)
     }
 
-    init(rollout: Int64, reason: String) { (self.rollout, self.reason) = (rollout, reason) }
+    init(rollout: Int64, reason: String) {
+        self.rollout = rollout
+        self.reason = reason
+    }
 }

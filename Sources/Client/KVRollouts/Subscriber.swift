@@ -26,7 +26,8 @@ public struct Subscriber: Equatable, Sendable {
 
     /// Creates a subscriber.
     public init(name: String, labels: [String: String] = [:]) {
-        (self.name, self.labels) = (name, labels)
+        self.name = name
+        self.labels = labels
     }
 
     /// Parses `web-1` or `web-1,region=eu,tier=canary`.

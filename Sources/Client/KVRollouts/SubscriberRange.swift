@@ -90,7 +90,8 @@ public struct SubscriberRange: AsyncSequence, Sendable {
             guard hasDeliveredState else {
                 // A state tells the consumer that it is current.
                 guard interrupted.isEmpty else { return nil }
-                (hasDeliveredState, isInterrupted) = (true, false)
+                hasDeliveredState = true
+                isInterrupted = false
                 let pairs = view.all()
                 await followed.reports?.recordRange(followed.range)
                 await followed.reports?.recordStaged(view.stagedKeys)

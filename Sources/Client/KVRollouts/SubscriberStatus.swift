@@ -66,7 +66,8 @@ public struct SubscriberStatus: Equatable, Sendable {
     }
 
     init(subscriber: Subscriber, range: String) {
-        (self.subscriber, self.range) = (subscriber, range)
+        self.subscriber = subscriber
+        self.range = range
     }
 
     /// Parses a status; nil if the pair is not one.

@@ -43,7 +43,8 @@ public actor SubscriberStatusReporter {
     ) {
         self.client = client
         var status: SubscriberStatus = SubscriberStatus(subscriber: subscriber, range: range)
-        (status.isKey, status.reader) = (isKey, reader)
+        status.isKey = isKey
+        status.reader = reader
         report = status
     }
 

@@ -31,7 +31,8 @@ struct SubscriberView {
     private(set) var revision: Int64 = 0
 
     init(_ subscriber: Subscriber, _ range: KeyRange) {
-        (self.subscriber, self.range) = (subscriber, range)
+        self.subscriber = subscriber
+        self.range = range
     }
 
     // MARK: - Updates
@@ -62,7 +63,9 @@ struct SubscriberView {
 
     mutating func replaceRollouts(with pairs: [Etcd.KeyValue]) {
         touched.formUnion(values.keys)
-        (rollouts, values, failures) = ([:], [:], [:])
+        rollouts = [:]
+        values = [:]
+        failures = [:]
         for pair in pairs { take(pair) }
     }
 
@@ -173,7 +176,8 @@ struct SubscriberView {
     mutating func takeChanges() -> [Etcd.Event] {
         var events: [Etcd.Event] = []
         for key in touched.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
-            let (old, new) = (seen[key], pair(key))
+            let old = seen[key]
+            let new = pair(key)
             seen[key] = new
             newestValue = max(newestValue, new?.modRevision ?? 0)
             guard old?.value != new?.value else { continue }
@@ -182,7 +186,8 @@ struct SubscriberView {
                 event.kv = new
             } else {
                 event.type = .delete
-                (event.kv.key, event.kv.modRevision) = (key, revision)
+                event.kv.key = key
+                event.kv.modRevision = revision
             }
             events.append(event)
         }

@@ -207,7 +207,8 @@ struct BoltFile {
 
     private mutating func claim(_ pages: ClosedRange<UInt64>) throws(EtcdBackupError) {
         for page in pages {
-            let (word, bit) = (Int(page / 64), UInt64(1) << (page % 64))
+            let word = Int(page / 64)
+            let bit = UInt64(1) << (page % 64)
             guard claimedPages[word] & bit == 0 else {
                 throw .damaged(
                     offset: Int(page) * pageBytes,
@@ -222,7 +223,8 @@ struct BoltFile {
         guard page.flags == Layout.freeListFlag else {
             throw page.damage("expected a free list page")
         }
-        var (count, start) = (page.count, Layout.pageHeaderBytes)
+        var count = page.count
+        var start = Layout.pageHeaderBytes
         if count == Layout.extendedCountMarker, page.bytes.count >= start + 8 {
             count = Int(clamping: page.bytes.integer(UInt64.self, at: start))
             start += 8

@@ -87,7 +87,8 @@ struct BoltTree {
         _ describe: (Int) -> (byteCount: Int, firstElement: Int)
     ) {
         var start: Int = children.lowerBound
-        var (usedBytes, firstElement): (Int, Int) = (Layout.pageHeaderBytes, 0)
+        var usedBytes: Int = Layout.pageHeaderBytes
+        var firstElement: Int = 0
         for index in children {
             let child: (byteCount: Int, firstElement: Int) = describe(index)
             let addedBytes: Int = Layout.elementBytes + child.byteCount
@@ -97,7 +98,8 @@ struct BoltTree {
                 min(index - start, children.upperBound - index) >= minimumChildren
             {
                 addNode(start..<index, byteCount: usedBytes, firstElement: firstElement)
-                (start, usedBytes) = (index, Layout.pageHeaderBytes)
+                start = index
+                usedBytes = Layout.pageHeaderBytes
             }
             if index == start { firstElement = child.firstElement }
             usedBytes += addedBytes

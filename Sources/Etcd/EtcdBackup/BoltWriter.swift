@@ -47,7 +47,10 @@ struct BoltWriter {
         repeat {
             trees[nextTree].appendNode(nextNode, to: &out)
             nextNode += 1
-            if nextNode == trees[nextTree].nodeCount { (nextTree, nextNode) = (nextTree + 1, 0) }
+            if nextNode == trees[nextTree].nodeCount {
+                nextTree += 1
+                nextNode = 0
+            }
         } while out.count < minimumBytes && nextTree < trees.count
         return out
     }
@@ -55,7 +58,9 @@ struct BoltWriter {
     private func appendMeta(_ page: Int, to out: inout [UInt8]) {
         BoltTree.appendPage(page, flags: Layout.metaFlag, to: &out) { out in
             let start: Int = out.count
-            let (flags, sequence, transaction): (UInt32, Int, Int) = (0, 0, page)
+            let flags: UInt32 = 0
+            let sequence: Int = 0
+            let transaction: Int = page
             for field in [Layout.magic, Layout.version, UInt32(BoltTree.pageBytes), flags] {
                 out.append(littleEndian: field)
             }

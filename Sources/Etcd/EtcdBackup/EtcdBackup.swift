@@ -98,7 +98,8 @@ public enum EtcdBackup {
     private static func lease(
         _ value: ArraySlice<UInt8>, _ offset: Int
     ) throws(EtcdBackupError) -> EtcdBackupItem {
-        var (id, seconds) = (Int64(0), Int64(0))
+        var id = Int64(0)
+        var seconds = Int64(0)
         do throws(WireError) {
             var reader = WireReader(value)
             while let tag = try reader.nextTag() {

@@ -70,7 +70,8 @@ public struct ChangesRequest: Equatable, Sendable {
 
         /// A span with these bounds.
         public init(key: ArraySlice<UInt8>, rangeEnd: ArraySlice<UInt8>) {
-            (self.key, self.rangeEnd) = (key, rangeEnd)
+            self.key = key
+            self.rangeEnd = rangeEnd
         }
 
         init(decoding bytes: ArraySlice<UInt8>) throws(WireError) {

@@ -21,7 +21,10 @@ extension MemberDetails {
         public var memoryBytes: UInt64 = 0
 
         /// Creates a row with all counters at zero.
-        public init(address: String, user: String) { (self.address, self.user) = (address, user) }
+        public init(address: String, user: String) {
+            self.address = address
+            self.user = user
+        }
 
         init(decoding message: ArraySlice<UInt8>) throws(WireError) {
             self.init(address: "", user: "")

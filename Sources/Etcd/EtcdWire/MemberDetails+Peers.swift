@@ -67,7 +67,9 @@ extension MemberDetails {
 
         /// Creates a report.
         public init(name: String, peerURL: String, reason: String) {
-            (self.name, self.peerURL, self.reason) = (name, peerURL, reason)
+            self.name = name
+            self.peerURL = peerURL
+            self.reason = reason
         }
 
         init(decoding message: ArraySlice<UInt8>) throws(WireError) {

@@ -187,7 +187,8 @@ public struct MemberDetails: Equatable, Sendable {
             case Field.history: historyBytes = try reader.readUInt64(tag)
             case Field.leases: leaseBytes = try reader.readUInt64(tag)
             case Field.emptyPasswordUsers:
-                var (list, names) = (WireReader(try reader.readBytes(tag)), [String]())
+                var list = WireReader(try reader.readBytes(tag))
+                var names = [String]()
                 while let item = try list.nextTag() { names.append(try Self.text(&list, item)) }
                 emptyPasswordUsers = names
             case Field.memoryLimit: memoryLimitBytes = try reader.readUInt64(tag)

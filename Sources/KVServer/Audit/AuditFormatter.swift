@@ -58,14 +58,17 @@ final class AuditFormatter {
 
     private func writeOpening(_ envelope: borrowing Envelope) {
         if time != envelope.time {
-            (time, length) = (envelope.time, 0)
+            time = envelope.time
+            length = 0
             write("{\"time\":")
             write(json: .string(WallClock.text(milliseconds: envelope.time)))
             ends.time = length
         } else if Self.isSame(envelope.user, user), Self.isSame(envelope.extras, extras) {
             return length = ends.opening
         }
-        (user, extras, length) = (envelope.user, envelope.extras, ends.time)
+        user = envelope.user
+        extras = envelope.extras
+        length = ends.time
         write(",\"user\":")
         envelope.user.withUnsafeBytes(write(text:))
         let fields = EntryExtras(decoding: envelope.extras)
@@ -143,8 +146,12 @@ final class AuditFormatter {
 
     private func write(_ number: UInt64, after label: StaticString) {
         write(label)
-        var (count, rest) = (1, number)
-        while rest >= 10 { (count, rest) = (count + 1, rest / 10) }
+        var count = 1
+        var rest = number
+        while rest >= 10 {
+            count += 1
+            rest = rest / 10
+        }
         let digits = extend(by: count)
         rest = number
         for index in digits.indices.reversed() {
@@ -156,7 +163,8 @@ final class AuditFormatter {
     /// Writes the same bytes as `AuditLine.text`, with a fast path for text that needs no escaping,
     /// repair or truncation.
     private func write(text: UnsafeRawBufferPointer) {
-        let (quote, backslash) = (UInt8(ascii: "\""), UInt8(ascii: "\\"))
+        let quote = UInt8(ascii: "\"")
+        let backslash = UInt8(ascii: "\\")
         guard text.count <= AuditLine.maxKeyBytes,
             text.allSatisfy({ $0 >= 0x20 && $0 < 0x7f && $0 != quote && $0 != backslash })
         else { return write(json: AuditLine.text(text)) }

@@ -65,13 +65,15 @@ struct RotatedFile {
 
     mutating func close() {
         if descriptor >= 0 { _ = Glibc.close(descriptor) }
-        (descriptor, writtenLength) = (-1, 0)
+        descriptor = -1
+        writtenLength = 0
     }
 
     /// Opens the file at `path` and returns its length. The file is reopened if another process has
     /// moved or removed it.
     private mutating func open() throws(Failure) -> Int {
-        var (opened, atPath) = (stat(), stat())
+        var opened = stat()
+        var atPath = stat()
         if descriptor >= 0, fstat(descriptor, &opened) == 0, stat(path, &atPath) == 0,
             (opened.st_dev, opened.st_ino) == (atPath.st_dev, atPath.st_ino)
         {

@@ -70,7 +70,8 @@ extension AuthSettings {
             guard let path = values[option] else { return nil }
             return try ConfigurationFile.bytes(of: path, "the key", source: source)
         }
-        let (publicKey, privateKey) = (try file("pub-key"), try file("priv-key"))
+        let publicKey = try file("pub-key")
+        let privateKey = try file("priv-key")
         do throws(SigningKey.Fault) {
             return (
                 try SigningKey(method, publicKey: publicKey, privateKey: privateKey),

@@ -52,6 +52,9 @@ final class EmptyPasswordScan {
                 "users can log in with an empty password; reset each with `kvctl user passwd NAME`",
                 metadata: ["users": "\(names.joined(separator: ","))"])
         }
-        (scannedRevision, self.matches, found, isScanning) = (revision, matches, names, false)
+        scannedRevision = revision
+        self.matches = matches
+        found = names
+        isScanning = false
     }
 }

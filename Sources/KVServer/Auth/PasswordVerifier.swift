@@ -24,7 +24,8 @@ final class PasswordVerifier {
     private let cache: PasswordCache = PasswordCache()
 
     init(loop: any EventLoop, cost: Int) {
-        (self.loop, self.cost) = (loop, cost)
+        self.loop = loop
+        self.cost = cost
         worker = FairWorker(loop: loop, makeState: {})
     }
 

@@ -23,7 +23,9 @@ final class TokenAuthenticator {
         @exclusivity(unchecked) fileprivate var nextLookup: NIODeadline = .distantPast
 
         fileprivate init(_ token: String, _ principal: Principal, expiry: NIODeadline) {
-            (self.token, self.principal, self.expiry) = (token, principal, expiry)
+            self.token = token
+            self.principal = principal
+            self.expiry = expiry
         }
     }
 

@@ -38,9 +38,11 @@ struct ClusterJoin {
     ) throws(StartupError) {
         self.restore = restore
         waitsForReplacement = configuration.waitsForMembers
-        var (name, members) = (configuration.name, configuration.initialCluster)
+        var name = configuration.name
+        var members = configuration.initialCluster
         if let restore, let own = restore.own {
-            (name, members) = (own.name, restore.members.map { ($0.name, $0.urls) })
+            name = own.name
+            members = restore.members.map { ($0.name, $0.urls) }
         }
         peerURLs = members.first { $0.name == name }?.urls ?? []
         var others: [Endpoint] = []

@@ -15,7 +15,9 @@ final class Admission {
         tokens: TokenAuthenticator, requireLeader: RequireLeaderPolicy, rateLimiter: RateLimiter?,
         certificatesNameUsers: Bool
     ) {
-        (self.tokens, self.requireLeader, self.rateLimiter) = (tokens, requireLeader, rateLimiter)
+        self.tokens = tokens
+        self.requireLeader = requireLeader
+        self.rateLimiter = rateLimiter
         self.certificatesNameUsers = certificatesNameUsers
     }
 

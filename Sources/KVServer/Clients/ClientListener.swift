@@ -66,8 +66,13 @@ final class ClientListener {
     ///
     /// - Throws: The `SocketListener` error for the first address that cannot be bound.
     func listen(on endpoints: [Endpoint]) throws {
-        let (service, router, limits, logger) = (services.service, router, limits, logger)
-        let (connections, rotation, gateway) = (connections, rotation, gateway)
+        let service = services.service
+        let router = router
+        let limits = limits
+        let logger = logger
+        let connections = connections
+        let rotation = rotation
+        let gateway = gateway
         servers = try SocketListener.all(
             of: endpoints, backlog: 1_024, openFiles: openFiles, security: security, loop: loop,
             logger: logger

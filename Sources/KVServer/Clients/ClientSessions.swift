@@ -14,8 +14,10 @@ final class ClientSessions {
 
     init(budget: MemoryBudget, usageTable: UsageTable, outbox: ClientOutbox, ranges: RangeRequests)
     {
-        (self.budget, self.usageTable) = (budget, usageTable)
-        (self.outbox, self.ranges) = (outbox, ranges)
+        self.budget = budget
+        self.usageTable = usageTable
+        self.outbox = outbox
+        self.ranges = ranges
     }
 
     var all: [ClientSession] { Array(sessions.values) }

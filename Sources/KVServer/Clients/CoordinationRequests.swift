@@ -7,7 +7,8 @@ final class CoordinationRequests: RequestHandler {
     private let outbox: ClientOutbox
 
     init(replica: ReplicaLoop, outbox: ClientOutbox) {
-        (self.replica, self.outbox) = (replica, outbox)
+        self.replica = replica
+        self.outbox = outbox
     }
 
     func begin(

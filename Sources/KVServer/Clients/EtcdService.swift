@@ -17,8 +17,10 @@ final class EtcdService: GRPCService {
         sessions: ClientSessions, admission: Admission, outbox: ClientOutbox, logger: Logger,
         handler: (RequestRoute) -> any RequestHandler
     ) {
-        (self.sessions, self.admission) = (sessions, admission)
-        (self.outbox, self.logger) = (outbox, logger)
+        self.sessions = sessions
+        self.admission = admission
+        self.outbox = outbox
+        self.logger = logger
         handlers = RPCMethod.allCases.map { RequestRoute($0).map(handler) }
     }
 
@@ -82,7 +84,8 @@ final class EtcdService: GRPCService {
         _ stream: StreamID, tag: UInt64, _ message: [UInt8], isLast: Bool,
         on connection: some ClientConnection
     ) {
-        let (tag, session): (StreamTag, ClientSession) = (StreamTag(bits: tag), connection.session)
+        let tag: StreamTag = StreamTag(bits: tag)
+        let session: ClientSession = connection.session
         session.traffic.requests &+= 1
         session.traffic.receivedBytes &+= UInt64(message.count)
         do throws(RequestFailure) {
@@ -100,7 +103,8 @@ final class EtcdService: GRPCService {
     }
 
     func streamCancelled(_ stream: StreamID, tag: UInt64, on connection: some ClientConnection) {
-        let (tag, session): (StreamTag, ClientSession) = (StreamTag(bits: tag), connection.session)
+        let tag: StreamTag = StreamTag(bits: tag)
+        let session: ClientSession = connection.session
         if handler(of: tag.method)?.cancel(stream, tag, of: session) != true {
             outbox.requestObserver.ended(tag.method, GRPCStatus(.canceled), stream, on: connection)
         }
@@ -108,7 +112,8 @@ final class EtcdService: GRPCService {
     }
 
     func streamDrained(_ stream: StreamID, tag: UInt64, on connection: some ClientConnection) {
-        let (tag, session): (StreamTag, ClientSession) = (StreamTag(bits: tag), connection.session)
+        let tag: StreamTag = StreamTag(bits: tag)
+        let session: ClientSession = connection.session
         session.account.measure()
         handler(of: tag.method)?.drained(stream, tag, of: session)
     }

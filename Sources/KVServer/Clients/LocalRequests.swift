@@ -9,7 +9,9 @@ final class LocalRequests: RequestHandler {
     private let outbox: ClientOutbox
 
     init(_ call: LocalRequest, details: StatusDetails, outbox: ClientOutbox) {
-        (self.call, self.details, self.outbox) = (call, details, outbox)
+        self.call = call
+        self.details = details
+        self.outbox = outbox
     }
 
     func received(

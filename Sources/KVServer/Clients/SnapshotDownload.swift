@@ -22,7 +22,8 @@ final class SnapshotDownloads {
     private var waiting: [SnapshotDownload] = []
 
     init(sendsEtcdFormat: Bool, budgetBytes: Int, logger: Logger) {
-        (self.sendsEtcdFormat, self.logger) = (sendsEtcdFormat, logger)
+        self.sendsEtcdFormat = sendsEtcdFormat
+        self.logger = logger
         maxReservedBytes = budgetBytes / 4
     }
 
@@ -133,7 +134,8 @@ final class SnapshotDownload {
     }
 
     private func written(_ opened: SnapshotSource.Opened) {
-        (size, holdsView) = (opened.byteCount, opened.holdsView)
+        size = opened.byteCount
+        holdsView = opened.holdsView
         if !holdsView { reservedBytes = 0 }
         if let omitted = opened.omitted { log(omitted: omitted) }
         sendPiece(offset: 0)

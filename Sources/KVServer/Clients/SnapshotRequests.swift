@@ -9,7 +9,9 @@ final class SnapshotRequests: RequestHandler {
     private let outbox: ClientOutbox
 
     init(replica: ReplicaLoop, downloads: SnapshotDownloads, outbox: ClientOutbox) {
-        (self.replica, self.downloads, self.outbox) = (replica, downloads, outbox)
+        self.replica = replica
+        self.downloads = downloads
+        self.outbox = outbox
     }
 
     func received(

@@ -63,7 +63,8 @@ final class SnapshotSource: @unchecked Sendable {
 
     private func write(_ unread: EtcdExport, on disk: inout some Disk) throws(DiskError) {
         try disk.remove(file)
-        var (export, offset): (EtcdExport, Int) = (unread, 0)
+        var export: EtcdExport = unread
+        var offset: Int = 0
         while let bytes = export.next() {
             try disk.write(file, offset: offset, bytes: bytes)
             let end: Int = offset + bytes.count

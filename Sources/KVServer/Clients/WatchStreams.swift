@@ -11,7 +11,9 @@ final class WatchStreams: RequestHandler {
     private let drainedBytes: Int
 
     init(replica: ReplicaLoop, outbox: ClientOutbox, drainedBytes: Int) {
-        (self.replica, self.outbox, self.drainedBytes) = (replica, outbox, drainedBytes)
+        self.replica = replica
+        self.outbox = outbox
+        self.drainedBytes = drainedBytes
     }
 
     func begin(

@@ -17,8 +17,10 @@ final class StoreAccess {
     private var request: RequestID?
 
     init(replica: ReplicaLoop, principal: Principal?, origin: [UInt8], account: ClientAccount) {
-        (self.replica, self.principal) = (replica, principal)
-        (self.origin, self.account) = (origin, account)
+        self.replica = replica
+        self.principal = principal
+        self.origin = origin
+        self.account = account
     }
 
     /// Keeps the operation in progress from being sent again, after its client has gone. If it

@@ -171,7 +171,8 @@ final class GatewayRequest: ClientConnection {
             return false
         }
         let total: Int = Self.resultStart.count + measuredBytes + end.count + Self.resultEnd.count
-        (pieces, measuredBytes) = (StreamingTranscoder(response), 0)
+        pieces = StreamingTranscoder(response)
+        measuredBytes = 0
         state = .inResult(missingBytes: byteCount)
         send(Self.resultStart, as: .first(totalBytes: total))
         return true
@@ -197,7 +198,8 @@ final class GatewayRequest: ClientConnection {
             return send(text, as: .middle)
         }
         try pieces.end(to: &text)
-        (pieces, state) = (StreamingTranscoder(response), .streaming)
+        pieces = StreamingTranscoder(response)
+        state = .streaming
         send(text + Self.resultEnd, as: .last)
     }
 

@@ -31,7 +31,8 @@ final class WebSocket: ChannelDuplexHandler, GatewayOutlet {
     private var isReadDeferred = false
 
     init(account: ClientAccount, opened: @escaping (WebSocket) -> Void) {
-        (self.account, self.opened) = (account, opened)
+        self.account = account
+        self.opened = opened
     }
 
     /// Charges the bytes that the decoder and the aggregator hold until a message is complete.

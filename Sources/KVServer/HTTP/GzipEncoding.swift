@@ -25,8 +25,10 @@ enum GzipEncoding {
         var output = [UInt8](repeating: 0, count: Int(deflateBound(&stream, uLong(bytes.count))))
         let result = input.withUnsafeMutableBufferPointer { input in
             output.withUnsafeMutableBufferPointer { output in
-                (stream.next_in, stream.avail_in) = (input.baseAddress, uInt(input.count))
-                (stream.next_out, stream.avail_out) = (output.baseAddress, uInt(output.count))
+                stream.next_in = input.baseAddress
+                stream.avail_in = uInt(input.count)
+                stream.next_out = output.baseAddress
+                stream.avail_out = uInt(output.count)
                 return deflate(&stream, Z_FINISH)
             }
         }

@@ -33,7 +33,9 @@ final class MonitoringListener {
     ///
     /// - Throws: The `SocketListener` error for the first address that cannot be bound.
     func listen(on endpoints: [Endpoint]) throws {
-        let (router, connections, logger) = (router, connections, logger)
+        let router = router
+        let connections = connections
+        let logger = logger
         servers = try SocketListener.all(
             of: endpoints, backlog: 128, openFiles: openFiles, security: security, loop: loop,
             logger: logger

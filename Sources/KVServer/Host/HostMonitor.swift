@@ -82,7 +82,8 @@ final class HostMonitor: @unchecked Sendable {
     /// The current host details.
     var report: MemberDetails {
         var report = MemberDetails()
-        (report.version, report.commit) = (Release.version, Release.commit)
+        report.version = Release.version
+        report.commit = Release.commit
         report.wallClockMicroseconds = WallClock.now
         report.syncMicroseconds = syncMicroseconds()
         report.openFileLimit = UInt64(openFiles.limit)
@@ -97,7 +98,8 @@ final class HostMonitor: @unchecked Sendable {
             report.freeDiskBytes = sample.freeDiskBytes
         }
         if let first = certificates().min(by: { $0.notAfter < $1.notAfter }) {
-            (report.certificateNotAfter, report.expiringCertificate) = (first.notAfter, first.title)
+            report.certificateNotAfter = first.notAfter
+            report.expiringCertificate = first.title
         }
         return report
     }
@@ -105,7 +107,8 @@ final class HostMonitor: @unchecked Sendable {
     // MARK: - Sampling, on the thread
 
     private func hasLostIdentityFile() -> Bool {
-        var (held, named): (stat, stat) = (stat(), stat())
+        var held: stat = stat()
+        var named: stat = stat()
         guard fstat(identityFile, &held) == 0 else { return false }
         let path: String = directory + "/identity"
         guard stat(path, &named) == 0 else { return errno == ENOENT || errno == ENOTDIR }

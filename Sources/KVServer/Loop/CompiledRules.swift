@@ -37,7 +37,8 @@ struct CompiledRules {
                 faults.append("\(key): \(error)")
             }
         }
-        (self.rules, revision) = (RuleSet(rules), stored.revision)
+        self.rules = RuleSet(rules)
+        revision = stored.revision
         return faults
     }
 

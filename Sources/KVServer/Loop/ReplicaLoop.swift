@@ -157,7 +157,8 @@ final class ReplicaLoop: @unchecked Sendable {
 
     /// The replication lag of each peer; empty unless this member is the leader.
     var peerLags: [MemberID: ReplicationLag.Lag] {
-        let (commitIndex, time): (LogIndex, Microseconds) = (replica.commitIndex, now)
+        let commitIndex: LogIndex = replica.commitIndex
+        let time: Microseconds = now
         return Dictionary(uniqueKeysWithValues: replica.peerMatches).mapValues {
             lag.lag(match: $0, commitIndex: commitIndex, now: time)
         }
@@ -256,7 +257,8 @@ final class ReplicaLoop: @unchecked Sendable {
             id: id, kind: kind, body: body, principal: principal,
             extras: !wantsOrigin ? [] : note.isEmpty ? origin() : note + origin(),
             timeoutMicroseconds: timeoutMicroseconds)
-        (request.client, request.isCleanUp) = (account?.id ?? 0, isCleanUp)
+        request.client = account?.id ?? 0
+        request.isCleanUp = isCleanUp
         if collectsRenewals, case .leaseKeepAlive = kind {
             collect(request)
         } else {

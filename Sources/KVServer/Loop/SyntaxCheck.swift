@@ -14,7 +14,8 @@ struct SyntaxCheck {
         for format in Self.formats {
             let prefix: [UInt8] = Array("martlet/syntax/\(format)/".utf8)
             if key.count > prefix.count, key.starts(with: prefix) {
-                (self.format, target) = (format, key.dropFirst(prefix.count))
+                self.format = format
+                target = key.dropFirst(prefix.count)
                 return
             }
         }

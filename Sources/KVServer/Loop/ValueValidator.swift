@@ -32,7 +32,10 @@ final class ValueValidator: @unchecked Sendable {
         CompiledRules()
     }
 
-    init(loop: any EventLoop, logger: Logger) { (self.loop, self.logger) = (loop, logger) }
+    init(loop: any EventLoop, logger: Logger) {
+        self.loop = loop
+        self.logger = logger
+    }
 
     /// The callbacks that the replica uses on the event loop.
     var checks: ValueChecks {
@@ -157,7 +160,8 @@ extension ValueCheckRequest {
         var puts = TxnRequest()
         puts.success = pairs.map { pair in
             var put = PutRequest()
-            (put.key, put.value) = (SyntaxCheck(pair.key)?.target ?? pair.key, pair.value)
+            put.key = SyntaxCheck(pair.key)?.target ?? pair.key
+            put.value = pair.value
             return .put(put)
         }
         return puts

@@ -15,7 +15,8 @@ extension ConnectionSecurity {
     /// The earliest expiry for each use. Changed files are reloaded first, so a renewal shows
     /// without waiting for the next connection.
     var expiries: [CertificateExpiry] {
-        let (client, peer) = (clients?.material, members?.material)
+        let client = clients?.material
+        let peer = members?.material
         let dialing = dialer.material.flatMap { $0.chain == peer?.chain ? nil : $0 }
         let uses = [
             ("client", client?.firstExpiringInChain), ("client-ca", client?.firstExpiringCA),

@@ -37,7 +37,8 @@ struct AlternatingQueue<Item> {
     }
 
     private mutating func dropServed() {
-        (queues, servedCount) = ([], 0)
+        queues = []
+        servedCount = 0
         for (number, entry) in items.sorted(by: { $0.key < $1.key }) {
             enqueue(number, for: entry.clients)
         }

@@ -59,7 +59,8 @@ final class BudgetedSocket: ChannelDuplexHandler, BudgetedConnection {
         }
         awaitsTurn = true
         turns.join(as: account.id, on: context.eventLoop) { [self] in
-            (awaitsTurn, isReadDeferred) = (false, isReadingPaused)
+            awaitsTurn = false
+            isReadDeferred = isReadingPaused
             if !isReadDeferred { self.context?.read() }
         }
     }

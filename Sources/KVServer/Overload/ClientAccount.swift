@@ -49,9 +49,12 @@ final class ClientAccount {
 
     init(number: UInt64, connection: any BudgetedConnection, budget: MemoryBudget, now: NIODeadline)
     {
-        (socket, openedAt) = (connection.channel as? SocketChannel, now)
+        socket = connection.channel as? SocketChannel
+        openedAt = now
         anonymousID = Self.id(of: connection.remoteAddress?.ipAddress, connection: number)
-        (id, self.connection, self.budget) = (anonymousID, connection, budget)
+        id = anonymousID
+        self.connection = connection
+        self.budget = budget
     }
 
     /// Hashes are seeded for each process, so a client cannot choose another's group.
@@ -122,12 +125,15 @@ final class ClientAccount {
         guard unsent != unsentBytes || partial != partialMessageBytes else { return }
         let change: Int = unsent - unsentBytes + partial - partialMessageBytes
         budget.unsentChanged(by: unsent - unsentBytes)
-        (unsentBytes, partialMessageBytes) = (unsent, partial)
+        unsentBytes = unsent
+        partialMessageBytes = partial
         budget.changed(self, by: change)
     }
 
     func close() {
-        (connection, socket, endSlowWatches) = (nil, nil, {})
+        connection = nil
+        socket = nil
+        endSlowWatches = {}
         measure()
         budget.closed(self)
     }

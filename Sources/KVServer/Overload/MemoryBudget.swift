@@ -62,7 +62,9 @@ final class MemoryBudget {
         limitBytes: Int, loop: any EventLoop, logger: Logger,
         notifyReplica: @escaping (ReplicaEvent) -> Void
     ) {
-        (self.limitBytes, self.loop, self.notifyReplica) = (limitBytes, loop, notifyReplica)
+        self.limitBytes = limitBytes
+        self.loop = loop
+        self.notifyReplica = notifyReplica
         evictions = Evictions(logger: logger)
     }
 
@@ -140,7 +142,10 @@ final class MemoryBudget {
         account.throttle.holder = holds ? account.id : nil
         shares.set(account.id, holds: holds)
         notifyReplica(.clientHoldsMemory(account.id, holds))
-        if !holds { (account.stalledSince, account.slowSince) = (.distantFuture, .distantFuture) }
+        if !holds {
+            account.stalledSince = .distantFuture
+            account.slowSince = .distantFuture
+        }
     }
 
     private func throttle(_ account: ClientAccount) {

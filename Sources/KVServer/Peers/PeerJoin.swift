@@ -81,9 +81,8 @@ struct PeerJoin: Equatable, Sendable {
             let response = try? frame[...].parsed { reader throws(MalformedBytes) -> Response in
                 switch try reader.integer(UInt8.self) {
                 case 0:
-                    let (cluster, member) = (
-                        try reader.integer(UInt64.self), try reader.integer(UInt64.self)
-                    )
+                    let cluster = try reader.integer(UInt64.self)
+                    let member = try reader.integer(UInt64.self)
                     let record = [UInt8](try reader.lengthPrefixed())
                     guard let membership = MembershipRecord.decode(record[...]) else {
                         throw MalformedBytes("the membership record is malformed")

@@ -194,7 +194,8 @@ final class PeerLink {
     private func sendEcho(on asked: SocketChannel) {
         guard channel === asked, isEstablished else { return }
         if echoSentAt == nil {
-            (echoSentAt, silence) = (.now(), .zero)
+            echoSentAt = .now()
+            silence = .zero
             send(PeerEcho.frame)
             flush()
         } else {

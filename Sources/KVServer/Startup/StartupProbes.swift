@@ -109,7 +109,8 @@ final class StartupProbes: @unchecked Sendable {
         }
 
         private func response(to request: HTTPRequest) -> (isOK: Bool, type: String, body: String) {
-            let (text, json) = ("text/plain; charset=utf-8", "application/json")
+            let text = "text/plain; charset=utf-8"
+            let json = "application/json"
             switch request.path {
             case "/livez", "/livez/serializable_read": return (true, text, "ok\n")
             case "/health", "/actuator/health":

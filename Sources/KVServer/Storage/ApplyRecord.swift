@@ -70,8 +70,10 @@ final class ApplyRecord: @unchecked Sendable {
     }
 
     private func recordLastRun() {
-        let (current, wasOrderly) = (slots[Slot.current], slots[Slot.isOrderly] != 0)
-        (slots[Slot.current], slots[Slot.isOrderly]) = (0, 0)
+        let current = slots[Slot.current]
+        let wasOrderly = slots[Slot.isOrderly] != 0
+        slots[Slot.current] = 0
+        slots[Slot.isOrderly] = 0
         guard current != 0, !wasOrderly else { return }
         slots[Slot.count] = slots[Slot.stopped] == current ? slots[Slot.count] + 1 : 1
         slots[Slot.stopped] = current

@@ -36,7 +36,8 @@ package struct CalendarTime: Equatable, Sendable {
 
     /// The time formatted for messages, such as `2026-12-19 10:05 UTC`.
     package var text: String {
-        var (time, parts) = (time_t(seconds), tm())
+        var time = time_t(seconds)
+        var parts = tm()
         gmtime_r(&time, &parts)
         var text = [CChar](repeating: 0, count: 64)
         let count = strftime(&text, text.count, "%Y-%m-%d %H:%M UTC", &parts)

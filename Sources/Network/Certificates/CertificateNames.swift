@@ -52,7 +52,8 @@ package struct CertificateNames: Equatable, Sendable {
             return (name.last == "." ? name.dropLast() : name[...])
                 .split(separator: ".", omittingEmptySubsequences: false)
         }
-        let (pattern, host) = (parts(pattern), parts(host))
+        let pattern = parts(pattern)
+        let host = parts(host)
         guard pattern.count == host.count, !host.contains("") else { return false }
         guard pattern.dropFirst() == host.dropFirst() else { return false }
         if pattern[0] == host[0] || pattern[0] == "*" && pattern.count > 1 { return true }

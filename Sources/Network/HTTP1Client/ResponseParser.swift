@@ -46,7 +46,8 @@ struct ResponseParser {
                 if !line.isEmpty {
                     try takeField(line)
                 } else if head.status.code / 100 == 1, head.status.code != 101 {
-                    (state, fields) = (.statusLine, [])
+                    state = .statusLine
+                    fields = []
                 } else {
                     head.headers = HTTPHeaders(fields.map { ($0, Self.trimmed($1[...])) })
                     state = try framing()

@@ -276,7 +276,8 @@ package struct Engine<Parsed>: ~Copyable {
     /// Frees the tables that a burst of streams has left. Call it between read batches.
     mutating func shrinkTables() {
         guard streams.shrink() else { return }
-        (ready, drained) = (CircularBuffer(Array(ready)), CircularBuffer(Array(drained)))
+        ready = CircularBuffer(Array(ready))
+        drained = CircularBuffer(Array(drained))
     }
 
     mutating func closeRemote(_ slot: Int) {

@@ -40,7 +40,10 @@ package struct FrameReader {
     /// Keeps only an incomplete frame, so that an idle connection does not hold its last read.
     mutating func releaseConsumed() {
         guard heldByteCount > 0 else { return discardAll() }
-        if start > 0 { (bytes, start) = (Array(bytes[start...]), 0) }
+        if start > 0 {
+            bytes = Array(bytes[start...])
+            start = 0
+        }
     }
 
     /// Discards all buffered bytes.

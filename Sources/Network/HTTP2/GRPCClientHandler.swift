@@ -124,7 +124,8 @@ final class GRPCClientHandler: ChannelDuplexHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        (receivedAt, probedAt) = (.now(), nil)
+        receivedAt = .now()
+        probedAt = nil
         core.engine.receive(unwrapInboundIn(data), nowNanoseconds: receivedAt.uptimeNanoseconds)
         dispatchEvents()
     }

@@ -251,9 +251,11 @@ public final class GRPCServerConnection {
 
     /// Neither sends nor reads for this time. Call it from `connectionOpened`.
     package func delayPreface(by delay: TimeAmount) {
-        (delaysPreface, isReadingPaused) = (true, true)
+        delaysPreface = true
+        isReadingPaused = true
         context?.eventLoop.assumeIsolated().scheduleTask(in: delay) { [self] in
-            (delaysPreface, isReadingPaused) = (false, false)
+            delaysPreface = false
+            isReadingPaused = false
             flush()
         }
     }

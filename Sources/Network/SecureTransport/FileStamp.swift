@@ -30,6 +30,7 @@ package struct FileStamp: Equatable, Sendable {
         #else
             let changed: timespec = status.st_ctim
         #endif
-        (changedSeconds, changedNanoseconds) = (changed.tv_sec, changed.tv_nsec)
+        changedSeconds = changed.tv_sec
+        changedNanoseconds = changed.tv_nsec
     }
 }

@@ -85,7 +85,8 @@ private final class CiphertextSide: ChannelDuplexHandler {
     func handlerAdded(context: ChannelHandlerContext) { self.context = context }
 
     func handlerRemoved(context: ChannelHandlerContext) {
-        (self.context, incompleteRead) = (nil, nil)
+        self.context = nil
+        incompleteRead = nil
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -164,7 +165,8 @@ private struct RecordCounter {
         var offset: Int = 0
         while offset + missingBytes < bytes.count {
             length = length << 8 | UInt16(bytes[offset + missingBytes])
-            (offset, missingBytes) = (offset + missingBytes + 1, 0)
+            offset = offset + missingBytes + 1
+            missingBytes = 0
             headerCount = (headerCount + 1) % Self.headerBytes
             guard headerCount == 0 else { continue }
             missingBytes = Int(length)

@@ -86,7 +86,8 @@ package struct TLSMaterial: Sendable {
     private init(_ contents: Contents, _ options: TLSOptions, isServer: Bool) throws(TLSFileError) {
         self.options = options
         self.contents = contents
-        let (identity, trusted) = (contents.identity, contents.trusted)
+        let identity = contents.identity
+        let trusted = contents.trusted
         chain = identity?.facts ?? []
         caCertificates = trusted.map(\.parsed.facts)
         verifier = ChainVerifier(
@@ -204,7 +205,8 @@ package struct TLSMaterial: Sendable {
         guard sessions.notAfter.withLock({ now > $0 }),
             let fresh = try? NIOSSLContext(configuration: context.configuration)
         else { return }
-        (context, sessions) = (fresh, SessionValidity())
+        context = fresh
+        sessions = SessionValidity()
     }
 
     /// Checks the dates and the allowlists for a peer certificate that TLS has accepted. Returns

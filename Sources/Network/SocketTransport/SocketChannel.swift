@@ -338,7 +338,8 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
         let lost = unsent
         unsent.removeAll()
         flushedCount = 0
-        (unsentBytes, capacity) = (0, 0)
+        unsentBytes = 0
+        capacity = 0
         for piece in lost { piece.promise?.fail(error) }
         outputPromise?.fail(error)
         outputPromise = nil

@@ -164,7 +164,8 @@ struct BatchFrame {
     }
 
     mutating func append(entry: borrowing LogEntry) {
-        let (index, term) = (entry.index, entry.term)
+        let index = entry.index
+        let term = entry.term
         // Append once; five separate appends cost 400 more instructions.
         entry.bytes.withUnsafeBytes { content in
             let byteCount = LogEntry.recordByteCount(content.count)

@@ -59,32 +59,47 @@ public struct Store: ~Copyable, @unchecked Sendable {
         self.limits = limits
         versionRecord = ClusterVersionRecord(
             clusterVersion: ClusterVersionRecord.firstVersion, quotaBytes: limits.quotaBytes)
-        (revision, compactedRevision) = (1, -1)
-        (appliedIndex, appliedTerm, appliedTime) = (0, 0, 0)
-        (authBox, extensionState, membership) = (
-            Boxed(AuthState()), ExtensionState(), MemberTable()
-        )
-        (tree, leasedKeys, leases, history) = (
-            KeyTree(), KeyTree(), LeaseTable(), RevisionHistory()
-        )
-        (hasher, raisedAlarms) = (RollingHash(), [])
-        (versionBytes, reclaimedBytes, rejectedBytes) = (0, 0, 0)
+        revision = 1
+        compactedRevision = -1
+        appliedIndex = 0
+        appliedTerm = 0
+        appliedTime = 0
+        authBox = Boxed(AuthState())
+        extensionState = ExtensionState()
+        membership = MemberTable()
+        tree = KeyTree()
+        leasedKeys = KeyTree()
+        leases = LeaseTable()
+        history = RevisionHistory()
+        hasher = RollingHash()
+        raisedAlarms = []
+        versionBytes = 0
+        reclaimedBytes = 0
+        rejectedBytes = 0
     }
 
     // Replicated state has no default values, so that the compiler checks that a fork has it all.
     private init(forking other: inout Store) {
-        (limits, versionRecord) = (other.limits, other.versionRecord)
-        (revision, compactedRevision) = (other.revision, other.compactedRevision)
-        (appliedIndex, appliedTerm) = (other.appliedIndex, other.appliedTerm)
+        limits = other.limits
+        versionRecord = other.versionRecord
+        revision = other.revision
+        compactedRevision = other.compactedRevision
+        appliedIndex = other.appliedIndex
+        appliedTerm = other.appliedTerm
         appliedTime = other.appliedTime
-        (authBox, extensionState, membership) = (
-            other.authBox, other.extensionState.fork(), other.membership
-        )
-        (tree, leasedKeys) = (other.tree.fork(), other.leasedKeys.fork())
-        (leases, history) = (other.leases, other.history.fork())
-        (hasher, raisedAlarms) = (other.hasher, other.raisedAlarms)
-        (versionBytes, reclaimedBytes) = (other.versionBytes, other.reclaimedBytes)
-        (rejectedBytes, activity) = (other.rejectedBytes, other.activity)
+        authBox = other.authBox
+        extensionState = other.extensionState.fork()
+        membership = other.membership
+        tree = other.tree.fork()
+        leasedKeys = other.leasedKeys.fork()
+        leases = other.leases
+        history = other.history.fork()
+        hasher = other.hasher
+        raisedAlarms = other.raisedAlarms
+        versionBytes = other.versionBytes
+        reclaimedBytes = other.reclaimedBytes
+        rejectedBytes = other.rejectedBytes
+        activity = other.activity
     }
 
     /// Returns a store in the same state, to which another thread can apply an entry. It shares all

@@ -24,16 +24,21 @@ package struct LockQueue {
     package var visibilityChecks: [Compare] {
         guard start.starts(with: ReservedKeys.start) else { return [] }
         var check: Compare = Compare()
-        (check.key, check.rangeEnd) = (start, end)
-        (check.target, check.result, check.operand) = (.version, .greater, .version(-1))
+        check.key = start
+        check.rangeEnd = end
+        check.target = .version
+        check.result = .greater
+        check.operand = .version(-1)
         return [check]
     }
 
     /// A comparison that holds if the key created at `revision` has no predecessor.
     func hasNoKey(createdBefore revision: Int64) -> Compare {
         var check = Compare()
-        (check.key, check.rangeEnd) = (start, end)
-        (check.target, check.result) = (.create, .greater)
+        check.key = start
+        check.rangeEnd = end
+        check.target = .create
+        check.result = .greater
         check.operand = .createRevision(revision - 1)
         return check
     }
@@ -84,7 +89,9 @@ extension TxnRequest {
         else failure: [RequestOperation] = []
     ) {
         self.init()
-        (self.compare, self.success, self.failure) = (conditions, success, failure)
+        self.compare = conditions
+        self.success = success
+        self.failure = failure
     }
 }
 

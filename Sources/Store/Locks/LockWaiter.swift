@@ -71,7 +71,9 @@ package struct LockWaiter {
     private var key: ArraySlice<UInt8> { queue.key(of: lease)[...] }
 
     package init(in queue: LockQueue, lease: Int64, value: ArraySlice<UInt8>) {
-        (self.queue, self.lease, self.value) = (queue, lease, value)
+        self.queue = queue
+        self.lease = lease
+        self.value = value
         hasOwnLease = lease == 0
     }
 
@@ -135,7 +137,9 @@ package struct LockWaiter {
     private func write(over existing: KeyValue?) -> [Effect] {
         precondition(written == nil, "a request must join the queue only once")
         var put = PutRequest()
-        (put.key, put.value, put.lease) = (key, value, lease)
+        put.key = key
+        put.value = value
+        put.lease = lease
         let read: RequestOperation = .range(RangeRequest(key: key))
         let isUnchanged: Compare = isModified(at: existing?.numbers.modRevision ?? 0)
         let request = TxnRequest(
@@ -191,8 +195,10 @@ package struct LockWaiter {
     private mutating func grant(_ own: KeyValue, _ outcome: DecodedTxnResponse) -> [Effect] {
         isClientWaiting = false
         var leader = LeaderKey()
-        (leader.name, leader.key) = (queue.name, key)
-        (leader.revision, leader.lease) = (own.numbers.createRevision, lease)
+        leader.name = queue.name
+        leader.key = key
+        leader.revision = own.numbers.createRevision
+        leader.lease = lease
         return [.respond(.success(Grant(leader: leader, outcome: outcome)))]
     }
 
@@ -224,7 +230,9 @@ package struct LockWaiter {
     /// An absent key has the revision 0.
     private func isModified(at revision: Int64) -> Compare {
         var condition = Compare()
-        (condition.key, condition.target, condition.operand) = (key, .mod, .modRevision(revision))
+        condition.key = key
+        condition.target = .mod
+        condition.operand = .modRevision(revision)
         return condition
     }
 }

@@ -104,7 +104,8 @@ public struct RecoveredReplica: Sendable {
         _ disk: inout some Disk, positions: [LogPosition], identity: DirectoryIdentity,
         limits: StoreLimits, pieces: SnapshotChunkSizes
     ) throws(LogError) -> LoadedSnapshot? {
-        let (base, last) = (positions[0].index, positions[positions.count - 1].index)
+        let base = positions[0].index
+        let last = positions[positions.count - 1].index
         var found: LoadedSnapshot?
         do throws(DiskError) {
             let files = try disk.list()

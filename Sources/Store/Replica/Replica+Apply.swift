@@ -54,7 +54,8 @@ extension Replica {
             return
         }
         if term > node.store.appliedTerm { writes.retryWrites(sentBefore: term, &node) }
-        let (wasAudited, number) = (node.store.isAuthEnabled, node.store.changeCount)
+        let wasAudited = node.store.isAuthEnabled
+        let number = node.store.changeCount
         let earlierWork: Int = node.store.visitedKeys &+ node.responseWork
         // Only the member that responds reads anything for the response.
         let bounds = envelope.origin.boot == node.boot ? node.responseBounds : .nothing

@@ -11,7 +11,8 @@ public struct TextPosition: Sendable, Hashable, CustomStringConvertible {
     /// Creates the position of a byte offset in a text.
     init(_ offset: Int, in text: some Collection<UInt8>, path: String = "") {
         let before = text.prefix(offset)
-        var (line, column) = (1, 1)
+        var line = 1
+        var column = 1
         for byte in before {
             if byte == 0x0a {
                 line += 1

@@ -16,7 +16,8 @@ package struct DocumentNode: Hashable, Sendable {
         package let value: DocumentNode
 
         package init(name: String, value: DocumentNode) {
-            (self.name, self.value) = (name, value)
+            self.name = name
+            self.value = value
         }
     }
 
@@ -25,7 +26,8 @@ package struct DocumentNode: Hashable, Sendable {
     package let line: Int
 
     package init(content: Content, line: Int) {
-        (self.content, self.line) = (content, line)
+        self.content = content
+        self.line = line
     }
 }
 

@@ -88,7 +88,8 @@ package enum FileDestination: Equatable, Sendable {
         let bytes: [UInt8] = path.rawBytes + [UInt8(ascii: "/")]
         for end in bytes.indices.dropFirst() where bytes[end] == UInt8(ascii: "/") {
             let name = String(rawBytes: bytes[..<end])
-            var (link, directory) = (stat(), stat())
+            var link = stat()
+            var directory = stat()
             guard lstat(name.cPath, &link) == 0, link.st_mode & S_IFMT == S_IFLNK, !isInProc(link),
                 stat(name.cPath, &directory) == 0,
                 checked.insert([UInt(truncatingIfNeeded: link.st_dev), UInt(link.st_ino)]).inserted

@@ -47,7 +47,10 @@ package struct DecimalNumber: Hashable, Sendable {
             exponent += 1
         }
         // Zero has a single representation.
-        if digits.isEmpty { (isNegative, exponent) = (false, 0) }
+        if digits.isEmpty {
+            isNegative = false
+            exponent = 0
+        }
     }
 
     /// Whether a text is a JSON number. This is much faster than parsing it.
@@ -124,7 +127,8 @@ package struct DecimalNumber: Hashable, Sendable {
             (rest($0, times: 10) + UInt64($1 - UInt8(ascii: "0"))) % divisor
         }
         // Multiply by ten to the power of the exponents' difference, by repeated squaring.
-        var (power, zeros) = (UInt64(10), exponent - other.exponent)
+        var power = UInt64(10)
+        var zeros = exponent - other.exponent
         while zeros > 0 {
             if zeros & 1 == 1 { remainder = rest(remainder, times: power) }
             power = rest(power, times: power)
@@ -145,7 +149,8 @@ extension DecimalNumber: Comparable {
         guard !digits.isEmpty, !other.digits.isEmpty else {
             return digits.isEmpty && !other.digits.isEmpty
         }
-        let (size, otherSize) = (digits.count + exponent, other.digits.count + other.exponent)
+        let size = digits.count + exponent
+        let otherSize = other.digits.count + other.exponent
         return size == otherSize
             ? digits.lexicographicallyPrecedes(other.digits) : size < otherSize
     }

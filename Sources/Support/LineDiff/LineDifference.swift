@@ -17,7 +17,8 @@ package enum LineDifference {
     /// Formats the differences with context; nil if the texts are equal.
     package static func text(from old: [UInt8], to new: [UInt8]) -> String? {
         guard old != new else { return nil }
-        let (before, after) = (lines(old), lines(new))
+        let before = lines(old)
+        let after = lines(new)
         guard before.count <= maxLines, after.count <= maxLines else {
             return "  \(before.count) lines become \(after.count)\n"
         }
@@ -55,7 +56,8 @@ package enum LineDifference {
             }
         }
         var lines: [Line<Text>] = []
-        var (left, right) = (0, 0)
+        var left = 0
+        var right = 0
         while left < old.count || right < new.count {
             if removed.contains(left) {
                 lines.append(.removed(old[left]))

@@ -53,7 +53,8 @@ public struct PrefixMap<Value> {
 
     /// The number of prefixes that sort before or equal to a key.
     private func countUpTo(_ key: [UInt8]) -> Int {
-        var (low, high) = (0, entries.count)
+        var low = 0
+        var high = entries.count
         while low < high {
             let middle = (low + high) / 2
             if key.lexicographicallyPrecedes(entries[middle].prefix) {

@@ -28,7 +28,8 @@ public enum NearestName {
                 }
                 current.append(best)
             }
-            (beforeLast, last) = (last, current)
+            beforeLast = last
+            last = current
         }
         return last[second.count]
     }

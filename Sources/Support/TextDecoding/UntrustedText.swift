@@ -29,7 +29,9 @@ package enum UntrustedText {
     }
 
     fileprivate static func repair(_ bytes: [UInt8]) -> String {
-        var (text, run, offset): (String, Int, Int) = ("", 0, 0)
+        var text: String = ""
+        var run: Int = 0
+        var offset: Int = 0
         for character in Characters(bytes) {
             run = isMark(character.scalar) ? run + 1 : 0
             if run > maxRun {

@@ -6,7 +6,8 @@ extension YAMLNode {
     package static func parseJSON(
         _ text: [UInt8], maxDepth: Int, requiring requirement: JSONNode.Requirement? = nil
     ) throws(JSONReader.ParseError) -> YAMLNode {
-        var (line, offset) = (1, 0)
+        var line = 1
+        var offset = 0
         func scalar(_ bytes: some Collection<UInt8>, isPlain: Bool) throws(JSONReader.ParseError)
             -> Content
         {

@@ -74,7 +74,8 @@ package struct YAMLTreeReader {
     /// The next node, or nil at the end of the enclosing collection.
     private mutating func subtree(depth: Int) throws(YAMLError) -> Subtree? {
         let event = try parser.next()
-        let (line, column) = (parser.line, parser.column)
+        let line = parser.line
+        let column = parser.column
         var extent = Extent()
         let content: YAMLNode.Content
         let anchor: String?

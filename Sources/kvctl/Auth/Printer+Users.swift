@@ -91,7 +91,8 @@ extension Printer {
     }
 
     private func range(_ permission: Etcd.Permission) -> String {
-        let (key, end) = (cell(permission.key), permission.rangeEnd)
+        let key = cell(permission.key)
+        let end = permission.rangeEnd
         if end.isEmpty { return key }
         let isPrefix = KeyRange.prefixEnd([UInt8](permission.key)) == [UInt8](end)
         return "[\(key), \(end == Data([0]) ? "<open ended>" : cell(end) + ")")"

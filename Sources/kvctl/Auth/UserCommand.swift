@@ -49,7 +49,8 @@ struct UserCommand: AsyncParsableCommand {
         @OptionGroup var globals: GlobalOptions
 
         func run() async throws {
-            var (name, password) = (name.text, newUserPassword)
+            var name = name.text
+            var password = newUserPassword
             if !noPassword, password == nil, let colon = name.firstIndex(of: ":") {
                 password = String(name[name.index(after: colon)...])
                 name = String(name[..<colon])

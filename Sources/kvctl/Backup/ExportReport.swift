@@ -20,14 +20,18 @@ struct ExportReport {
     let details: Details?
 
     init(_ view: StoreView, byteCount: Int) {
-        (revision, keyCount, self.byteCount) = (view.revision, view.liveKeyCount, byteCount)
+        revision = view.revision
+        keyCount = view.liveKeyCount
+        self.byteCount = byteCount
         details = Details(
             leaseCount: view.leaseCount, userCount: view.auth.userNames.count,
             roleCount: view.auth.roleNames.count, omitted: view.extensionCounts())
     }
 
     init(_ summary: SnapshotSummary) {
-        (revision, keyCount, byteCount) = (summary.revision, summary.keyCount, summary.byteCount)
+        revision = summary.revision
+        keyCount = summary.keyCount
+        byteCount = summary.byteCount
         details = nil
     }
 

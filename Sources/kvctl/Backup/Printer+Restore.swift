@@ -16,7 +16,8 @@ struct RestoreReport {
 
 extension Printer {
     func restored(_ report: RestoreReport) -> [UInt8] {
-        let (members, identity) = (report.members, report.members.identity)
+        let members = report.members
+        let identity = report.members.identity
         guard format != .json else {
             return jsonLine(
                 JSONObject {

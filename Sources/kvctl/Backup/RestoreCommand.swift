@@ -187,7 +187,8 @@ extension SnapshotCommand {
         ) throws -> Content {
             let bump: UInt64 = bump(sourceTimes: [store.appliedTime, modified])
             if withoutUsers { store.removeUsers() }
-            let (id, revision): (String, Int64) = (Self.sourceID(of: store), store.revision)
+            let id: String = Self.sourceID(of: store)
+            let revision: Int64 = store.revision
             let sourceMembers: [ClusterMember] = store.members
             return Content(
                 id: id, revision: revision, cluster: (clusterID, sourceMembers),

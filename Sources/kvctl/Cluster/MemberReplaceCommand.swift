@@ -40,7 +40,8 @@ extension MemberCommand {
             let client = try globals.makeClient()
             let list = try await list(client)
             var added = Etcd.MemberAddResponse()
-            (added.header, added.members) = (list.header, list.members)
+            added.header = list.header
+            added.members = list.members
             let replacement: MemberReplacement
             let clusterID: UInt64 = list.header.clusterID
             let contact = await LeaderContact(of: clusterID, asking: client)
@@ -110,7 +111,8 @@ extension MemberCommand {
                         """)
             }
             var old = Etcd.Member()
-            (old.name, old.isLearner) = (name, learner)
+            old.name = name
+            old.isLearner = learner
             return old
         }
 

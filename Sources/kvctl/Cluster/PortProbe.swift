@@ -33,7 +33,8 @@ struct PortProbe: Sendable {
             endpoint.isSecure ?? (tls != KVClientTLS()) ? try? tls.options() : nil
         options?.protocols = ["http/1.1"]
         material = options.flatMap { try? TLSSource($0, isServer: false).current }
-        (self.endpoint, self.limit) = (endpoint, TimeAmount(limit))
+        self.endpoint = endpoint
+        self.limit = TimeAmount(limit)
     }
 
     func run() async -> Outcome {

@@ -31,7 +31,8 @@ enum EnvironmentFile {
     /// The file, and a warning for each value that has no spelling which all readers agree on. Such
     /// a value is written for shells and systemd.
     static func text(of settings: [SettingList.Setting]) -> (bytes: [UInt8], warnings: [String]) {
-        var (text, lastLines): ([UInt8], [UInt8]) = ([], [])
+        var text: [UInt8] = []
+        var lastLines: [UInt8] = []
         var ambiguous: [[UInt8]] = []
         var lastName: [UInt8]?
         for setting in settings {

@@ -36,7 +36,8 @@ struct ExpandedSettings {
     private let hasSpringFiles: Bool
 
     init(_ format: SettingList.Format, hasSpringFiles: Bool) {
-        (self.format, self.hasSpringFiles) = (format, hasSpringFiles)
+        self.format = format
+        self.hasSpringFiles = hasSpringFiles
     }
 
     /// A plain key that has the name of a list replaces that list.
@@ -127,7 +128,8 @@ struct ExpandedSettings {
                     + (isSameSetting && entry.format != nil && entry.key != other.key
                         ? ", or order the files with --layer" : ""))
         }
-        (entry.name, entry.list) = (other.name, other.list)
+        entry.name = other.name
+        entry.list = other.list
         if other.spelling.isSpring { entry.spelling = other.spelling }
         entries[position] = entry
     }

@@ -38,7 +38,8 @@ final class OpenDirectory: Sendable {
 
     /// Whether the path still leads to this directory.
     var isAtItsPath: Bool {
-        var (own, named) = (stat(), stat())
+        var own = stat()
+        var named = stat()
         return fstat(descriptor, &own) == 0 && FileIO.withPath(path) { stat($0, &named) } == 0
             && (own.st_dev, own.st_ino) == (named.st_dev, named.st_ino)
     }

@@ -9,9 +9,15 @@ struct PrefixValues: Equatable, Sendable {
     let prefix: [UInt8]
     var values: [[UInt8]: [UInt8]] = [:]
 
-    init(prefix: [UInt8]) { (watchedKey, self.prefix) = (prefix, prefix) }
+    init(prefix: [UInt8]) {
+        watchedKey = prefix
+        self.prefix = prefix
+    }
 
-    init(rangeFrom key: [UInt8]) { (watchedKey, prefix) = (key, []) }
+    init(rangeFrom key: [UInt8]) {
+        watchedKey = key
+        prefix = []
+    }
 
     var sortedKeys: [[UInt8]] {
         values.keys.sorted { left, right in

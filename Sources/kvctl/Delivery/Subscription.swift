@@ -16,8 +16,10 @@ struct Subscription: Sendable {
     init(_ text: String, _ client: KVClient, to range: KeyRange, named name: String)
         throws(CommandFailure)
     {
-        (identity, self.text) = (try SubscriberOption.identity(text), text)
-        (self.client, self.range) = (client, range)
+        identity = try SubscriberOption.identity(text)
+        self.text = text
+        self.client = client
+        self.range = range
         reports = SubscriberStatusReporter(client, of: identity, range: name)
     }
 

@@ -98,7 +98,8 @@ struct SyncedDirectory {
             for path in unlinked { _ = Self.link(path, root) }
             oldPaths.formUnion(unlinked)
             try Self.replace(Self.currentLink, withLinkTo: name, root)
-            (current, written) = (version, files)
+            current = version
+            written = files
         } catch {
             removeLinks(except: current == nil ? nil : written, root)
             root.removeTree(name)
@@ -109,7 +110,8 @@ struct SyncedDirectory {
             try? await Task.sleep(for: Self.retention)
             oldVersions.forEach(root.removeTree)
         }
-        (oldVersions, oldPaths) = ([name], Set(files.keys))
+        oldVersions = [name]
+        oldPaths = Set(files.keys)
         // Until now, an identical file or an old link or directory was in the way of these.
         for directory in directories { root.makeDirectory(directory) }
         for path in unlinked where !Self.isOwnLink(path, root) {

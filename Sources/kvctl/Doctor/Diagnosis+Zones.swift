@@ -34,7 +34,8 @@ extension Diagnosis {
 
     private var essentialZones: [Finding] {
         let zones: [String] = topology.voters.compactMap(topology.zone)
-        let (total, quorum): (Int, Int) = (topology.voters.count, topology.quorum)
+        let total: Int = topology.voters.count
+        let quorum: Int = topology.quorum
         return Set(zones).sorted().compactMap { zone in
             let count: Int = zones.count { $0 == zone }
             guard total - count < quorum else { return nil }

@@ -34,7 +34,8 @@ struct ObservedCluster: Sendable {
         for (endpoint, response) in responders {
             let member: MemberState? = members.first { $0.id == response.status.header.memberID }
                 .map { MemberState(member: $0) }
-            let (host, name) = (member?.host ?? endpoint.host, member?.name ?? endpoint.description)
+            let host = member?.host ?? endpoint.host
+            let name = member?.name ?? endpoint.description
             if let index = found.firstIndex(where: { $0.host == host }) {
                 found[index].names.append(name)
             } else {

@@ -117,7 +117,8 @@ struct HistoryCommand: AsyncParsableCommand {
                 return Output.write(globals.printer.done("OK", response.header))
             }
             var request = Etcd.PutRequest()
-            (request.key, request.value) = (Data(key), Data("\(versions)".utf8))
+            request.key = Data(key)
+            request.value = Data("\(versions)".utf8)
             let response = try await writing(check: check) { () throws(KVClientError) in
                 try await client.put(request)
             }

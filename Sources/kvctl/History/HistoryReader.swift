@@ -109,7 +109,8 @@ struct HistoryReader {
     private var cachedHistory: ChangeHistory?
 
     init(_ client: KVClient, _ subtree: Subtree) async throws {
-        (self.client, self.subtree) = (client, subtree)
+        self.client = client
+        self.subtree = subtree
         (ranges, revision) = try await Self.readable(subtree.ranges, by: client)
         current = try await pairs(at: revision)
     }
@@ -131,7 +132,8 @@ struct HistoryReader {
         var pairs: [Data: Etcd.KeyValue] = [:]
         for range in ranges {
             var request = Etcd.RangeRequest.keys(range)
-            (request.revision, request.limit) = (revision, Self.pageKeys)
+            request.revision = revision
+            request.limit = Self.pageKeys
             if request.rangeEnd.isEmpty {
                 for pair in try await client.range(request).kvs { pairs[pair.key] = pair }
                 continue

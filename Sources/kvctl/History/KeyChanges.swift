@@ -76,7 +76,8 @@ struct KeyChanges {
     }
 
     init(_ history: KeyHistory, _ retained: ChangeHistory) {
-        (compactedRevision, revision) = (history.compactedRevision, history.revision)
+        compactedRevision = history.compactedRevision
+        revision = history.revision
         truncatedRevisions = retained.truncatedRevisions.filter { $0 <= history.compactedRevision }
         struct Place: Hashable {
             let key: Data

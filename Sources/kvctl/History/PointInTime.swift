@@ -60,7 +60,8 @@ enum TimeText {
     }
 
     private static func format(_ seconds: Int, _ format: String) -> String {
-        var (seconds, parts) = (seconds, tm())
+        var seconds = seconds
+        var parts = tm()
         guard localtime_r(&seconds, &parts) != nil else { return "?" }
         var text = [CChar](repeating: 0, count: 64)
         let count = strftime(&text, text.count, format, &parts)
@@ -74,7 +75,9 @@ enum TimeText {
         var parts = tm()
         var isToday = false
         if let date = Numbers.take(&rest, digits: [4, 2, 2], separator: "-") {
-            (parts.tm_year, parts.tm_mon, parts.tm_mday) = (date[0] - 1_900, date[1] - 1, date[2])
+            parts.tm_year = date[0] - 1_900
+            parts.tm_mon = date[1] - 1
+            parts.tm_mday = date[2]
             if rest.isEmpty { return seconds(of: parts, zone: nil) }
             guard let separator = rest.popFirst(), separator == "T" || separator == " " else {
                 return nil
@@ -86,7 +89,8 @@ enum TimeText {
             isToday = true
         }
         guard let time = Numbers.take(&rest, digits: [2, 2], separator: ":") else { return nil }
-        (parts.tm_hour, parts.tm_min) = (time[0], time[1])
+        parts.tm_hour = time[0]
+        parts.tm_min = time[1]
         if rest.first == ":" {
             rest.removeFirst()
             guard let second = Numbers.take(&rest, digits: [2], separator: ":") else { return nil }

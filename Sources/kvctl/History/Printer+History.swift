@@ -116,7 +116,8 @@ extension Printer {
         guard !difference.isEmpty else {
             return [Style.plain("  only the trailing newline differs")]
         }
-        var (removed, added): (Set<String>, Set<String>) = ([], [])
+        var removed: Set<String> = []
+        var added: Set<String> = []
         let shown = difference.compactMap { line -> [UInt8]? in
             switch line {
             case .unchanged: return nil

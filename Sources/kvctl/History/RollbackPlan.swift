@@ -76,7 +76,8 @@ struct RollbackPlan {
         let identity: Etcd.ChangeIdentity =
             if let undo { undo } else { try await writer.client.identityForBatches() }
         let total: Int = changeset.items.count
-        var (revision, count): (Int64, Int) = (0, 0)
+        var revision: Int64 = 0
+        var count: Int = 0
         var progress: String = "nothing was written"
         do {
             try await changeset.sendBatches { batch, isLast in

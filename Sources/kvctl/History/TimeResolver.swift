@@ -53,7 +53,8 @@ struct TimeResolver {
     /// too.
     private func historyStart(after time: UInt64) async throws -> UInt64? {
         let end = TimeText.now / 1_000 + 2
-        var (low, high) = (time / 1_000, end)
+        var low = time / 1_000
+        var high = end
         while high - low > 1 {
             let middle = (low + high) / 2
             switch try await client.lookUp(time: middle * 1_000, asking: range) {

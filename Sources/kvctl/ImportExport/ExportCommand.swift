@@ -48,7 +48,8 @@ struct ExportCommand: AsyncParsableCommand {
         let client = try globals.makeClient()
         let values: StagedValues = try await subscriber.stagedValues(
             in: .prefix(prefix.rawBytes), revision: rev, client)
-        let (stagedPairs, revision) = (values.pairs, values.revision)
+        let stagedPairs = values.pairs
+        let revision = values.revision
         var staged = Dictionary(stagedPairs.map { ($0.key, $0) }) { $1 }
         let source = try await Source(prefix.rawBytes, client, revision: revision, staged: staged)
         var writer = try DirectoryWriter(folder.rawBytes, includesVersionControl: includeVcs)

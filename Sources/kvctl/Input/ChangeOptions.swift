@@ -64,14 +64,17 @@ struct ChangeWriter: Sendable {
 
     /// Creates a writer for permanent changes.
     init(_ client: KVClient) {
-        (self.client, lease, end) = (client, nil, .now)
+        self.client = client
+        lease = nil
+        end = .now
     }
 
     /// - Parameter client: a client that is configured with the reason.
     init(_ client: KVClient, _ options: ChangeOptions) async throws {
         self.client = client
         guard let wanted = options.confirmWithin?.wholeSeconds else {
-            (lease, end) = (nil, .now)
+            lease = nil
+            end = .now
             return
         }
         // Probe for support first, because a server without it would keep the change forever.
@@ -84,7 +87,8 @@ struct ChangeWriter: Sendable {
                     + "--confirm-within")
         }
         let granted = try await client.leaseGrant(ttlSeconds: max(wanted, 1))
-        (lease, end) = (granted.id, .now + .seconds(granted.ttl))
+        lease = granted.id
+        end = .now + .seconds(granted.ttl)
     }
 
     func txn(_ request: Etcd.TxnRequest) async throws(KVClientError) -> Etcd.TxnResponse {

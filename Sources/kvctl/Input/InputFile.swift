@@ -32,7 +32,8 @@ final class InputFile {
         self.name = name
         isStreamed = kind != S_IFREG
         guard kind != S_IFREG else {
-            (descriptor, byteCount) = (source, Int(status.st_size))
+            descriptor = source
+            byteCount = Int(status.st_size)
             modifiedMilliseconds = status.modifiedMilliseconds
             return
         }
@@ -49,8 +50,11 @@ final class InputFile {
         var status: stat = stat()
         guard fstat(file, &status) == 0, case let copy = fcntl(file, F_DUPFD_CLOEXEC, 0), copy >= 0
         else { throw FileIO.failure("cannot open", name) }
-        (self.name, descriptor, byteCount) = (name, copy, Int(status.st_size))
-        (isStreamed, modifiedMilliseconds) = (true, 0)
+        self.name = name
+        descriptor = copy
+        byteCount = Int(status.st_size)
+        isStreamed = true
+        modifiedMilliseconds = 0
     }
 
     private static func copy(_ source: Int32, name: String) throws(CommandFailure) -> (Int32, Int) {

@@ -26,7 +26,9 @@ struct Changeset<Item> {
     private var needsBatches: Bool = false
 
     init(_ items: [Item], _ option: AtomicOption, byteCount: @escaping (Item) -> Int) {
-        (self.items, mustBeAtomic, self.byteCount) = (items, option.atomic, byteCount)
+        self.items = items
+        mustBeAtomic = option.atomic
+        self.byteCount = byteCount
     }
 
     /// Offers all items to the server as one transaction.

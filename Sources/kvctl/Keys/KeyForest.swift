@@ -34,7 +34,8 @@ struct KeyForest {
         }
         let name = rest[...slash]
         // A directory's keys are contiguous, so binary search finds its end.
-        var (inside, outside) = (keys.lowerBound, keys.upperBound)
+        var inside = keys.lowerBound
+        var outside = keys.upperBound
         while outside - inside > 1 {
             let middle = inside + (outside - inside) / 2
             if key(middle).dropFirst(depth).starts(with: name) {

@@ -13,7 +13,8 @@ struct SlashHint {
     private let includesHistory: Bool
 
     init(_ client: KVClient, includesHistory: Bool = false) {
-        (self.client, self.includesHistory) = (client, includesHistory)
+        self.client = client
+        self.includesHistory = includesHistory
     }
 
     /// The same key with a leading slash added or removed; nil if either is empty.
@@ -69,7 +70,9 @@ struct SlashHint {
         }
         // The twin comes last, because the server logs a read that the caller may not make.
         var request: Etcd.RangeRequest = .keys(place(key))
-        (request.keysOnly, request.serializable, request.limit) = (true, true, 2)
+        request.keysOnly = true
+        request.serializable = true
+        request.limit = 2
         guard let own = try? await client.range(request).kvs, own.map(\.version) == [1],
             await SlashHint(client).count(place(twin)) > 0
         else { return }
@@ -127,7 +130,8 @@ struct SlashHint {
 
     private func count(_ range: KeyRange) async -> Int {
         var request: Etcd.RangeRequest = .keys(range)
-        (request.countOnly, request.serializable) = (true, true)
+        request.countOnly = true
+        request.serializable = true
         return Int((try? await client.range(request).count) ?? 0)
     }
 

@@ -35,7 +35,9 @@ actor KeyRegistration {
     init(_ client: KVClient, _ options: RegistrationOptions) {
         let (events, log) = AsyncStream<KeyReconciler.Event>.makeStream()
         let names: Set<[UInt8]> = Set(options.put.map(\.key))
-        (self.client, self.options, self.events) = (client, options, events)
+        self.client = client
+        self.options = options
+        self.events = events
         keys = KeyReconciler(
             client, ttlSeconds: options.ttl.seconds, isManaged: { names.contains($0) },
             report: { log.yield($0) })

@@ -44,9 +44,8 @@ struct LeaseTable: Sendable {
             }
         } catch {
             guard error.kind == .refused(.permissionDenied) else { throw error }
-            (lease, keys) = (
-                try await client.leaseTimeToLive(id, keys: false), ["(permission denied)"]
-            )
+            lease = try await client.leaseTimeToLive(id, keys: false)
+            keys = ["(permission denied)"]
         }
         guard lease.grantedTtl != 0 else { return nil }
         return [

@@ -18,7 +18,8 @@ struct LockQueue {
     {
         let slash: UInt8 = KeyPathMapping.slash
         var request: Etcd.RangeRequest = .keys(.prefix(name.last == slash ? name : name + [slash]))
-        (request.keysOnly, request.limit) = (true, pageKeys)
+        request.keysOnly = true
+        request.limit = pageKeys
         var scan: RangeScan = RangeScan(client, request)
         var queues: [Data: [Etcd.KeyValue]] = [:]
         // Any older key under a lock's name blocks it, also one that is data.

@@ -36,7 +36,9 @@ final class ChildProcess: Sendable {
     private let relay: NotificationRelay?
 
     private init(pid: pid_t, treeGuard: Guard? = nil, relay: NotificationRelay?) {
-        (self.pid, self.treeGuard, self.relay) = (pid, treeGuard, relay)
+        self.pid = pid
+        self.treeGuard = treeGuard
+        self.relay = relay
     }
 
     deinit { if let treeGuard { close(treeGuard.channel) } }

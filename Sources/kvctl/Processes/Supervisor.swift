@@ -58,7 +58,9 @@ actor Supervisor {
         precondition(child == nil, "the previous command is still running")
         guard endSignal == nil else { throw CancellationError() }
         let started: ChildProcess = try launch()
-        (child, startedNanoseconds, forwarded) = (started, CaughtSignals.now(), [])
+        child = started
+        startedNanoseconds = CaughtSignals.now()
+        forwarded = []
         return Task { await started.wait() }
     }
 

@@ -18,9 +18,15 @@ extension Application {
         private(set) var proven: [(prefix: Prefix, record: Proven?)] = []
 
         init(of id: String, _ status: Instance, on basis: Application, isClaim: Bool) {
-            (self.id, self.status, self.basis) = (id, status, basis)
-            (self.isClaim, failure) = (isClaim, basis.failure)
-            if isClaim { (self.status.state, self.status.waitingSince) = (.updating, nil) }
+            self.id = id
+            self.status = status
+            self.basis = basis
+            self.isClaim = isClaim
+            failure = basis.failure
+            if isClaim {
+                self.status.state = .updating
+                self.status.waitingSince = nil
+            }
         }
 
         var isNeeded: Bool {

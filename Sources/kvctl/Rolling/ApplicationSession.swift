@@ -16,7 +16,9 @@ actor ApplicationSession {
     private var rejection: KVClientError?
 
     init(_ client: KVClient, _ keys: ApplicationKeys, _ registration: RegistrationOptions) {
-        (self.client, self.keys, self.registration) = (client, keys, registration)
+        self.client = client
+        self.keys = keys
+        self.registration = registration
         lease = KeyReconciler(client, ttlSeconds: registration.ttl.seconds, isManaged: nil)
     }
 

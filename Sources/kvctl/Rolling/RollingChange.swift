@@ -10,7 +10,10 @@ struct RollingChange {
     let state: Application
     private var causes: [FailedChange] = []
 
-    init(name: String, state: Application) { (self.name, self.state) = (name, state) }
+    init(name: String, state: Application) {
+        self.name = name
+        self.state = state
+    }
 
     /// Those that are in progress or have stopped; nil if the caller may read no application.
     static func all(_ client: KVClient) async throws(KVClientError) -> [RollingChange]? {

@@ -24,7 +24,8 @@ struct RollingOptions: ParsableArguments {
             guard let address = try? ServerAddress(String(authority)),
                 let port = address.port ?? path.map({ _ in 80 })
             else { return nil }
-            (host, self.port) = (address.host, port)
+            host = address.host
+            self.port = port
         }
     }
 

@@ -64,21 +64,24 @@ extension Printer {
 
         init(_ entry: Rollouts.Entry, _ reports: [SubscriberStatus]) {
             let progress: RolloutProgress = RolloutProgress(entry, reports)
-            (prefix, target, reason) = (
-                entry.rollout.prefix, "\(entry.rollout.target)", entry.rollout.reason
-            )
+            prefix = entry.rollout.prefix
+            target = "\(entry.rollout.target)"
+            reason = entry.rollout.reason
             phase = entry.rollout.isDraft ? "draft" : entry.isStopped ? "stopped" : "running"
-            (staged, failed) = (entry.values.count, entry.failures.count)
-            (selected, applied) = (progress.selectedCount, progress.appliedCount)
+            staged = entry.values.count
+            failed = entry.failures.count
+            selected = progress.selectedCount
+            applied = progress.appliedCount
         }
 
         init(_ change: RollingChange) {
             let obstacle: String? = change.state.obstacle
-            (prefix, target, reason) = (
-                Array(change.prefixes.first ?? Data()), "100%", obstacle ?? ""
-            )
+            prefix = Array(change.prefixes.first ?? Data())
+            target = "100%"
+            reason = obstacle ?? ""
             (phase, staged, failed) = obstacle == nil ? ("running", 0, 0) : ("stopped", 0, 1)
-            (selected, applied) = (change.state.instances.count, change.appliedCount)
+            selected = change.state.instances.count
+            applied = change.appliedCount
             app = change.name
         }
     }

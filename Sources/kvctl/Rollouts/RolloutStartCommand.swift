@@ -68,7 +68,8 @@ extension RolloutCommand {
             var rollout: Rollout = Rollout(
                 prefix: from == nil ? prefix.rawBytes : DirectoryPrefix(prefix.rawBytes).bytes,
                 target: target, salt: String(UInt64.random(in: 0 ... .max), radix: 36))
-            (rollout.stopsOnFailure, rollout.reason) = (!(continueOnFailure || goOn), reason.text)
+            rollout.stopsOnFailure = !(continueOnFailure || goOn)
+            rollout.reason = reason.text
             try await rollouts.checkNoOverlap(rollout.prefix)
             let changes: [ImportPlan.Change] =
                 if let from {
@@ -87,7 +88,8 @@ extension RolloutCommand {
         private func startOneKey(
             _ rollout: Rollout, _ rollouts: Rollouts
         ) async throws -> ImportPlan.Change {
-            let (key, client) = (rollout.prefix, rollouts.client)
+            let key = rollout.prefix
+            let client = rollouts.client
             let content: [UInt8] = try ValueInput.read(value, file: file) ?? []
             let stable: Etcd.KeyValue? = try await client.get(key)
             guard stable?.value != Data(content) else {

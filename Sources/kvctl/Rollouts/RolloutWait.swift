@@ -16,7 +16,8 @@ struct RolloutWait {
 
     /// Fails if the prefix has no rollout.
     init(_ rollouts: Rollouts, prefix: String, _ options: WaitOptions) async throws {
-        (self.rollouts, self.options) = (rollouts, options)
+        self.rollouts = rollouts
+        self.options = options
         state = try await rollouts.state()
         entry = try state.find(prefix)
         progress = RolloutProgress(entry, state.reports)
@@ -45,7 +46,8 @@ struct RolloutWait {
             return try await rollouts.isStable(entry.values) ? .promoted : .aborted
         }
         let earlier: RolloutProgress = progress
-        (entry, progress) = (current, RolloutProgress(current, state.reports))
+        entry = current
+        progress = RolloutProgress(current, state.reports)
         progress.keepPending(of: earlier)
         return nil
     }

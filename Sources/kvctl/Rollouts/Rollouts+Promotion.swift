@@ -58,7 +58,8 @@ extension Rollouts {
         // reports from then on.
         var entry: Entry = entry
         let conditions: [KVTransaction.Condition] = Self.noNewFailures(entry)
-        (entry.rollout.target, entry.rollout.stopsOnFailure) = (.share(100), false)
+        entry.rollout.target = .share(100)
+        entry.rollout.stopsOnFailure = false
         entry.revision = try await put(entry.rollout, over: entry.revision, if: conditions)
         var identity: Etcd.ChangeIdentity = ChangeScope.newIdentity()
         identity.after = entry.revision

@@ -20,7 +20,8 @@ enum StagedOverrides {
     ) async {
         var request: Etcd.RangeRequest = .keys(Rollout.valueRange(range))
         // The member has just applied the write, and so every rollout that began before it.
-        (request.keysOnly, request.serializable) = (true, true)
+        request.keysOnly = true
+        request.serializable = true
         guard let staged = try? await client.range(request).kvs else { return }
         let overridden: [Data] = staged.map(Rollouts.stableKey).filter(isWritten)
         guard !overridden.isEmpty, let entries = try? await Rollouts(client).entries() else {

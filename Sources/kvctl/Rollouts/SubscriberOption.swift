@@ -37,7 +37,8 @@ struct SubscriberOption: ParsableArguments {
             rolloutsDenied: Self.warnOfStableValues)
         if request.countOnly { response.kvs = [] }
         if request.limit > 0, response.kvs.count > request.limit {
-            (response.kvs, response.more) = (Array(response.kvs.prefix(Int(request.limit))), true)
+            response.kvs = Array(response.kvs.prefix(Int(request.limit)))
+            response.more = true
         }
         if request.keysOnly {
             for index in response.kvs.indices { response.kvs[index].value.removeAll() }

@@ -23,7 +23,8 @@ extension ConfigurationSource {
                 guard error.matches(.compacted),
                     let rebuilt = try? await rebuild(range, record)
                 else { return nil }
-                (pairs, mayLackDeletions) = (rebuilt, mayLackDeletions || record.isOpen)
+                pairs = rebuilt
+                mayLackDeletions = mayLackDeletions || record.isOpen
             }
             // The staged values of that time may belong to a rollout that was aborted since.
             if !record.isOpen, let subscriber = subscriptions.first?.identity {

@@ -60,7 +60,8 @@ final class ProgramEvents: Sendable {
                 return
             case .state(let state):
                 if pending.state == nil { announceChange(after: pending.isFirst ? nil : debounce) }
-                (pending.state, pending.isFirst) = (state, false)
+                pending.state = state
+                pending.isFirst = false
             case .resumed: break
             }
             guard let earlier else { return }

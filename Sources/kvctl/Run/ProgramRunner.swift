@@ -36,9 +36,10 @@ struct ProgramRunner {
         _ options: RunCommand, _ client: KVClient, _ source: ConfigurationSource,
         _ supervisor: Supervisor
     ) {
-        (self.options, self.client, self.source, self.supervisor) = (
-            options, client, source, supervisor
-        )
+        self.options = options
+        self.client = client
+        self.source = source
+        self.supervisor = supervisor
         registration =
             options.registration.put.isEmpty ? nil : KeyRegistration(client, options.registration)
         application = options.rolling.app.map {
@@ -65,7 +66,8 @@ struct ProgramRunner {
         for (job, task) in jobs where job != .write { task.cancel() }
         await registration?.end()
         await jobs[.write]?.value
-        let (failure, losesTurn) = (last?.rolling?.unreported, last?.losesTurn == true)
+        let failure = last?.rolling?.unreported
+        let losesTurn = last?.losesTurn == true
         await Task { [application] in
             await application?.end(reporting: failure, losesTurn: losesTurn)
         }.value
@@ -114,7 +116,8 @@ struct ProgramRunner {
         do throws(CommandFailure) {
             newest = try delivery.version(of: state)
         } catch {
-            (invalidity, answers) = (error, [.invalid(error.text, revision: state.revision)])
+            invalidity = error
+            answers = [.invalid(error.text, revision: state.revision)]
         }
         let versions: [State.Version] = await startup.versions(
             given: state, newest: newest.map { [$0] } ?? [])
@@ -301,7 +304,8 @@ struct ProgramRunner {
     private mutating func beginChecks(_ variables: [String: String], isReady: Bool) {
         begin(.check) { [options, events, deliveries] in
             let patience: ContinuousClock.Instant = .now + ProgramPolicy.startupPatience
-            var (isStarting, isReported): (Bool, Bool) = (!isReady, false)
+            var isStarting: Bool = !isReady
+            var isReported: Bool = false
             while (try? await Task.sleep(
                 for: isStarting ? Self.startupCheckInterval : Self.checkInterval)) != nil
             {

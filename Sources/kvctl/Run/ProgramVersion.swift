@@ -63,11 +63,14 @@ struct ProgramTarget<Values: ProgramValues> {
     mutating func update(_ new: ProgramVersion<Values>) {
         let old: ProgramVersion<Values> = version
         let isSameHistory: Bool = old.revision > 0 && old.revision <= new.revision
-        (version, invalidity) = (new, nil)
+        version = new
+        invalidity = nil
         if new.values != old.values {
             // No key shows the revision of a deletion, or of a step of a rollout.
             if isSameHistory, new.changedAt <= old.revision { version.changedAt = new.revision }
-            (differedAt, rejection, isValidated) = (old.revision, nil, false)
+            differedAt = old.revision
+            rejection = nil
+            isValidated = false
         } else if isSameHistory {
             version.changedAt = old.changedAt
         }

@@ -83,7 +83,8 @@ struct WatchRunner {
             let batch: ChangeBatch
             let isRepeated: Bool
             if let retry, await !queue.waitForChange(until: retry.time) {
-                (batch, isRepeated) = (retry.batch, true)
+                batch = retry.batch
+                isRepeated = true
             } else {
                 // After a failure, go straight to the newest values.
                 batch = try await queue.take(debounce: retry == nil ? debounce : debounce ?? .zero)

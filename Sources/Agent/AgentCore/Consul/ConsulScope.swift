@@ -14,7 +14,9 @@ struct ConsulScope: Sendable {
     private let header: String?
 
     private init(_ parameter: String, field: String, header: String? = nil) {
-        (self.parameter, self.field, self.header) = (parameter, field, header)
+        self.parameter = parameter
+        self.field = field
+        self.header = header
     }
 
     /// Rejects a request whose query or headers select another scope than the default.

@@ -79,7 +79,8 @@ package actor DefinitionLoader<Item: Definition> {
         for await update in client.followForever(prefix, log: log) {
             switch update {
             case .state(let pairs, _):
-                (contents, rejection) = ([:], nil)
+                contents = [:]
+                rejection = nil
                 for pair in pairs {
                     contents[String(untrusted: pair.key).exact] = .success(Array(pair.value))
                 }
@@ -127,7 +128,9 @@ package actor DefinitionLoader<Item: Definition> {
             !unread.isEmpty ? .partial : definitions.isComplete ? .complete : .readable
         guard content.items != items || content.fragments != fragments || coverage != self.coverage
         else { return }
-        (items, fragments, self.coverage) = (content.items, content.fragments, coverage)
+        items = content.items
+        fragments = content.fragments
+        self.coverage = coverage
         await deliver()
     }
 

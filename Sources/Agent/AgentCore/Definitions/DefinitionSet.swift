@@ -64,7 +64,9 @@ package struct DefinitionSet<Item: Definition>: Sendable {
             case .failure(let notice) where notice.isWarning:
                 file = File(isKnown: true)
                 file.content.warnings = [notice]
-            case .failure(let fault): (file.content.errors, file.bytes) = ([fault], nil)
+            case .failure(let fault):
+                file.content.errors = [fault]
+                file.bytes = nil
             }
             files[name] = file
         }
@@ -76,7 +78,8 @@ package struct DefinitionSet<Item: Definition>: Sendable {
         for index in content.errors.indices { content.errors[index].file = name }
         for index in content.warnings.indices { content.warnings[index].file = name }
         if content.errors.isEmpty {
-            (file.validBytes, file.validFragments) = (bytes, content.fragments)
+            file.validBytes = bytes
+            file.validFragments = content.fragments
         } else {
             let known = Set(content.items.map(\.identity))
             for item in file.content.items where !known.contains(item.identity) {
@@ -88,7 +91,8 @@ package struct DefinitionSet<Item: Definition>: Sendable {
             content.fragments =
                 file.validFragments + content.fragments.filter { !scopes.contains($0.scope) }
         }
-        (file.bytes, file.content) = (bytes, content)
+        file.bytes = bytes
+        file.content = content
         file.isKnown = file.isKnown || content.isFullyParsed
     }
 
@@ -98,9 +102,8 @@ package struct DefinitionSet<Item: Definition>: Sendable {
         var content = ParsedFile<Item>()
         var origins: [Item.Identity: String] = [:]
         let ordered = files.sorted { $0.key < $1.key }.map { (key: $0.key.text, value: $0.value) }
-        let (stored, local) = (
-            ordered.filter { isStored($0.key) }, ordered.filter { !isStored($0.key) }
-        )
+        let stored = ordered.filter { isStored($0.key) }
+        let local = ordered.filter { !isStored($0.key) }
         let localItems = local.flatMap(\.value.content.items)
         let referenced = Set(
             ordered.flatMap(\.value.content.items).flatMap(\.referencedFiles).map(PathName.clean))

@@ -72,7 +72,8 @@ package struct InstanceCatalog: Sendable {
         _ instances: [ServiceInstance] = [], keys: InstanceKeys = InstanceKeys(),
         preferring preference: ZonePreference? = nil
     ) {
-        (directory, self.preference) = (ServiceDirectory(instances, keys: keys), preference)
+        directory = ServiceDirectory(instances, keys: keys)
+        self.preference = preference
         for instance in directory.names.lazy.flatMap(directory.instances(of:)) {
             count(instance, 1)
         }
@@ -174,7 +175,8 @@ package struct InstanceCatalog: Sendable {
     }
 
     private mutating func count(_ instance: ServiceInstance, _ delta: Int32) {
-        let (service, node): (String, String) = (instance.service, instance.nodeName)
+        let service: String = instance.service
+        let node: String = instance.nodeName
         let implied: NodeRecord = NodeRecord(
             address: instance.nodeAddress,
             checks: instance.checks + [.init(name: "", status: instance.status)])
@@ -221,7 +223,9 @@ extension ServiceInstance {
 
     fileprivate var withoutHealth: ServiceInstance {
         var instance: ServiceInstance = self
-        (instance.status, instance.checks, instance.nodeShare) = (.passing, [], nil)
+        instance.status = .passing
+        instance.checks = []
+        instance.nodeShare = nil
         return instance
     }
 }

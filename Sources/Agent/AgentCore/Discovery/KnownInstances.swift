@@ -87,7 +87,8 @@ struct KnownInstances: Sendable {
         cached instances: [ServiceInstance], nodes: [ExactText: NodeRecord] = [:], revision: Int64,
         index: Int64? = nil, of cluster: UInt64? = nil, age: Duration = .zero
     ) {
-        (clusterID, lastContact) = (cluster, .now - age)
+        clusterID = cluster
+        lastContact = .now - age
         catalog = InstanceCatalog(instances, keys: directory.keys, preferring: catalog.preference)
         for (name, record) in nodes { catalog.setRecord(record, ofNode: name.text) }
         _ = catalog.takeChanges()
@@ -122,7 +123,9 @@ struct KnownInstances: Sendable {
     mutating func endRecovery() -> Set<InstanceCatalog.Topic> {
         for name in retainedNodes { catalog.setRecord(nil, ofNode: name.text) }
         catalog.apply(.changes(retained.values.map(Self.deletion), revision: revision))
-        (isRecovering, retained, retainedNodes) = (false, [:], [])
+        isRecovering = false
+        retained = [:]
+        retainedNodes = []
         return takeChanges()
     }
 
@@ -137,7 +140,8 @@ struct KnownInstances: Sendable {
 
     private mutating func replace(_ pairs: [Etcd.KeyValue], at next: Int64, of cluster: UInt64?) {
         if isRestore(revision: next, of: cluster) {
-            (isRecovering, isAfterOutage) = (true, true)
+            isRecovering = true
+            isAfterOutage = true
             retainedNodes = TreeSet(catalog.records.keys)
             for instance in all {
                 var pair: Etcd.KeyValue = Etcd.KeyValue()
@@ -146,8 +150,12 @@ struct KnownInstances: Sendable {
                 retained[.init(service: instance.service, id: instance.id)] = pair
             }
         }
-        (source, revision, keyCount, interruption) = (.store, next, Int64(pairs.count), nil)
-        (clusterID, lastContact) = (cluster, nil)
+        source = .store
+        revision = next
+        keyCount = Int64(pairs.count)
+        interruption = nil
+        clusterID = cluster
+        lastContact = nil
         var removed: Set<ExactText> = Set(catalog.records.keys).subtracting(retainedNodes)
         for pair in pairs {
             if let name = noteNode(pair, isPresent: true) { removed.remove(name) }
@@ -189,7 +197,8 @@ struct KnownInstances: Sendable {
 
     private static func deletion(of pair: Etcd.KeyValue) -> Etcd.Event {
         var event: Etcd.Event = Etcd.Event()
-        (event.type, event.kv) = (.delete, pair)
+        event.type = .delete
+        event.kv = pair
         return event
     }
 }

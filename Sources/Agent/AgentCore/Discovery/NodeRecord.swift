@@ -27,7 +27,8 @@ struct NodeRecord: Hashable, Sendable {
     var withoutHealth: NodeRecord {
         var record: NodeRecord = self
         for index in checks.indices {
-            (record.checks[index].status, record.checks[index].reason) = (.passing, "")
+            record.checks[index].status = .passing
+            record.checks[index].reason = ""
         }
         return record
     }
@@ -87,7 +88,9 @@ extension NodeRecord {
         var check = ServiceInstance.Check(
             name: text("name"), status: .init(rawValue: text("status")) ?? .critical,
             reason: text("reason"))
-        (check.id, check.notes, check.kind) = (text("id"), text("notes"), text("kind"))
+        check.id = text("id")
+        check.notes = text("notes")
+        check.kind = text("kind")
         return check
     }
 }

@@ -33,7 +33,8 @@ struct CheckURL {
         let authority = bytes.dropFirst(scheme.utf8.count + 3).prefix { !"/?#".utf8.contains($0) }
         let at = authority.lastIndex(of: UInt8(ascii: "@"))
         let address = try Self.address(at.map { authority[($0 + 1)...] } ?? authority)
-        (host, port) = (address.host, address.port ?? (isSecure ? 443 : 80))
+        host = address.host
+        port = address.port ?? (isSecure ? 443 : 80)
         let rest = bytes[authority.endIndex...].prefix { $0 != UInt8(ascii: "#") }
         target = (rest.first == UInt8(ascii: "/") ? "" : "/") + Self.encoded(rest)
         guard let at else { return }

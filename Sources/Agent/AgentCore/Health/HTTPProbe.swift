@@ -58,7 +58,8 @@ enum HTTPProbe {
         until deadline: NIODeadline,
         on eventLoops: any EventLoopGroup
     ) async throws -> HTTP1Response {
-        let (url, http) = (request.url, request.http)
+        let url = request.url
+        let http = request.http
         return try await ConnectionProbe.withConnection(
             url.host, url.port, url.isSecure ? security : nil, Duration(deadline - .now()),
             on: eventLoops

@@ -109,7 +109,9 @@ package actor HealthMonitor {
     /// Cancels all checks.
     package func stop() {
         for service in services.values { for task in service.tasks.values { task.cancel() } }
-        (services, ttlChecks, outdated) = ([:], [:], [])
+        services = [:]
+        ttlChecks = [:]
+        outdated = []
         saveTTLStates()
     }
 

@@ -45,7 +45,9 @@ struct ProbeRequest {
             throw DefinitionError(
                 cause: "method is not a valid HTTP method", remedy: "use one word, such as GET")
         }
-        (method, body, passwords) = (HTTPMethod(rawValue: check.method), check.body, url.passwords)
+        method = HTTPMethod(rawValue: check.method)
+        body = check.body
+        passwords = url.passwords
         for field in check.header { try add(field) }
         if let token = url.basicToken, !headers.contains(name: "authorization") {
             headers.add(name: "authorization", value: "Basic \(token)")
@@ -100,7 +102,8 @@ struct ProbeRequest {
     mutating func redirect(to location: String, status: UInt) throws(CheckURL.Invalid) {
         let next = try url.resolving(location)
         if status == 303 ? method != .HEAD : status < 303 && method == .POST {
-            (method, body) = (.GET, "")
+            method = .GET
+            body = ""
             headers.remove(name: "content-type")
         }
         if !next.hasSameOrigin(as: url) {

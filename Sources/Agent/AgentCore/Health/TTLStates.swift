@@ -24,7 +24,10 @@ struct TTLStates {
 
     subscript(key: ExactText) -> TTLStateFile.State? {
         get { states[key] }
-        set { (states[key], isDirty) = (newValue, true) }
+        set {
+            states[key] = newValue
+            isDirty = true
+        }
     }
 
     /// Drops the states of all other checks.

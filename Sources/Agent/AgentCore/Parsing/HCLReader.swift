@@ -140,7 +140,8 @@ struct HCLReader: TextScanner {
     /// quotes.
     private var interpolationEnd: Int? {
         guard text[position...].starts(with: ["$", "{"]) else { return nil }
-        var (depth, quoteCount) = (0, 0)
+        var depth = 0
+        var quoteCount = 0
         for index in (position + 1..<text.count).prefix(Self.maxInterpolationLength) {
             switch text[index] {
             case "{": depth += 1

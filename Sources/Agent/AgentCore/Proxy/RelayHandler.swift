@@ -12,7 +12,8 @@ final class RelayHandler: ChannelDuplexHandler {
 
     /// Joins two channels of the same event loop.
     static func join(_ first: any Channel, _ second: any Channel) throws {
-        let (left, right) = (RelayHandler(), RelayHandler())
+        let left = RelayHandler()
+        let right = RelayHandler()
         left.partner = right
         right.partner = left
         try first.pipeline.syncOperations.addHandler(left)

@@ -23,9 +23,8 @@ extension CheckDefinition {
         let alias = try Self.aliasedService(&object)
         let (probe, kind) = try Self.probe(&object, alias: alias)
         let legacyDefault = Self.legacyID(service: service.id, number: number)
-        let (id, name) = (
-            try object.nonEmptyString("id", "check_id"), try object.nonEmptyString("name")
-        )
+        let id = try object.nonEmptyString("id", "check_id")
+        let name = try object.nonEmptyString("name")
         self.init(id: id ?? defaultID ?? name ?? legacyDefault, name: name ?? kind, probe: probe)
         if id == nil { legacyDefaultID = legacyDefault }
         aliasedService = alias

@@ -24,7 +24,10 @@ extension ServiceDefinition {
         if states("zone") { merged.zone = zone }
         if states("tags") { merged.tags = tags }
         if states("meta") { merged.metadata = metadata }
-        if states("weights") { (merged.weight, merged.warningWeight) = (weight, warningWeight) }
+        if states("weights") {
+            merged.weight = weight
+            merged.warningWeight = warningWeight
+        }
         if states("maintenance") { merged.isInMaintenance = isInMaintenance }
         if states("enable_tag_override") { merged.enablesTagOverride = enablesTagOverride }
         if states("tagged_addresses") { merged.taggedAddresses = taggedAddresses }

@@ -49,7 +49,8 @@ package struct ServiceDefinition: Definition {
         @ExactText package var id: String
 
         package init(service: String, id: String) {
-            (_service, _id) = (service.exact, id.exact)
+            _service = service.exact
+            _id = id.exact
         }
 
         /// Orders by service name, then by ID.

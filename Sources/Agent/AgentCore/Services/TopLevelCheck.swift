@@ -98,7 +98,8 @@ extension CheckDefinition {
     /// A copy for another service.
     fileprivate var shared: CheckDefinition {
         var copy = self
-        (copy.isShared, copy.legacyDefaultID) = (true, nil)
+        copy.isShared = true
+        copy.legacyDefaultID = nil
         return copy
     }
 }

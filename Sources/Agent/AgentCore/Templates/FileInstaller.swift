@@ -138,7 +138,8 @@ struct FileInstaller {
 
     /// Tightens a backup that an earlier version, or an earlier `perms`, left too open.
     private func restrictBackup() {
-        var (file, backup) = (stat(), stat())
+        var file = stat()
+        var backup = stat()
         guard stat(path, &file) == 0, lstat(backupPath, &backup) == 0,
             backup.st_mode & S_IFMT == S_IFREG
         else { return }

@@ -17,7 +17,10 @@ final class GuardedInstanceFiles: Sendable {
     private let unsaved: Mutex<[String: EmptyServiceGuard]> = Mutex([:])
     private let wakeups = Wakeups()
 
-    init(directory: String, log: Logger) { (self.directory, self.log) = (directory, log) }
+    init(directory: String, log: Logger) {
+        self.directory = directory
+        self.log = log
+    }
 
     func load(_ destination: String) -> EmptyServiceGuard {
         unsaved.withLock { $0[destination] }

@@ -63,7 +63,8 @@ struct KeyCache: Sendable {
 
     /// The index of a key, or its insertion point.
     private static func insertionIndex(of key: [UInt8], in keys: [[UInt8]]) -> Int {
-        var (low, high) = (0, keys.count)
+        var low = 0
+        var high = keys.count
         while low < high {
             let middle = (low + high) / 2
             if keys[middle].lexicographicallyPrecedes(key) {

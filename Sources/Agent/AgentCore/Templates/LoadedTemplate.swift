@@ -32,12 +32,14 @@ struct LoadedTemplate {
         let name: String
         switch definition.source {
         case .text(let text):
-            (bytes, name) = (Array(text.utf8), "contents of " + definition.destination)
+            bytes = Array(text.utf8)
+            name = "contents of " + definition.destination
         case .file(let path):
             guard let data = try? Data(contentsOf: URL(filePath: path)) else {
                 return .failure(DefinitionError(file: path, cause: "cannot read the template"))
             }
-            (bytes, name) = (Array(data), path)
+            bytes = Array(data)
+            name = path
         }
         let template = parse(bytes, name: name, definition, as: definition.dialect)
         guard case .failure = template, definition.isDialectGuessed else { return template }

@@ -57,7 +57,9 @@ extension TemplateDefaults.Wait {
 
 extension TemplateDefinition {
     mutating func apply(_ wait: TemplateDefaults.Wait) {
-        (quietTime, longestWait, hasWait) = (wait.minimum, wait.maximum, true)
+        quietTime = wait.minimum
+        longestWait = wait.maximum
+        hasWait = true
     }
 
     /// A template's own settings take precedence, then its file's, then those of later files.

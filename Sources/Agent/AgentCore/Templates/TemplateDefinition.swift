@@ -102,7 +102,10 @@ extension TemplateDefinition {
         self.init(.file(file), destination: file)
         self.prefix = prefix
         guard let dialect else {
-            if file.hasSuffix(".tmpl") { (self.dialect, isDialectGuessed) = (.confd, true) }
+            if file.hasSuffix(".tmpl") {
+                self.dialect = .confd
+                isDialectGuessed = true
+            }
             return
         }
         guard let known = ConfigurationTemplate.Dialect(rawValue: dialect) else {

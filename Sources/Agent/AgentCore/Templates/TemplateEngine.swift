@@ -156,7 +156,8 @@ package actor TemplateEngine {
         let next = TemplateCatalog(known, on: machine, labels: labels)
         let isFirst: Bool = catalog == nil
         let hasSettled: Bool = isAfterOutage && !known.isAfterOutage
-        (catalog, isAfterOutage) = (next, known.isAfterOutage)
+        catalog = next
+        isAfterOutage = known.isAfterOutage
         catalogInterruption = known.interruption
         recovering = known.isRecovering ? known : nil
         for path in Set(changed.flatMap { readers[$0] }) { markDirty(path) }

@@ -48,7 +48,8 @@ package struct DirectoryWatcher: AsyncSequence, Sendable {
                 do throws(DefinitionError) {
                     let listing = try follower.directory.scan(visit: notices.add)
                     if listing != known || fault != nil {
-                        (known, fault) = (listing, nil)
+                        known = listing
+                        fault = nil
                         contents = listing.skipped.reduce(into: [:]) {
                             $0[$1.key.exact] = .failure($1.value)
                         }

@@ -57,7 +57,8 @@ enum Comparison {
 
     /// Whether the first value is less than the second.
     static func isLess(_ arguments: [Operand]) throws(Failure) -> Bool {
-        let (left, right) = (arguments[0].value.plain, arguments[1].value.plain)
+        let left = arguments[0].value.plain
+        let right = arguments[1].value.plain
         guard kind(left) != .other, kind(right) != .other else {
             throw Failure("invalid type for comparison")
         }

@@ -98,9 +98,13 @@ final class Evaluation {
                 "template: no template \(wanted) associated with template "
                     + "\(public: Quoting.quote(template.source.name))")
         }
-        let (outer, outerNode) = (output, node)
+        let outer = output
+        let outerNode = node
         output = []
-        defer { (output, node) = (outer, outerNode) }
+        defer {
+            output = outer
+            node = outerNode
+        }
         let hadWaited = hasWaited
         hasWaited = false
         try run(name, body, with: Operand(data))
@@ -112,11 +116,13 @@ final class Evaluation {
     private func run(
         _ name: [UInt8], _ body: [Statement], with data: Operand
     ) throws(TemplateError) {
-        let (outerName, outerVariables) = (self.name, variables)
+        let outerName = self.name
+        let outerVariables = variables
         self.name = name
         variables = [Variable(name: "$", value: data)]
         _ = try walk(body, dot: data)
-        (self.name, variables) = (outerName, outerVariables)
+        self.name = outerName
+        variables = outerVariables
     }
 
     private func call(_ call: TemplateCall, dot: Operand) throws(TemplateError) {

@@ -136,9 +136,11 @@ struct Lexer {
         let end = begin + right.count
         skipRightDelimiter()
         let next = offset
-        (start, offset) = (begin, end)
+        start = begin
+        offset = end
         emit(.rightDelimiter)
-        (start, offset) = (next, next)
+        start = next
+        offset = next
     }
 
     private mutating func skipRightDelimiter() {
@@ -308,11 +310,14 @@ struct Lexer {
         var exponents = "eE"
         if accept("0") {
             if accept("xX") {
-                (digits, exponents) = ("0123456789abcdefABCDEF_", "pP")
+                digits = "0123456789abcdefABCDEF_"
+                exponents = "pP"
             } else if accept("oO") {
-                (digits, exponents) = ("01234567_", "")
+                digits = "01234567_"
+                exponents = ""
             } else if accept("bB") {
-                (digits, exponents) = ("01_", "")
+                digits = "01_"
+                exponents = ""
             }
         }
         while accept(digits) {}

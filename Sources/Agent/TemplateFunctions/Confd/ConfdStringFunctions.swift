@@ -119,7 +119,8 @@ enum ConfdStringFunctions {
             "add": calculation(.add), "sub": calculation(.subtract), "mul": calculation(.multiply),
             "div": calculation(.divide), "mod": calculation(.modulo),
             "seq": Function(.int, .int) { call in
-                let (first, last) = (call.integer(0), call.integer(1))
+                let first = call.integer(0)
+                let last = call.integer(1)
                 guard first <= last else { return .list(List([], of: .int)) }
                 let (count, isTooLong) = last.subtractingReportingOverflow(first)
                 try call.meter.spend(isTooLong ? .max : Int(count))

@@ -16,7 +16,9 @@ struct ConfdSystemFunctions {
     }
 
     private func servers(_ call: Function.Call) throws -> Value {
-        let (service, transport, domain) = (call.string(0), call.string(1), call.string(2))
+        let service = call.string(0)
+        let transport = call.string(1)
+        let domain = call.string(2)
         let name =
             service.isEmpty && transport.isEmpty ? domain : "_\(service)._\(transport).\(domain)"
         let type = "*net.SRV"

@@ -73,7 +73,8 @@ struct PathPattern {
     /// Whether the pattern matches the whole key.
     func matches(_ key: [UInt8]) -> Bool {
         let scalars = Characters(key).map(\.scalar)
-        var (place, piece) = (0, 0)
+        var place = 0
+        var piece = 0
         /// The backtracking point, from which the last `*` consumes one more character.
         var star: (piece: Int, place: Int)?
         while place < scalars.count || piece < pieces.count {
@@ -93,7 +94,8 @@ struct PathPattern {
                 return false
             }
             star = (last.piece, last.place + 1)
-            (place, piece) = (last.place + 1, last.piece + 1)
+            place = last.place + 1
+            piece = last.piece + 1
         }
         return true
     }

@@ -25,7 +25,8 @@ enum CollectionFunctions {
         _ decide: @escaping ([Value], (Value) -> Bool) -> Bool
     ) -> Function {
         Function(.list(.any), .any) { call in
-            let (wanted, whole) = (call.list(0), call.arguments[1])
+            let wanted = call.list(0)
+            let whole = call.arguments[1]
             try call.meter.spend(wanted.count * (1 + whole.elements.count / 16))
             return .bool(decide(wanted) { contains(whole, $0) })
         }

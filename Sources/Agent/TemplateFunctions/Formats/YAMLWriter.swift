@@ -146,7 +146,8 @@ enum YAMLKeyOrder {
     private static func precedes(_ left: [UnicodeScalar], _ right: [UnicodeScalar]) -> Bool {
         guard let place = zip(left, right).enumerated().first(where: { $1.0 != $1.1 })?.offset
         else { return left.count < right.count }
-        let (first, second) = (left[place], right[place])
+        let first = left[place]
+        let second = right[place]
         guard !first.isLetter, !second.isLetter else {
             return first.isLetter == second.isLetter ? first < second : second.isLetter
         }
@@ -164,7 +165,8 @@ enum YAMLKeyOrder {
     private static func number(
         in text: [UnicodeScalar], at place: Int, _ start: Int64
     ) -> (value: Int64, end: Int) {
-        var (value, end) = (start, place)
+        var value = start
+        var end = place
         while end < text.count, text[end].isDigit {
             value = value &* 10 &+ Int64(text[end].value) - 0x30
             end += 1

@@ -67,7 +67,8 @@ enum SprigStrings {
             "upper": Function(.text) { .text(Strings.upper($0.text(0))) },
             "lower": Function(.text) { .text(Strings.lower($0.text(0))) },
             "trunc": Function(.int, .text) { call in
-                let (count, text) = (call.integer(0), call.text(1))
+                let count = call.integer(0)
+                let text = call.text(1)
                 let kept = Int(clamping: count.magnitude)
                 return .text(Array(count < 0 ? text.suffix(kept) : text.prefix(kept)))
             },
@@ -75,7 +76,8 @@ enum SprigStrings {
                 try part(call.text(2), call.integer(0), call.integer(1))
             },
             "abbrev": Function(.int, .text) { call in
-                let (width, text) = (call.integer(0), call.text(1))
+                let width = call.integer(0)
+                let text = call.text(1)
                 guard width >= 4, text.count > width else { return .text(text) }
                 return .text(text.prefix(Int(width) - 3) + Array("...".utf8))
             },

@@ -24,7 +24,10 @@ package struct KeyDeclaration: Sendable {
         _ value: [UInt8]?, isLeased: Bool = true, replacing replacedKey: [UInt8]? = nil,
         isAuxiliary: Bool = false, claim: Claim? = nil
     ) {
-        (self.value, self.isLeased, self.replacedKey) = (value, isLeased, replacedKey)
-        (self.isAuxiliary, self.claim) = (isAuxiliary, claim)
+        self.value = value
+        self.isLeased = isLeased
+        self.replacedKey = replacedKey
+        self.isAuxiliary = isAuxiliary
+        self.claim = claim
     }
 }

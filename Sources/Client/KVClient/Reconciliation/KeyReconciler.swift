@@ -62,7 +62,9 @@ package final class KeyReconciler: Sendable {
         isManaged: (@Sendable ([UInt8]) -> Bool)?,
         report: @escaping @Sendable (Event) -> Void = { _ in }
     ) {
-        (self.client, self.ttlSeconds, self.report) = (client, ttlSeconds, report)
+        self.client = client
+        self.ttlSeconds = ttlSeconds
+        self.report = report
         readsKeys = isManaged != nil
         state = Mutex(
             ReconcilerState(savedLease: savedLease, isManaged: isManaged ?? { _ in false }))

@@ -27,7 +27,8 @@ struct ReconcilerState {
     private var failureCount: Int = 0
 
     init(savedLease: Int64?, isManaged: @escaping @Sendable ([UInt8]) -> Bool) {
-        (keys, self.savedLease) = (DeclaredKeys(isManaged: isManaged), savedLease)
+        keys = DeclaredKeys(isManaged: isManaged)
+        self.savedLease = savedLease
     }
 
     var status: KeyReconciler.Status {
@@ -57,7 +58,8 @@ struct ReconcilerState {
     }
 
     mutating func compareAll() {
-        (needsListing, comparisonCount) = (true, comparisonCount + 1)
+        needsListing = true
+        comparisonCount += 1
         keys.compareAll()
     }
 
@@ -72,7 +74,8 @@ struct ReconcilerState {
 
     mutating func fail(_ error: KVClientError) {
         if requestFailure?.kind != error.kind { keys.events.append(.failed(error)) }
-        (requestFailure, failureCount) = (error, failureCount + 1)
+        requestFailure = error
+        failureCount += 1
         compareAll()
     }
 
@@ -80,7 +83,8 @@ struct ReconcilerState {
 
     mutating func acquire(_ id: Int64, ttlSeconds: Int64, requestedAt: ContinuousClock.Instant) {
         needsListing = savedLease.take() != nil
-        (expiry, comparisonCount) = (requestedAt + .seconds(ttlSeconds), comparisonCount + 1)
+        expiry = requestedAt + .seconds(ttlSeconds)
+        comparisonCount += 1
         keys.use(lease: id)
         keys.events.append(.leaseActive(id, ttlSeconds: ttlSeconds))
     }
@@ -130,7 +134,8 @@ struct ReconcilerState {
     }
 
     private mutating func dropLease() {
-        (expiry, renewalFailure) = (nil, nil)
+        expiry = nil
+        renewalFailure = nil
         keys.use(lease: 0)
     }
 }

@@ -148,10 +148,18 @@ enum ProtobufTree {
 
     private static func retype(_ field: inout ProtobufField, _ mutator: inout Mutator) {
         switch mutator.below(4) {
-        case 0: (field.wireType, field.value) = (0, .varint(mutator.number()))
-        case 1: (field.wireType, field.value) = (1, .fixed(mutator.bytes(8)))
-        case 2: (field.wireType, field.value) = (5, .fixed(mutator.bytes(4)))
-        default: (field.wireType, field.value) = (2, .bytes(mutator.bytes(mutator.below(12))))
+        case 0:
+            field.wireType = 0
+            field.value = .varint(mutator.number())
+        case 1:
+            field.wireType = 1
+            field.value = .fixed(mutator.bytes(8))
+        case 2:
+            field.wireType = 5
+            field.value = .fixed(mutator.bytes(4))
+        default:
+            field.wireType = 2
+            field.value = .bytes(mutator.bytes(mutator.below(12)))
         }
     }
 

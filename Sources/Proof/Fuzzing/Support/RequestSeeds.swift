@@ -8,11 +8,24 @@ enum RequestSeeds {
         [1] + encoded(leasedPut), [2] + encoded(deletion), [3] + encoded(txn), [3] + encoded(outer),
         [4]
             + encoded(
-                Etcdserverpb_CompactionRequest.with { ($0.revision, $0.physical) = (3, true) }),
-        [5] + encoded(Etcdserverpb_LeaseGrantRequest.with { ($0.ttl, $0.id) = (60, 7) }),
+                Etcdserverpb_CompactionRequest.with {
+                    $0.revision = 3
+                    $0.physical = true
+                }),
+        [5]
+            + encoded(
+                Etcdserverpb_LeaseGrantRequest.with {
+                    $0.ttl = 60
+                    $0.id = 7
+                }),
         [6] + encoded(Etcdserverpb_LeaseRevokeRequest.with { $0.id = 7 }),
         [7] + encoded(Etcdserverpb_LeaseKeepAliveRequest.with { $0.id = 7 }),
-        [8] + encoded(Etcdserverpb_LeaseTimeToLiveRequest.with { ($0.id, $0.keys) = (7, true) }),
+        [8]
+            + encoded(
+                Etcdserverpb_LeaseTimeToLiveRequest.with {
+                    $0.id = 7
+                    $0.keys = true
+                }),
         [9] + encoded(watch),
         [9] + encoded(Etcdserverpb_WatchRequest.with { $0.cancelRequest.watchID = 5 }),
         [9] + encoded(Etcdserverpb_WatchRequest.with { $0.progressRequest = .init() }),

@@ -18,13 +18,16 @@ enum StoreSeeds {
                 .leaseGrant,
                 RequestSeeds.encoded(
                     Etcdserverpb_LeaseGrantRequest.with {
-                        ($0.ttl, $0.id) = (60, 7)
+                        $0.ttl = 60
+                        $0.id = 7
                     })),
             envelope(
                 .put,
                 RequestSeeds.encoded(
                     Etcdserverpb_PutRequest.with {
-                        ($0.key, $0.value, $0.lease) = (.init("leased".utf8), .init("v".utf8), 7)
+                        $0.key = .init("leased".utf8)
+                        $0.value = .init("v".utf8)
+                        $0.lease = 7
                     })),
             envelope(.txn, RequestSeeds.encoded(RequestSeeds.txn)),
             envelope(.txn, RequestSeeds.encoded(RequestSeeds.outer)),
@@ -88,7 +91,11 @@ enum StoreSeeds {
             .clusterVersion, ClusterVersionRecord(clusterVersion: 4, quotaBytes: 10_000).encode()),
         envelope(
             .leaseGrant,
-            RequestSeeds.encoded(Etcdserverpb_LeaseGrantRequest.with { ($0.ttl, $0.id) = (60, 8) })),
+            RequestSeeds.encoded(
+                Etcdserverpb_LeaseGrantRequest.with {
+                    $0.ttl = 60
+                    $0.id = 8
+                })),
         Envelope.encode(
             kind: .put, origin: Origin(member: 1, boot: 1, sequence: 4), time: 1_800_000_000_000,
             extras: EntryExtras(reason: [119, 104, 121], address: [49]).encode()[...],
@@ -98,11 +105,17 @@ enum StoreSeeds {
         envelope(
             .confirmedCommit,
             RequestSeeds.encoded(
-                Martletpb_ProvisionalRequest.with { ($0.lease, $0.txn) = (8, RequestSeeds.txn) })),
+                Martletpb_ProvisionalRequest.with {
+                    $0.lease = 8
+                    $0.txn = RequestSeeds.txn
+                })),
         envelope(
             .will,
             RequestSeeds.encoded(
-                Martletpb_WillRequest.with { ($0.lease, $0.txn) = (8, RequestSeeds.outer) })),
+                Martletpb_WillRequest.with {
+                    $0.lease = 8
+                    $0.txn = RequestSeeds.outer
+                })),
         envelope(.put, RequestSeeds.encoded(RequestSeeds.put("key", "program's"))),
         envelope(
             .purge, RequestSeeds.encoded(Martletpb_PurgeRequest.with { $0.key = .init("key".utf8) })

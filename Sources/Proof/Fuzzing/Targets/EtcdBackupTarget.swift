@@ -23,7 +23,8 @@ public struct EtcdBackupTarget: FuzzTarget {
 
     /// Authentication is enabled, and the role `app` may read and write the keys from `a` to `b`.
     private static var backupWithUsers: [UInt8] {
-        let (root, app) = (Array("root".utf8), Array("app".utf8))
+        let root = Array("root".utf8)
+        let app = Array("app".utf8)
         let permission = BoltImage.message([(1, nil, 2), (2, [0x61], 0), (3, [0x62], 0)])
         let appRole = BoltImage.message([(1, app, 0), (2, permission, 0)])
         let user = BoltImage.message([

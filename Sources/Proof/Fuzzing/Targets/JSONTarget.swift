@@ -54,7 +54,8 @@ public struct JSONTarget: FuzzTarget {
                         Etcdserverpb_RangeResponse.with {
                             $0.header.revision = 3
                             $0.kvs = [.with { $0.key = .init("k".utf8) }, .init()]
-                            ($0.more, $0.count) = (true, 9)
+                            $0.more = true
+                            $0.count = 9
                         })
                 ), (9, RequestSeeds.encoded(Etcdserverpb_HashKVResponse.with { $0.hash = .max })),
             ]

@@ -32,31 +32,58 @@ public struct MessageTarget: FuzzTarget {
     /// Returns valid inputs to start from.
     public func seeds() -> [[UInt8]] {
         let header = Etcdserverpb_ResponseHeader.with {
-            ($0.clusterID, $0.memberID, $0.revision, $0.raftTerm) = (9, 8, 7, 6)
+            $0.clusterID = 9
+            $0.memberID = 8
+            $0.revision = 7
+            $0.raftTerm = 6
         }
         let keyValue = Mvccpb_KeyValue.with {
-            ($0.key, $0.value) = (.init("k".utf8), .init("v".utf8))
-            ($0.createRevision, $0.modRevision, $0.version, $0.lease) = (2, 3, 2, 7)
+            $0.key = .init("k".utf8)
+            $0.value = .init("v".utf8)
+            $0.createRevision = 2
+            $0.modRevision = 3
+            $0.version = 2
+            $0.lease = 7
         }
         let range = Etcdserverpb_RangeResponse.with {
-            ($0.header, $0.kvs, $0.more, $0.count) = (header, [keyValue, keyValue], true, 5)
+            $0.header = header
+            $0.kvs = [keyValue, keyValue]
+            $0.more = true
+            $0.count = 5
         }
         let messages: [any Message] = [
             range,
             Etcdserverpb_TxnResponse.with {
-                ($0.header, $0.succeeded) = (header, true)
+                $0.header = header
+                $0.succeeded = true
                 $0.responses = [.with { $0.responseRange = range }]
             },
             Etcdserverpb_WatchResponse.with {
-                ($0.header, $0.watchID, $0.created) = (header, 3, true)
-                $0.events = [.with { ($0.type, $0.kv, $0.prevKv) = (.delete, keyValue, keyValue) }]
+                $0.header = header
+                $0.watchID = 3
+                $0.created = true
+                $0.events = [
+                    .with {
+                        $0.type = .delete
+                        $0.kv = keyValue
+                        $0.prevKv = keyValue
+                    }
+                ]
             },
             Etcdserverpb_MemberAddRequest.with { $0.peerUrls = ["http://a:1", "http://b:2"] },
             Etcdserverpb_MemberListResponse.with {
-                $0.members = [.with { ($0.id, $0.name, $0.clientUrls) = (1, "n", ["http://c"]) }]
+                $0.members = [
+                    .with {
+                        $0.id = 1
+                        $0.name = "n"
+                        $0.clientUrls = ["http://c"]
+                    }
+                ]
             },
             Etcdserverpb_AuthUserAddRequest.with {
-                ($0.name, $0.password, $0.options) = ("u", "p", .with { $0.noPassword = true })
+                $0.name = "u"
+                $0.password = "p"
+                $0.options = .with { $0.noPassword = true }
             },
         ]
         return types.indices.map { [UInt8($0)] }

@@ -132,7 +132,8 @@ public struct SnapshotContentTarget: FuzzTarget {
     /// Checks that the store can read all keys, apply a put and compact.
     static func use(_ store: inout Store) throws(PropertyViolation) {
         var all = RangeRequest()
-        (all.key, all.rangeEnd) = ([0], [0])
+        all.key = [0]
+        all.rangeEnd = [0]
         let count = (try? store.range(all))?.count
         try require(count != nil, "a decoded store can be read")
         let revision = store.revision

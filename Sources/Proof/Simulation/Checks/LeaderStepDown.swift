@@ -40,7 +40,10 @@ struct LeaderStepDown {
             reign = Tenure(boot: member.boot, term: member.term)
         }
         let voters = member.configuration.voters
-        if reign.voters != voters { (reign.voters, reign.since) = (voters, now) }
+        if reign.voters != voters {
+            reign.voters = voters
+            reign.since = now
+        }
         tenures[id] = reign
         // A configuration without voters has no quorum to check.
         guard !voters.isEmpty, now > reign.since + timeout else { return }

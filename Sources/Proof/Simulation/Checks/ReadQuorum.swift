@@ -42,7 +42,8 @@ struct ReadQuorum {
     }
 
     mutating func observe(_ member: borrowing some MemberView & ~Copyable) throws(Violation) {
-        let (id, current): (MemberID, [MemberID]) = (member.id, member.configuration.voters)
+        let id: MemberID = member.id
+        let current: [MemberID] = member.configuration.voters
         if voters[id]?.current != current { voters[id] = (current, time) }
         for read in unchecked.removeValue(forKey: id) ?? [] {
             // The earlier voters may have confirmed it.

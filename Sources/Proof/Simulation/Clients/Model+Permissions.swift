@@ -74,7 +74,8 @@ extension Model {
     }
 
     private func needs(_ deletion: Etcdserverpb_DeleteRangeRequest) -> [Need] {
-        let (key, end) = (Array(deletion.key), Array(deletion.rangeEnd))
+        let key = Array(deletion.key)
+        let end = Array(deletion.rangeEnd)
         return [.keys(.write, key, end)] + (deletion.prevKv ? [.keys(.read, key, end)] : [])
     }
 

@@ -134,7 +134,9 @@ extension Model {
             if let before = change.before, before.lease == 0 || leases[before.lease] != nil {
                 _ = put(
                     Etcdserverpb_PutRequest.with {
-                        ($0.key, $0.value, $0.lease) = (Data(key), Data(before.value), before.lease)
+                        $0.key = Data(key)
+                        $0.value = Data(before.value)
+                        $0.lease = before.lease
                     })
             } else if let present = value(key, at: revision) {
                 delete([present])

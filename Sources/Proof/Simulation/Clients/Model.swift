@@ -109,7 +109,8 @@ struct Model {
         ]
         keys = history.keys.sorted { $0.lexicographicallyPrecedes($1) }
         changes = []
-        (revision, firstRevision) = (next, next)
+        revision = next
+        firstRevision = next
         // A restored store with users needs a cluster version that supports them.
         clusterVersion =
             clusterVersion >= ClusterVersionRecord.versionWithChangeHistory

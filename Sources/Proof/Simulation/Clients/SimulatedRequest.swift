@@ -151,7 +151,10 @@ struct SimulatedRequest {
             bytes = Self.bytes(Etcdserverpb_HashKVRequest.with { $0.revision = revision })
         case .confirmedCommit(let lease, let txn):
             bytes = Self.bytes(
-                Martletpb_ProvisionalRequest.with { ($0.lease, $0.txn) = (lease, txn) })
+                Martletpb_ProvisionalRequest.with {
+                    $0.lease = lease
+                    $0.txn = txn
+                })
         case .will(let lease, let txn):
             var request = Martletpb_WillRequest()
             request.lease = lease

@@ -58,7 +58,8 @@ struct UserChanges {
         case 0: return Permission(access, key: [0], rangeEnd: [0])
         case 1: return Permission(access, key: Array("k".utf8), rangeEnd: [0])
         case 2, 3:
-            let (first, last) = (key(), key())
+            let first = key()
+            let last = key()
             guard first.lexicographicallyPrecedes(last) else { fallthrough }
             return Permission(access, key: first, rangeEnd: last)
         default: return Permission(access, key: key())

@@ -107,7 +107,10 @@ struct WatchOracle {
         }
         if response.created {
             // The Go client resumes at the header's revision here, not after it.
-            if start == 0 { (next, resumeRevision) = (revision + 1, revision) }
+            if start == 0 {
+                next = revision + 1
+                resumeRevision = revision
+            }
             guard !response.canceled else {
                 isCancelled = true
                 return
@@ -159,7 +162,9 @@ struct WatchOracle {
         try compare(events, with: expected(first...last, model), model: model)
         // A user may have lost the permission and regained it since.
         try checkPermissions(since: users.number(at: last), users)
-        (next, resumeRevision, newestReceived) = (last + 1, last + 1, last)
+        next = last + 1
+        resumeRevision = last + 1
+        newestReceived = last
     }
 
     /// Checks a progress notification, which claims that all events up to `revision` were sent.
@@ -176,7 +181,8 @@ struct WatchOracle {
                 """
             )
         }
-        (resumeRevision, newestReceived) = (revision + 1, revision)
+        resumeRevision = revision + 1
+        newestReceived = revision
         guard let first = next, first <= revision else { return }
         let missing = expected(first...revision, model)
         guard missing.isEmpty else {

@@ -28,7 +28,8 @@ final class LockClient {
 
     init(_ number: Int, in run: SimulationRun, random: RandomStream) {
         self.run = run
-        (self.number, self.random) = (number, random)
+        self.number = number
+        self.random = random
     }
 
     func act() {
@@ -121,7 +122,8 @@ final class LockClient {
         var deletion = DeleteRangeRequest()
         deletion.key = key.key
         var isHeld = Compare()
-        (isHeld.key, isHeld.target) = (key.key, .create)
+        isHeld.key = key.key
+        isHeld.target = .create
         isHeld.operand = .createRevision(key.revision)
         let resigns: Bool = random.chance(500)
         let reusable: Int64? = resigns ? lease : lease.take()

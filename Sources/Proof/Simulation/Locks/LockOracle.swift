@@ -36,7 +36,8 @@ struct LockOracle {
         guard token > lastToken else {
             throw Violation("LockOracle", "token \(token) is granted after token \(lastToken)")
         }
-        (holder, lastToken) = (front, token)
+        holder = front
+        lastToken = token
         try checkHolder(model)
     }
 

@@ -29,7 +29,9 @@ final class SimulatedLockRequest {
         lease: Int64, _ store: SimulatedStoreAccess,
         respond: @escaping SimulatedStoreAccess.Completion<LockWaiter.Grant>
     ) {
-        (self.lease, self.store, self.respond) = (lease, store, respond)
+        self.lease = lease
+        self.store = store
+        self.respond = respond
         name = "lock request \(store.run.clients.newID())"
         waiter = LockWaiter(
             in: LockQueue(name: LockOracle.name[...]), lease: lease, value: ArraySlice(name.utf8))
@@ -108,7 +110,8 @@ final class SimulatedLockRequest {
                 return run.report("LockOracle", "\(name) responds after it has ended")
             }
             log("responds: \(result.map(\.leader.revision))")
-            (isFinished, wasGranted) = (true, (try? result.get()) != nil)
+            isFinished = true
+            wasGranted = (try? result.get()) != nil
             respond(result)
         }
     }

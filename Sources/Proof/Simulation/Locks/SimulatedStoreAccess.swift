@@ -64,7 +64,8 @@ final class SimulatedStoreAccess {
     func grantLease(seconds: Int64, _ take: @escaping Completion<Int64>) {
         let id: RequestID = run.clients.newID()
         var grant = LeaseGrantRequest()
-        (grant.id, grant.ttl) = (Int64(id), seconds)
+        grant.id = Int64(id)
+        grant.ttl = seconds
         var body: [UInt8] = []
         grant.encode(into: &body)
         call(id, .leaseGrant, body, isCleanUp: false) { take($0.map { _ in Int64(id) }) }
@@ -84,7 +85,8 @@ final class SimulatedStoreAccess {
     ) {
         var call = ClientRequest(id: id, kind: kind, body: body, principal: Clients.root)
         WireWriter.appendUInt64(SimulatedRequest.idField, id, to: &call.body)
-        (call.client, call.isCleanUp) = (client, isCleanUp)
+        call.client = client
+        call.isCleanUp = isCleanUp
         request = id
         process?.callbacks[id] = take
         after(0) { [self, call] in

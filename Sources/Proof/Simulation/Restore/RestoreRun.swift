@@ -37,7 +37,10 @@ public final class RestoreRun {
         /// Whether the machine still serves the source cluster.
         var servesSource: Bool = false
 
-        init(position: Int, disk: SimulatedDisk) { (self.position, self.disk) = (position, disk) }
+        init(position: Int, disk: SimulatedDisk) {
+            self.position = position
+            self.disk = disk
+        }
     }
 
     static let tick: Microseconds = 200_000
@@ -69,7 +72,10 @@ public final class RestoreRun {
         settings.log.segmentByteCount = 32 << 10
         settings.log.maxBatchPayloadBytes = 8 << 10
         settings.raft.maxMessageBytes = 4 << 10
-        if random.chance(300) { (settings.snapshotEntries, settings.retainedEntries) = (4, 0) }
+        if random.chance(300) {
+            settings.snapshotEntries = 4
+            settings.retainedEntries = 0
+        }
         longestDelay = random.chance(300) ? 300_000 : 5_000
         writePermille = [0, 50, 500, 500][random.index(4)]
         crashPermille = random.chance(500) ? 60 : 0
@@ -131,7 +137,8 @@ public final class RestoreRun {
 
     private func prepare() throws {
         let count = [2, 3, 3, 3, 4, 5][random.index(6)]
-        let (isMixed, isPartitioned) = (random.chance(200), random.chance(600))
+        let isMixed = random.chance(200)
+        let isPartitioned = random.chance(600)
         let latestStart: Microseconds = random.chance(500) ? 300_000 : 4_000_000
         let first = random.index(count)
         // Every member is alone for long enough to acknowledge writes.

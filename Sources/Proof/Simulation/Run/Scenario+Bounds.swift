@@ -70,7 +70,8 @@ extension Scenario {
             // Forks of the store outlast link faults, snapshots and membership changes.
             settings.workLimits.inlineKeys = 0
             machine.slowApplyMember = random.index(members)
-            (settings.snapshotEntries, settings.retainedEntries) = (random.draw(UInt64(2)...8), 0)
+            settings.snapshotEntries = random.draw(UInt64(2)...8)
+            settings.retainedEntries = 0
         }
         if random.chance(60) {
             // Lost writes that kept their window until their deadline would outlast the recovery.

@@ -34,52 +34,73 @@ extension Scenario {
             corruptOften()
             work.lockClients = 4
             // An older snapshot arrives first, while the log still has its position.
-            (settings.snapshotEntries, settings.retainedEntries) = (3, 60)
+            settings.snapshotEntries = 3
+            settings.retainedEntries = 60
             network.snapshotMicroseconds = 300_000...600_000
         case .roleChanges:
             // Permissions change under watches, and under leases with several keys and last wills.
             work.weights = RequestWeights(put: 60, read: 5, revoke: 10, users: 30, wills: 10)
-            (work.keys, work.watches, work.leasedPermille) = (5, 8, 800)
-            (work.changesOnlyRoles, work.hasRules) = (true, false)
+            work.keys = 5
+            work.watches = 8
+            work.leasedPermille = 800
+            work.changesOnlyRoles = true
+            work.hasRules = false
             faultMicroseconds = 50_000_000
         case .watchCatchUp:
             // Several notifications become due between two events of a watcher that catches up.
             settings.watchProgressMicroseconds = 3_000
             settings.workLimits.watches.changes = 1
-            (members, work.watches) = (1, 8)
+            members = 1
+            work.watches = 8
             // The smallest budgets would send them more slowly than they become due.
             settings.workLimits.watches.sentMessages = 100
             settings.workLimits.watches.sentBytes = 100_000
             settings.scheduling.turnWork = 512
         case .membershipDuringApply:
             // The slow member starts as the only one, and so as the leader.
-            (members, machine.slowApplyMember, settings.workLimits.inlineKeys) = (1, 0, 0)
+            members = 1
+            machine.slowApplyMember = 0
+            settings.workLimits.inlineKeys = 0
             machine.membershipEveryMicroseconds = 1_000_000
             machine.corruptionEveryMicroseconds = 0
         case .removalOfLeader:
             // The other member then needs the vote of a non-voter with a longer log.
-            (members, machine.endsWithRemoval, faultMicroseconds) = (2, true, 5_000_000)
+            members = 2
+            machine.endsWithRemoval = true
+            faultMicroseconds = 5_000_000
         case .resetsOfStalledLog:
             // The leader's snapshot arrives while a compaction is being written.
             targetedFaults = [TargetedFault(trigger: .renamesSnapshot, action: .stalledAndCutOff)]
-            (targetedFaultPauseElectionTimeouts, faultMicroseconds) = (4, 12_000_000)
+            targetedFaultPauseElectionTimeouts = 4
+            faultMicroseconds = 12_000_000
             settings.raft.electionTimeoutMicroseconds = 500_000
             settings.raft.heartbeatIntervalMicroseconds = 50_000
-            (settings.snapshotEntries, settings.retainedEntries) = (5, 10)
-            (settings.log.segmentByteCount, disk.probePermille) = (16 << 10, 25)
-            (work.requestsPerSecond, work.sessions, work.bulkPermille) = (100, 30, 400)
+            settings.snapshotEntries = 5
+            settings.retainedEntries = 10
+            settings.log.segmentByteCount = 16 << 10
+            disk.probePermille = 25
+            work.requestsPerSecond = 100
+            work.sessions = 30
+            work.bulkPermille = 400
         }
     }
 
     private mutating func removeOtherFaults() {
-        (members, learners, faultMicroseconds) = (3, 0, 20_000_000)
-        (network, disk) = (NetworkFaultProfile(), DiskFaultProfile())
-        (machine, targetedFaults, priorities) = (MachineFaultProfile(), [], [])
-        (endsInDisaster, settings.requestTimeoutMicroseconds) = (false, 3_000_000)
+        members = 3
+        learners = 0
+        faultMicroseconds = 20_000_000
+        network = NetworkFaultProfile()
+        disk = DiskFaultProfile()
+        machine = MachineFaultProfile()
+        targetedFaults = []
+        priorities = []
+        endsInDisaster = false
+        settings.requestTimeoutMicroseconds = 3_000_000
     }
 
     private mutating func lose(_ tag: UInt8, permille: UInt64) {
-        (network.unreliableKinds, network.unreliablePermille) = ([tag], permille)
+        network.unreliableKinds = [tag]
+        network.unreliablePermille = permille
     }
 
     private mutating func corruptOften() {

@@ -18,7 +18,8 @@ extension SimulationRun {
             !(victim.process?.replica.hasCorruptionAlarm ?? false)
         else { return }
         log("n\(victim.id)'s state is corrupted")
-        (victim.isCorrupt, victim.wasCorrupt) = (true, true)
+        victim.isCorrupt = true
+        victim.wasCorrupt = true
         victim.process!.replica.corruptState()
         scheduleResync(victim)
     }

@@ -156,7 +156,8 @@ extension SimulationRun {
         }),
             position.term <= late.term, late.term < snapshot.term
         {
-            (late.file, late.bytes) = (snapshot.file, snapshot.bytes)
+            late.file = snapshot.file
+            late.bytes = snapshot.bytes
         }
         return faults.random.shuffled([late, snapshot])
     }

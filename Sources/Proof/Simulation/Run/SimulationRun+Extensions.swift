@@ -14,7 +14,8 @@ extension SimulationRun {
             let session = faults.random.pick(clients.sessions),
             let kind = faults.random.pick([ExtensionRequest.history, .changes, .wills])
         else { return }
-        var (span, body): ([UInt8], [UInt8]) = ([], [])
+        var span: [UInt8] = []
+        var body: [UInt8] = []
         WireWriter.appendString(1, "k\(faults.random.index(scenario.work.keys))", to: &span)
         if faults.random.chance(500) { WireWriter.appendString(2, "l", to: &span) }
         if kind == .history { body = span }

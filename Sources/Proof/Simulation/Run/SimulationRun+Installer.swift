@@ -21,7 +21,8 @@ struct Installer {
 
     init(_ scenario: Scenario) {
         guard scenario.isSteady else { return }
-        let (first, second) = (MemberID(scenario.members + 1), MemberID(scenario.members + 2))
+        let first = MemberID(scenario.members + 1)
+        let second = MemberID(scenario.members + 2)
         steps = [
             .add(first, isLearner: true), .promote(first), .add(second, isLearner: false),
             .awaitVote(second), .update(first), .moveLeader(second), .remove(first),
@@ -52,7 +53,8 @@ extension Scenario {
         scenario.settings.memberID = { MemberID($0[0].dropFirst(Installer.urlPrefix.count)) ?? 0 }
         scenario.disk.probePermille = 0
         scenario.faultMicroseconds = 30 * timeout
-        (scenario.work.weights.wills, scenario.work.weights.users) = (4, random.chance(300) ? 4 : 0)
+        scenario.work.weights.wills = 4
+        scenario.work.weights.users = random.chance(300) ? 4 : 0
         scenario.work.requestsPerSecond = 4
         // Every class of work must progress, also one step at a time.
         if seed / steadySeeds % 2 == 0 { scenario.settings.scheduling.turnWork = 4 }
@@ -61,7 +63,8 @@ extension Scenario {
             scenario.network.minDelayMicroseconds = delay - delay / 20
             scenario.network.maxDelayMicroseconds = delay
             scenario.faultMicroseconds = 100 * timeout
-            (scenario.work.sessions, scenario.work.requestsPerSecond) = (20, 20)
+            scenario.work.sessions = 20
+            scenario.work.requestsPerSecond = 20
         }
         return scenario
     }

@@ -63,7 +63,8 @@ extension SimulationRun {
         where member.clusterVersion < ClusterVersionRecord.newestVersion
             || member.versionLimit != nil
         {
-            (member.clusterVersion, member.versionLimit) = (ClusterVersionRecord.newestVersion, nil)
+            member.clusterVersion = ClusterVersionRecord.newestVersion
+            member.versionLimit = nil
             crash(member, losesPower: false)
         }
     }

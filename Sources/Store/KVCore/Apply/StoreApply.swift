@@ -57,7 +57,8 @@ extension Store {
     private mutating func perform(
         _ envelope: Envelope, term: UInt64, _ bounds: RangeBounds, _ keyLimit: Int
     ) throws(EtcdError) -> ApplyResult.Outcome? {
-        let (kind, body) = (envelope.kind, envelope.body)
+        let kind = envelope.kind
+        let body = envelope.body
         let mayBeRecorded: Bool =
             extensionState.wantsAllChanges || envelope.hasReason || extensionState.willBytes > 0
         if mayBeRecorded, evictsChangeRecords(moreThan: keyLimit, envelope.entry) { return nil }
@@ -272,7 +273,8 @@ extension Store {
 
     /// Puts a key whose checks have passed.
     mutating func put(_ request: PutRequest) -> PutOutcome {
-        let (revision, subRevision) = (openRevision, pendingChanges)
+        let revision = openRevision
+        let subRevision = pendingChanges
         let place = request.key.withUnsafeBytes { tree.locate($0) }
         let version = tree.withVersion(at: place) { head in
             VersionStorage.make(
@@ -298,7 +300,9 @@ extension Store {
         -> DeleteRangeOutcome?
     {
         let range = KeyRange(key: request.key, rangeEnd: request.rangeEnd)
-        var (deleted, previous, fits) = (Int64(0), [KeyVersion](), true)
+        var deleted = Int64(0)
+        var previous = [KeyVersion]()
+        var fits = true
         func report(_ old: VersionStorage) {
             deleted += 1
             guard request.prevKV, fits else { return }

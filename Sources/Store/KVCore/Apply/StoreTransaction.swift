@@ -59,7 +59,8 @@ extension Store {
                 return .failure(error)
             }
         }
-        let (success, failure) = (branch(true), branch(false))
+        let success = branch(true)
+        let failure = branch(false)
         let reader = RangeReader(
             tree: tree.takeView(), revision: revision, compactedRevision: compactedRevision)
         return LargeResponse(success: success, failure: failure) {

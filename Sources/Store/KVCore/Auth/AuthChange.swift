@@ -106,7 +106,8 @@ public struct AuthEntry: Equatable, Sendable {
         case .enable: return .enable
         case .disable: return .disable
         case .addUser:
-            let (name, hash) = (try part(), try part())
+            let name = try part()
+            let hash = try part()
             return .addUser(name, passwordHash: hash.isEmpty ? nil : hash)
         case .deleteUser: return .deleteUser(try part())
         case .changePassword: return .changePassword(try part(), hash: try part())

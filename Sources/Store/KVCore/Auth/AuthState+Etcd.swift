@@ -5,7 +5,8 @@ extension AuthState {
     /// Adds an `authpb.Role`. Older etcd versions accepted permissions with an empty key range;
     /// they grant nothing and are dropped.
     mutating func add(role message: [UInt8]) throws(EtcdError) {
-        var (name, permissions) = ([UInt8](), [[UInt8]]())
+        var name = [UInt8]()
+        var permissions = [[UInt8]]()
         try Self.read(message) { field, reader throws(WireError) in
             switch field.fieldNumber {
             case 1: name = [UInt8](try reader.readBytes(field))
@@ -23,7 +24,10 @@ extension AuthState {
 
     /// Adds an `authpb.User` with its existing password hash. Roles that do not exist are ignored.
     mutating func add(user message: [UInt8]) throws(EtcdError) {
-        var (name, hash, roles, options) = ([UInt8](), [UInt8](), [[UInt8]](), [UInt8]())
+        var name = [UInt8]()
+        var hash = [UInt8]()
+        var roles = [[UInt8]]()
+        var options = [UInt8]()
         try Self.read(message) { field, reader throws(WireError) in
             switch field.fieldNumber {
             case 1: name = [UInt8](try reader.readBytes(field))

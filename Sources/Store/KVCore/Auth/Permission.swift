@@ -34,7 +34,8 @@ public struct Permission: Equatable, Sendable {
     /// Decodes an `authpb.Permission`, and rejects an unknown access type.
     public init(decoding message: [UInt8]) throws(EtcdError) {
         var type: UInt64 = 0
-        var (key, rangeEnd) = ([UInt8](), [UInt8]())
+        var key = [UInt8]()
+        var rangeEnd = [UInt8]()
         do throws(WireError) {
             var reader = WireReader(message[...])
             while let tag = try reader.nextTag() {

@@ -81,7 +81,8 @@ private final class CreationOrder {
     init(_ request: RangeRequest, nextChange: Int) {
         // Copies, so that the request's buffer is not retained.
         range = KeyRange(key: [UInt8](request.key)[...], rangeEnd: [UInt8](request.rangeEnd)[...])
-        (unread, self.nextChange) = (range, nextChange)
+        unread = range
+        self.nextChange = nextChange
         byteCount = 4 * Self.itemBytes + request.key.count + request.rangeEnd.count
     }
 
@@ -89,7 +90,8 @@ private final class CreationOrder {
     func follow(_ history: RevisionHistory, _ visits: inout Int) -> Bool {
         while nextChange < history.end, visits > 0 {
             let version: VersionStorage = history[nextChange].version
-            (nextChange, visits) = (nextChange + 1, visits - 1)
+            nextChange += 1
+            visits -= 1
             if version.withKey({ range.contains($0) && unread?.contains($0) != true }) {
                 record(version, &visits)
             }
@@ -112,7 +114,8 @@ private final class CreationOrder {
             return isComplete
         }
         guard isComplete else { return false }
-        (items, unread) = (revisions.map { Item(created: $1, key: $0) }.sorted(), nil)
+        items = revisions.map { Item(created: $1, key: $0) }.sorted()
+        unread = nil
         return true
     }
 

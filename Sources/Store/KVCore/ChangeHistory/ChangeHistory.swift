@@ -54,9 +54,13 @@ struct ChangeHistory {
     /// Returns whether freeing `bytes` removes more than `limit` changes. Only whole revisions are
     /// removed.
     func hasMore(than limit: Int, inOldestBytes bytes: UInt64) -> Bool {
-        var (freed, revision): (UInt64, Int64) = (0, 0)
+        var freed: UInt64 = 0
+        var revision: Int64 = 0
         return hasMore(than: limit) { record in
-            defer { (freed, revision) = (freed + record.logicalBytes, record.modRevision) }
+            defer {
+                freed = freed + record.logicalBytes
+                revision = record.modRevision
+            }
             return freed < bytes || record.modRevision == revision
         }
     }
@@ -160,7 +164,8 @@ struct ChangeHistory {
 
     /// Removes a key's oldest records until at most `limit` remain.
     mutating func trim(recordsOf version: VersionStorage, to limit: Int) {
-        var (seen, surplus) = (0, [VersionStorage]())
+        var seen = 0
+        var surplus = [VersionStorage]()
         visit(recordsOf: version) { record in
             seen += 1
             if seen > limit { surplus.append(record) }
@@ -192,7 +197,8 @@ struct ChangeHistory {
     /// Returns the newest revision in a range that precedes every recorded change made after
     /// `time`.
     func revision(at time: UInt64, within revisions: ClosedRange<Int64>) -> Int64 {
-        var (start, end) = (revisions.lowerBound + 1, revisions.upperBound + 1)
+        var start = revisions.lowerBound + 1
+        var end = revisions.upperBound + 1
         var newest = revisions.upperBound
         while start < end {
             let middle = start + (end - start) / 2
@@ -201,7 +207,8 @@ struct ChangeHistory {
                 continue
             }
             if ChangeRecord(change).note.time > time {
-                (newest, end) = (change.modRevision - 1, middle)
+                newest = change.modRevision - 1
+                end = middle
             } else {
                 start = change.modRevision + 1
             }
@@ -219,7 +226,9 @@ struct ChangeHistory {
     /// Derives `truncatedRevisions` from the records of a snapshot.
     mutating func findTruncatedRevisions(limit: Int) {
         guard count >= limit else { return }
-        var (found, revision, records): ([Int64], Int64, Int) = ([], 0, 0)
+        var found: [Int64] = []
+        var revision: Int64 = 0
+        var records: Int = 0
         let start: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0)
         byRevision.reader.scan(from: TreePosition(lead: 0, bytes: start)) { record in
             records = record.modRevision == revision ? records + 1 : 1

@@ -14,8 +14,10 @@ struct ChangeHistoryState {
     /// A copy for `Store.fork`.
     mutating func fork() -> ChangeHistoryState {
         var fork: ChangeHistoryState = ChangeHistoryState()
-        (fork.records, fork.times) = (records.fork(), times)
-        (fork.deletions, fork.hasNewDeletions) = (deletions, hasNewDeletions)
+        fork.records = records.fork()
+        fork.times = times
+        fork.deletions = deletions
+        fork.hasNewDeletions = hasNewDeletions
         return fork
     }
 }

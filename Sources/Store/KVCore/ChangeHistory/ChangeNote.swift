@@ -28,8 +28,10 @@ public struct ChangeNote: Equatable, Sendable {
     /// Creates a note from an entry's envelope, without an identity.
     init(of envelope: Envelope) {
         let extras = EntryExtras(decoding: envelope.extras)
-        (time, user) = (envelope.time, [UInt8](envelope.user))
-        (address, reason) = (extras.address, extras.reason ?? [])
+        time = envelope.time
+        user = [UInt8](envelope.user)
+        address = extras.address
+        reason = extras.reason ?? []
     }
 
     /// Appends the time as u64, then the user, address and reason, each prefixed with its length

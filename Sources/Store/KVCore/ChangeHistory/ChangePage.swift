@@ -57,9 +57,11 @@ private struct ChangeScan {
         else {
             return
         }
-        var (revision, key) = (newest, firstKey)
+        var revision = newest
+        var key = firstKey
         while revision >= oldest, read(revision, from: key), revision > oldest {
-            (revision, key) = (self.revision(before: revision, oldest: oldest), [])
+            revision = self.revision(before: revision, oldest: oldest)
+            key = []
         }
     }
 
@@ -105,14 +107,17 @@ private struct ChangeScan {
     /// The newest earlier revision with a change. The tree only scans forwards, so this is an
     /// exponential search followed by a binary one.
     private mutating func revision(before end: Int64, oldest: Int64) -> Int64 {
-        var (found, end, step) = (oldest, end, Int64(1))
+        var found = oldest
+        var end = end
+        var step = Int64(1)
         while found + 1 < end {
             let probe = max(end - step, found + (end - found) / 2)
             limits.searches -= 1
             if let revision = changeHistory.first(from: probe)?.modRevision, revision < end {
                 found = revision
             } else {
-                (end, step) = (probe, min(step, .max / 2) * 2)
+                end = probe
+                step = min(step, .max / 2) * 2
             }
         }
         return found

@@ -30,7 +30,9 @@ public struct ChangeRecord: Sendable {
             preconditionFailure(
                 "a change history record is malformed although it was checked on load")
         }
-        (note, previousRevision, value) = (content.note, content.previousRevision, content.value)
+        note = content.note
+        previousRevision = content.previousRevision
+        value = content.value
         before = content.before.map { [key] in
             KeyValue(key: key[...], value: $0.value[...], numbers: $0.numbers)
         }
@@ -48,7 +50,8 @@ public struct ChangeRecord: Sendable {
         var value: [UInt8] = []
 
         init(previousRevision: Int64, before: VersionStorage?, note: ChangeNote) {
-            (self.previousRevision, self.note) = (previousRevision, note)
+            self.previousRevision = previousRevision
+            self.note = note
             self.before = before.map { ($0.numbers, $0.withValue { [UInt8]($0) }) }
         }
 

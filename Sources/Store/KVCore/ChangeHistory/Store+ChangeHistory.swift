@@ -171,7 +171,9 @@ extension Store {
                     ChangeRecordKey.of($0, at: request.beforeRevision - 1)
                 }[...]
         }
-        var (changes, bytes, more) = ([ChangeRecord](), 0, false)
+        var changes = [ChangeRecord]()
+        var bytes = 0
+        var more = false
         extensionState.history.records.byKey.reader.scan(range) { record in
             if let filter, filter.hides(key: ChangeRecord(record).key) { return true }
             guard changes.count < limit, bytes < maximumBytes else {

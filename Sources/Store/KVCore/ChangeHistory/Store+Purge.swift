@@ -15,7 +15,8 @@ extension Store {
         guard canPurge else { throw .notCapable }
         try permissions?.checkRoot()
         guard !request.key.isEmpty else { throw .emptyKey }
-        let (key, staged) = ([UInt8](request.key), ReservedKeys.newValues + request.key)
+        let key = [UInt8](request.key)
+        let staged = ReservedKeys.newValues + request.key
         try checkNotPending(key)
         try checkNotPending(staged)
         return purge(key[...]) + purge(staged[...])

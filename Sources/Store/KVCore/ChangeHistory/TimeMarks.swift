@@ -116,7 +116,8 @@ struct TimeMarks: Sendable {
         var ends: [Int] = []
         var previous = [Int](repeating: -1, count: marks.count)
         for (index, mark) in marks.enumerated() {
-            var (start, end) = (0, ends.count)
+            var start = 0
+            var end = ends.count
             while start < end {
                 let middle = (start + end) / 2
                 if marks[ends[middle]].time < mark.time { start = middle + 1 } else { end = middle }

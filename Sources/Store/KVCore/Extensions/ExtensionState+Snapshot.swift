@@ -28,7 +28,8 @@ struct LastWillEncoder {
 
     /// Appends items until they take `blockBytes`. Returns false if none were left.
     mutating func append(to bytes: inout [UInt8], _ blockBytes: Int) -> Bool {
-        let (start, limit) = (bytes.count, bytes.count + blockBytes)
+        let start = bytes.count
+        let limit = bytes.count + blockBytes
         while bytes.count < limit {
             if next > 0, changeCount < wills[next - 1].will.changes.count {
                 bytes.append(Self.changeMark)
@@ -41,7 +42,8 @@ struct LastWillEncoder {
                 will.note.append(to: &bytes)
                 bytes.append(will.transaction == nil ? 0 : 1)
                 bytes.append(lengthPrefixed: will.transaction ?? [])
-                (next, changeCount) = (next + 1, 0)
+                next += 1
+                changeCount = 0
             } else {
                 break
             }
@@ -236,12 +238,11 @@ struct LoadedExtensionState {
     }
 
     func install(in extensionState: ExtensionState, limits: StoreLimits) {
-        (extensionState.history.records, extensionState.wills, extensionState.history.times) = (
-            changeHistory, wills, times
-        )
-        (extensionState.history.deletions, extensionState.reservedKeys.ruleDeletion) = (
-            deletions, ruleDeletion
-        )
+        extensionState.history.records = changeHistory
+        extensionState.wills = wills
+        extensionState.history.times = times
+        extensionState.history.deletions = deletions
+        extensionState.reservedKeys.ruleDeletion = ruleDeletion
         extensionState.history.records.findTruncatedRevisions(limit: limits.recordedChangesPerEntry)
     }
 }

@@ -28,7 +28,9 @@
     /// A copy for `Store.fork`.
     func fork() -> ExtensionState {
         let fork: ExtensionState = ExtensionState()
-        (fork.history, fork.wills, fork.reservedKeys) = (history.fork(), wills, reservedKeys)
+        fork.history = history.fork()
+        fork.wills = wills
+        fork.reservedKeys = reservedKeys
         return fork
     }
 

@@ -39,7 +39,8 @@ struct HashScan: Sendable {
 
     /// Hashes about `visits` versions, and at least one key. Returns the result after the last key.
     mutating func step(on reader: RangeReader, visits: Int) -> HashKVResult? {
-        var (hasher, visited) = (hasher, 0)
+        var hasher = hasher
+        var visited = 0
         var next: [UInt8]?
         reader.tree.scan(rest) { head in
             if visited >= max(visits, 1) {

@@ -72,7 +72,8 @@ extension Store {
     private mutating func checkRevertLimits(
         for ranges: [KeyRange], lease: Int64
     ) throws(EtcdError) {
-        var (count, bytes) = (extensionState.wills[lease]?.changes.count ?? 0, UInt64(0))
+        var count = extensionState.wills[lease]?.changes.count ?? 0
+        var bytes = UInt64(0)
         for range in ranges {
             // A single key is counted even if it does not exist yet.
             if range.isSingle { count += 1 }
@@ -111,8 +112,8 @@ extension Store {
             if extensionState.hasRules { try checkRules(of: entry, transaction) }
             try checkQuota(adding: UInt64(request.transactionBytes.count))
             var will = extensionState.wills[request.lease] ?? LastWill()
-            (will.transaction, will.note) =
-                ([UInt8](request.transactionBytes), ChangeNote(of: Envelope(redecoding: entry)))
+            will.transaction = [UInt8](request.transactionBytes)
+            will.note = ChangeNote(of: Envelope(redecoding: entry))
             extensionState.wills[request.lease] = will
         } else {
             guard let will = extensionState.wills[request.lease] else { throw .willNotFound }
@@ -221,8 +222,9 @@ extension Store {
         // If the key's previous lease has ended meanwhile, the key would have been deleted with it.
         if let value = change.value, change.lease == 0 || leases[change.lease] != nil {
             var request = PutRequest()
-            (request.key, request.value, request.lease) =
-                (change.key[...], value[...], change.lease)
+            request.key = change.key[...]
+            request.value = value[...]
+            request.lease = change.lease
             _ = put(request)
         } else if let present = current(change.key[...]) {
             delete(present)

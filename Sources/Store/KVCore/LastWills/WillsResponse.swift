@@ -20,7 +20,8 @@ extension Store {
             return .message(out)
         }
         // Do not capture the whole table: the next write would have to copy its shared key index.
-        let (shards, ended) = (extensionState.wills.shards, extensionState.wills.ended)
+        let shards = extensionState.wills.shards
+        let ended = extensionState.wills.ended
         let visits: Int = shards.reduce(extensionState.wills.changedKeys.count) { $0 + $1.count }
         let isSmall: Bool =
             visits <= bounds.visits && extensionState.wills.byteCount <= bounds.bytes

@@ -109,7 +109,8 @@ struct KeyRange: Hashable {
 extension RandomAccessCollection where Index == Int {
     /// Returns the index after the leading elements that satisfy a condition, by binary search.
     func partitionPoint(_ isBefore: (Element) -> Bool) -> Int {
-        var (low, high): (Int, Int) = (startIndex, endIndex)
+        var low: Int = startIndex
+        var high: Int = endIndex
         while low < high {
             let middle: Int = (low + high) / 2
             if isBefore(self[middle]) { low = middle + 1 } else { high = middle }

@@ -325,7 +325,8 @@ final class InnerNode: TreeNode {
 
     /// Derives `liveCount` and `existenceRevision` from the children, after these were moved.
     func recount() {
-        (liveCount, existenceRevision) = (0, 0)
+        liveCount = 0
+        existenceRevision = 0
         for index in 0..<count {
             children[index]._withUnsafeGuaranteedRef {
                 adjustLiveCount(by: $0.liveCount, at: $0.existenceRevision)

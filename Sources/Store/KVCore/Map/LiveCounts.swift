@@ -146,7 +146,8 @@ extension TreeView {
         _ leaf: LeafNode, _ span: TreeSpan, _ counter: inout KeyCounter,
         _ existed: (VersionStorage, inout Int) -> Bool
     ) {
-        let (stamps, newest) = (leaf.stamps, leaf.existenceRevision)
+        let stamps = leaf.stamps
+        let newest = leaf.existenceRevision
         for index in Self.slots(of: leaf, in: span) {
             var isLive = stamps[index].isLive
             if stamps[index].mayHaveChanged(after: counter.revision, newest: newest) {

@@ -74,7 +74,9 @@ struct RevisionHistory {
     /// The number of the first change at or after `revision`.
     func firstNumber(atOrAfter revision: Int64) -> Int {
         // Most callers need the last few changes, so the search widens from the end.
-        var (low, high, width) = (end, end, 1)
+        var low = end
+        var high = end
+        var width = 1
         while low > start, self[low - 1].version.modRevision >= revision {
             high = low - 1
             low = max(start, low - width)

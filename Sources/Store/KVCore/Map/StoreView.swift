@@ -69,7 +69,8 @@ public struct StoreView: Sendable {
 
     /// The view without the secret that signs tokens.
     public var withoutTokenSecret: StoreView {
-        var (view, auth) = (self, auth)
+        var view = self
+        var auth = auth
         auth.tokenSecret = []
         view.authBox = Boxed(auth)
         return view

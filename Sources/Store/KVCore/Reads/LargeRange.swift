@@ -75,7 +75,8 @@ public struct LargeRange: Sendable {
     /// the deletion.
     init(_ deletion: DeleteRangeRequest, revision: Int64, includedChanges: UInt32) {
         var request = RangeRequest()
-        (request.key, request.rangeEnd) = (deletion.key, deletion.rangeEnd)
+        request.key = deletion.key
+        request.rangeEnd = deletion.rangeEnd
         self.init(
             request, revision: revision, includedChanges: includedChanges,
             header: ResponseHeader(revision: revision + 1))
@@ -161,7 +162,8 @@ public struct LargeRange: Sendable {
         if encodedCount == selected {
             header.appendField(to: &out)
             RangeResponse.appendTail(more: more, count: count, to: &out)
-            (phase, sorted) = (.finished, [])
+            phase = .finished
+            sorted = []
         }
         WireWriter.endMessage(message, to: &out)
         return .bytes(out, isLast: phase == .finished)
@@ -177,7 +179,9 @@ public struct LargeRange: Sendable {
         } else {
             let most: Int = before == 0 ? RangeStream.firstMessagePairs : .max
             if before > 0 { out.reserveCapacity(bytes + bytes / 8) }
-            var (count, selected, more) = (count, selected, more)
+            var count = count
+            var selected = selected
+            var more = more
             next = visit(
                 on: view, visits: visits,
                 isEnough: { out.count >= bytes || selected == most || hasAll(more: more, found: 0) }
@@ -187,7 +191,9 @@ public struct LargeRange: Sendable {
                 selected += 1
                 version.appendKeyValue(2, keysOnly: keysOnly, to: &out)
             }
-            (self.count, self.selected, self.more) = (count, selected, more)
+            self.count = count
+            self.selected = selected
+            self.more = more
         }
         if let next {
             rest.start = next[...]
@@ -241,7 +247,10 @@ public struct LargeRange: Sendable {
 
     /// Selects the response's key-values. Returns the key to resume from, or nil at the end.
     private mutating func select(on view: StoreView?, visits: Int) -> [UInt8]? {
-        var (count, selected, more, size) = (count, selected, more, byteCount)
+        var count = count
+        var selected = selected
+        var more = more
+        var size = byteCount
         var found = sorted
         sorted = []
         let next = visit(
@@ -261,7 +270,10 @@ public struct LargeRange: Sendable {
                 more = options.prune(&found, limit: limit, slack: visits / 4) || more
             }
         }
-        (self.count, self.selected, byteCount, sorted) = (count, selected, size, found)
+        self.count = count
+        self.selected = selected
+        byteCount = size
+        sorted = found
         self.more = more
         return next
     }

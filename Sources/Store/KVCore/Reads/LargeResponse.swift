@@ -40,7 +40,8 @@ public struct LargeResponse: Sendable {
     private var parts: [Part] = []
     private var ranges: [LargeRange] = []
     private var rangesNeedingView = 0
-    private var (nextPart, nextRange) = (0, 0)
+    private var nextPart = 0
+    private var nextRange = 0
     /// The number of bytes of the next part already encoded, if that part is `bytes`.
     private var encodedCount: Int = 0
     private var isMeasured = false
@@ -145,7 +146,8 @@ public struct LargeResponse: Sendable {
     private mutating func stepRange(
         on view: StoreView?, visits: Int, bytes: Int
     ) throws(EtcdError) -> Step {
-        let (neededView, held) = (ranges[nextRange].needsView, ranges[nextRange].heldKeys)
+        let neededView = ranges[nextRange].needsView
+        let held = ranges[nextRange].heldKeys
         let step = try ranges[nextRange].step(
             on: neededView ? view : nil, visits: visits, bytes: bytes)
         heldKeys += ranges[nextRange].heldKeys - held
@@ -179,7 +181,9 @@ public struct LargeResponse: Sendable {
             }
             nextPart += 1
         }
-        (nextPart, nextRange, isMeasured) = (0, 0, true)
+        nextPart = 0
+        nextRange = 0
+        isMeasured = true
         return .measured(byteCount: byteCount)
     }
 

@@ -221,7 +221,8 @@ struct RangeOptions {
         _ versions: inout [KeyVersion], _ isDescending: Bool, by number: (VersionStorage) -> Int64
     ) {
         sort(&versions, isDescending) { left, right in
-            let (left, right) = (number(left), number(right))
+            let left = number(left)
+            let right = number(right)
             return left == right ? 0 : (left < right ? -1 : 1)
         }
     }

@@ -28,7 +28,8 @@ public enum RangeStream {
     public static func messages(of response: [UInt8]) -> [[UInt8]] {
         var reader = WireReader(response[...])
         var firstPairs: Range<Int> = 0..<0
-        var (count, end): (Int, Int) = (0, 0)
+        var count: Int = 0
+        var end: Int = 0
         // The header and the key-values come first, and both are length-delimited.
         while count <= firstMessagePairs, let tag = try? reader.nextTag(), tag.fieldNumber <= 2,
             let field = try? reader.readRange(tag)

@@ -110,7 +110,8 @@ struct RangeUnion: Sendable {
     /// The keys that are in both.
     func intersection(_ other: RangeUnion) -> RangeUnion {
         var common = RangeUnion([])
-        var (left, right) = (pieces[...], other.pieces[...])
+        var left = pieces[...]
+        var right = other.pieces[...]
         while let a = left.first, let b = right.first {
             let start = compareBytes(a.start, b.start) < 0 ? b.start : a.start
             let end = a.end.reaches(b.end) ? right.removeFirst().end : left.removeFirst().end

@@ -21,5 +21,8 @@ struct ResponseBudget {
     }
 
     /// Records that a range did not fit, so that later ones are deferred without an attempt.
-    mutating func exhaust() { (remaining, isExceeded) = (.nothing, true) }
+    mutating func exhaust() {
+        remaining = .nothing
+        isExceeded = true
+    }
 }

@@ -61,10 +61,8 @@ extension Store {
         }) {
             extensionState.reservedKeys.ruleDeletion = revision
         }
-        (extensionState.reservedKeys.retainedPrefixes, extensionState.reservedKeys.ruleRevisions) =
-            (
-                PrefixMap(kept), PrefixMap(rules)
-            )
+        extensionState.reservedKeys.retainedPrefixes = PrefixMap(kept)
+        extensionState.reservedKeys.ruleRevisions = PrefixMap(rules)
     }
 
     private func visit(below start: [UInt8], _ visit: ([UInt8], VersionStorage) -> Void) {

@@ -36,7 +36,8 @@ package struct ExportedChanges {
         }
         entries.sort { $0.order < $1.order }
         // An import loses the positions within older revisions, so number them anew.
-        var (revision, position): (Int64, Int64) = (0, 0)
+        var revision: Int64 = 0
+        var position: Int64 = 0
         for index in entries.indices {
             position = entries[index].order == revision ? position + 1 : 0
             revision = entries[index].order

@@ -52,7 +52,8 @@ extension Store {
         }
         revision += Int64(bump)
         compactedRevision = revision
-        (appliedIndex, appliedTerm) = (RestoredState.index, RestoredState.term)
+        appliedIndex = RestoredState.index
+        appliedTerm = RestoredState.term
         // The quota and alarms belonged to the old members; the new ones set their own.
         var auth = auth
         let hasUsers = !auth.isPristine
@@ -67,7 +68,9 @@ extension Store {
                 : hasUsers
                     ? ClusterVersionRecord.versionWithUsers : ClusterVersionRecord.firstVersion,
             quotaBytes: limits.quotaBytes)
-        (raisedAlarms, rejectedBytes, appliedTime) = ([], 0, 0)
+        raisedAlarms = []
+        rejectedBytes = 0
+        appliedTime = 0
         membership = MemberTable()
         membership.apply(record)
         for var lease in leases.sorted() {
@@ -118,7 +121,8 @@ public struct StoreImport: ~Copyable {
     /// Imports a put, replacing any earlier one of the same key.
     public mutating func put(_ pair: KeyValue) throws(RestorationError) {
         let numbers = pair.numbers
-        let (create, mod) = (numbers.createRevision, numbers.modRevision)
+        let create = numbers.createRevision
+        let mod = numbers.modRevision
         guard !pair.key.isEmpty else { throw RestorationError(reason: "a key is empty") }
         guard pair.key.count + pair.value.count <= Self.maximumPairBytes else {
             throw RestorationError(

@@ -32,7 +32,8 @@ extension WatchHub {
         precondition(
             watcherCount == 0 && publishedRevision == revision,
             "cannot skip a revision while the hub has watchers or unpublished changes")
-        (revision, publishedRevision) = (newRevision, newRevision)
+        revision = newRevision
+        publishedRevision = newRevision
     }
 
     /// Delivers the changes since the last call to the synced watchers. Call this before any of
@@ -92,7 +93,8 @@ extension WatchHub {
                 visits -= 1 + match(group[matches.nextSlot], version, &encoder) / Self.bytesPerVisit
                 matches.nextSlot += 1
             }
-            (matches.nextGroup, matches.nextSlot) = (matches.nextGroup + 1, 0)
+            matches.nextGroup += 1
+            matches.nextSlot = 0
         }
         visits -= encoder.byteCount / Self.bytesPerVisit
         matches.groups.removeAll(keepingCapacity: true)
@@ -134,8 +136,10 @@ extension WatchHub {
         publishedRevision += 1
         publishedEvents += matches.eventCount
         if !matches.served.isEmpty { matches.served.removeAll(keepingCapacity: true) }
-        (matches.changes, matches.deliveredCount) = (nil, 0)
-        (matches.byteCount, matches.eventCount) = (0, 0)
+        matches.changes = nil
+        matches.deliveredCount = 0
+        matches.byteCount = 0
+        matches.eventCount = 0
         return true
     }
 
@@ -176,7 +180,8 @@ extension WatchHub {
     /// of entries for long.
     public mutating func deliveriesTaken() {
         guard !isBusy else { return }
-        (publishedBytes, publishedEvents) = (0, 0)
+        publishedBytes = 0
+        publishedEvents = 0
         turn += 1
     }
 }

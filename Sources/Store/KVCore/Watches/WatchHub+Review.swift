@@ -31,7 +31,8 @@ extension WatchHub {
         precondition(store.revision >= revision, "the new store must not have an older revision")
         review = Review(firstMissed: review?.firstMissed ?? publishedRevision + 1)
         matches = Matches()
-        (revision, publishedRevision) = (store.revision, store.revision)
+        revision = store.revision
+        publishedRevision = store.revision
         cancelUnauthorized(by: store, into: &deliveries)
     }
 

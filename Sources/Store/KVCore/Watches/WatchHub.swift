@@ -170,7 +170,8 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
     /// Ends a stream and all its watches, in constant time; `sweep` frees them later.
     public mutating func closeStream(_ stream: UInt64) {
         guard let state = streams.removeValue(forKey: stream) else { return }
-        (state.isPaused, state.isClosed) = (true, true)
+        state.isPaused = true
+        state.isClosed = true
         watcherCount -= state.ordered.count
         closedStreams.append(state)
     }
@@ -253,7 +254,9 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
 
     private mutating func setAside(_ watcher: Watcher) {
         watcher.neededBytes = max(watcher.neededBytes, watcher.batch.byteCount)
-        (watcher.batch, watcher.suspendedAt, watcher.isQueued) = (EventBatch(), nil, true)
+        watcher.batch = EventBatch()
+        watcher.suspendedAt = nil
+        watcher.isQueued = true
         deferred.append(watcher)
     }
 
@@ -374,7 +377,8 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
                 // Serve it first in the next round, so that only one watcher holds a partial
                 // revision.
                 watcher.isQueued = true
-                (suspended, suspendedAllowance) = (watcher, allowed)
+                suspended = watcher
+                suspendedAllowance = allowed
                 break
             }
             watcher.nextRevision = turn.nextRevision

@@ -231,7 +231,8 @@ struct MembershipManager: ~Copyable {
     private func membershipView(
         for waiting: QuorumChange? = nil, _ node: borrowing NodeState
     ) -> MembershipView {
-        let (round, index) = (waiting?.round ?? 0, waiting?.index ?? 0)
+        let round = waiting?.round ?? 0
+        let index = waiting?.index ?? 0
         let active = node.core.peerStates.filter {
             node.hears($0.member, lastContact: $0.lastContact) && $0.acknowledgedRound >= round
         }

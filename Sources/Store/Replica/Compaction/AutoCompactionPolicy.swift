@@ -149,7 +149,8 @@ struct AutoCompactionPolicy {
     ) -> Int64? {
         // A rejected write is retried, and may need much more space than its request's size.
         let bytes: UInt64 = max(bytes, store.compactionMakesRoom ? store.waitingBytes : 0)
-        let (used, quota) = (store.logicalBytes + bytes, store.versionRecord.quotaBytes)
+        let used = store.logicalBytes + bytes
+        let quota = store.versionRecord.quotaBytes
         let history = store.historyBytes
         let isRefusing = used > quota / 100 * Self.criticalPercent || store.isFull
         guard history > 0, isRefusing || used > quota / 100 * Self.fullPercent,

@@ -86,7 +86,9 @@ struct Compactor: ~Copyable {
     mutating func trimHistory(_ node: inout NodeState) {
         guard isTrimming, !node.backgroundApply.isRunning else { return }
         switch node.store.compactStep(budget: node.settings.workLimits.trimmedVersions) {
-        case .finished: (isTrimming, policy.bytesWhileTrimming) = (false, 0)
+        case .finished:
+            isTrimming = false
+            policy.bytesWhileTrimming = 0
         case .more, .heldByView: break
         }
     }

@@ -74,12 +74,14 @@ struct LeaderPreference: ~Copyable {
         backOffIfLeaderFailed(currentTerm: term, node)
         guard let leader else { return }
         if let lost, lost.tenure.term == term {
-            (followed, backoffs[leader]) = (lost.tenure, lost.earlier)
+            followed = lost.tenure
+            backoffs[leader] = lost.earlier
         } else if leader != node.id {
             followed = Tenure(leader: leader, term: term, since: node.now)
         }
         if let attempt, leader == attempt.target { backoffs[leader] = attempt.earlier }
-        (attempt, lost) = (nil, nil)
+        attempt = nil
+        lost = nil
         // The backoff ends when the member becomes the leader, but its next failure still doubles
         // it.
         backoffs[leader]?.retryAt = 0

@@ -85,7 +85,9 @@ struct LeaseClock: ~Copyable {
     mutating func start(now: Microseconds, checkpointEvery interval: Microseconds) {
         self = LeaseClock()
         isRunning = true
-        (checkpointMicroseconds, checkpointPause, startedAt) = (interval, interval, now)
+        checkpointMicroseconds = interval
+        checkpointPause = interval
+        startedAt = now
         nextCheckpoint = now + interval
     }
 

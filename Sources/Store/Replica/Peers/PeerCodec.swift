@@ -241,7 +241,8 @@ package enum PeerCodec {
             return .forward(term: term, envelopes: envelopes)
         case .snapshotRequest: return .snapshotRequest(from: try reader.number())
         case .placement:
-            let (priority, canLead): (UInt8, Bool) = (try reader.integer(), try reader.bool())
+            let priority: UInt8 = try reader.integer()
+            let canLead: Bool = try reader.bool()
             return .placement(
                 MemberPlacement(zone: try reader.string(), leaderPriority: priority),
                 canLead: canLead)
@@ -271,9 +272,8 @@ package enum PeerCodec {
             return .leaseRequest(call)
         case .leaseResponse: return .leaseResponse(try decodeLeaseResponse(&reader))
         case .memberRequest:
-            let (boot, sequence) = (
-                try reader.integer(UInt64.self), try reader.integer(UInt64.self)
-            )
+            let boot = try reader.integer(UInt64.self)
+            let sequence = try reader.integer(UInt64.self)
             guard let kind = MembershipChange.Kind(rawValue: try reader.integer()) else {
                 throw MalformedBytes("unknown kind of membership change")
             }

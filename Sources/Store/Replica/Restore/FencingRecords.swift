@@ -18,7 +18,8 @@ package struct FencingPlan: SealedRecord, Equatable, Sendable {
         }
 
         package init(from reader: inout ByteReader) throws(MalformedBytes) {
-            (name, peerURLs) = (try reader.string(), try reader.strings())
+            name = try reader.string()
+            peerURLs = try reader.strings()
         }
 
         package func append(to bytes: inout [UInt8]) {
@@ -71,7 +72,8 @@ package struct FencingPlan: SealedRecord, Equatable, Sendable {
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
-        (sourceClusterID, restoredClusterID) = (try reader.integer(), try reader.integer())
+        sourceClusterID = try reader.integer()
+        restoredClusterID = try reader.integer()
         fingerprint = [UInt8](try reader.lengthPrefixed())
         targets = try reader.list(elementBytes: 9) { reader throws(MalformedBytes) in
             var target: Target = try Target(from: &reader)
@@ -124,7 +126,8 @@ package struct Fence: SealedRecord, Equatable, Sendable {
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
-        (clusterID, successorClusterID) = (try reader.integer(), try reader.integer())
+        clusterID = try reader.integer()
+        successorClusterID = try reader.integer()
     }
 
     package func appendBody(to bytes: inout [UInt8]) {

@@ -28,7 +28,9 @@ package struct RestoreRecord: Equatable, Sendable {
         package var conflict: Conflict?
 
         package init(id: MemberID, name: String, urls: [String]) {
-            (self.id, self.name, self.urls) = (id, name, urls)
+            self.id = id
+            self.name = name
+            self.urls = urls
         }
     }
 

@@ -40,9 +40,8 @@ struct WatchManager: ~Copyable {
     @inline(__always)
     private func allowance(_ node: borrowing NodeState) -> WatchHub.Allowance? {
         guard node.queue.isMemoryFull else { return nil }
-        let (clients, settings): (RequestQueue.Clients, SchedulingSettings) = (
-            node.queue.clients, node.settings.scheduling
-        )
+        let clients: RequestQueue.Clients = node.queue.clients
+        let settings: SchedulingSettings = node.settings.scheduling
         return { clients.allowance(of: $0, settings) }
     }
 

@@ -34,7 +34,8 @@ struct WatchOutbox: ~Copyable {
     mutating func sendSome(_ node: inout NodeState) {
         let portions: WatchWorkLimits = node.settings.workLimits.watches
         let header: ResponseHeader = node.responseHeader
-        var (count, bytes): (Int, Int) = (0, 0)
+        var count: Int = 0
+        var bytes: Int = 0
         sendDueEndings(&node)
         while count < portions.sentMessages, bytes < portions.sentBytes {
             guard let delivery = takeOldest() else { break }

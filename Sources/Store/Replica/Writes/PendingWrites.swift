@@ -27,17 +27,27 @@ struct PendingWrite {
 
     /// Creates a write that has not been sent to a leader.
     init(request: RequestID, entry: [UInt8], work: Int, isBulk: Bool) {
-        (self.request, self.entry, self.work, self.isBulk) = (request, entry, work, isBulk)
+        self.request = request
+        self.entry = entry
+        self.work = work
+        self.isBulk = isBulk
     }
 
     /// Creates a membership change that was sent to the leader of a term.
     init(request: RequestID, proposedIn term: Term) {
-        (self.request, entry, work, isBulk) = (request, nil, 0, false)
+        self.request = request
+        entry = nil
+        work = 0
+        isBulk = false
         sentTerm = term
     }
 
     /// Records that the last attempt had no effect, and never will.
-    mutating func markRejected() { (sentTerm, mayBeInSnapshot, wasRejected) = (nil, false, true) }
+    mutating func markRejected() {
+        sentTerm = nil
+        mayBeInSnapshot = false
+        wasRejected = true
+    }
 }
 
 /// The pending writes, by sequence number. At its deadline, a write fails with an unknown outcome,

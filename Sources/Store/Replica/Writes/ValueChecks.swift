@@ -19,7 +19,9 @@ public struct ValueChecks: Sendable {
         revision: @escaping @Sendable () -> Int64,
         isExtendedRule: @escaping @Sendable (_ text: ArraySlice<UInt8>) -> Bool = { _ in false }
     ) {
-        (self.applies, self.revision, self.isExtendedRule) = (applies, revision, isExtendedRule)
+        self.applies = applies
+        self.revision = revision
+        self.isExtendedRule = isExtendedRule
     }
 
     /// Whether a request stores a rule that needs cluster version 6, in any branch.

@@ -142,7 +142,10 @@ extension WritePath {
                 _ = pending.remove(sequence)
                 failUnknown(write, &node)
             } else {
-                pending.update(sequence) { ($0.sentTerm, $0.wasRetriedAfterTermEnd) = (nil, true) }
+                pending.update(sequence) {
+                    $0.sentTerm = nil
+                    $0.wasRetriedAfterTermEnd = true
+                }
                 retryAt = node.now
             }
         }

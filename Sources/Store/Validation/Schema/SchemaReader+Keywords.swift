@@ -23,7 +23,8 @@ extension SchemaReader {
             ("unevaluatedProperties", ValueTypes.object), ("unevaluatedItems", .array),
         ] {
             guard let node = object[name] else { continue }
-            (isExtended, hasUnevaluated) = (true, true)
+            isExtended = true
+            hasUnevaluated = true
             keywords.append(.unevaluated(type, try readPart(node)))
         }
         return keywords
@@ -185,13 +186,15 @@ extension SchemaReader {
         _ object: JSONNode.Object
     ) throws(ValidationError) -> [Schema.InnerKeyword] {
         var keywords: [Schema.InnerKeyword] = []
-        var (list, rest) = (object["prefixItems"], object["items"])
+        var list = object["prefixItems"]
+        var rest = object["items"]
         if let items = rest, case .array = items.content {
             guard draft < .draft2020 else {
                 throw ValidationError(
                     "write a list of schemas as prefixItems", at: items.range.lowerBound)
             }
-            (list, rest) = (items, object["additionalItems"])
+            list = items
+            rest = object["additionalItems"]
         } else if let node = object["additionalItems"] {
             warn("additionalItems has no effect unless items is a list", at: node)
         }

@@ -234,7 +234,8 @@ extension SchemaValidator {
         _ value: JSONNode, _ elements: [JSONNode], contains part: Schema.Part, _ least: Int,
         _ most: Int?
     ) throws(Stop) -> Mismatch? {
-        var (count, nearest) = (0, Mismatch?.none)
+        var count = 0
+        var nearest = Mismatch?.none
         for (index, element) in elements.enumerated() {
             if let mismatch = try mismatch(in: element, part) {
                 nearest = mismatch

@@ -162,7 +162,8 @@ enum TextFormat: String, Sendable, CaseIterable {
     /// RFC 3339, appendix A.
     private static func isDuration(_ text: [UInt8]) -> Bool {
         func hasUnits(_ part: ArraySlice<UInt8>, _ units: String) -> Bool {
-            var (rest, units) = (part, units.utf8[...])
+            var rest = part
+            var units = units.utf8[...]
             while !rest.isEmpty {
                 let digits = rest.prefix { 0x30...0x39 ~= $0 }
                 rest = rest[digits.endIndex...]

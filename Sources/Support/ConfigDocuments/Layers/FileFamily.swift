@@ -4,7 +4,10 @@ package struct DocumentFile: Hashable, Sendable {
     /// The key without its prefix. A document without a file name has the path of its directory.
     package let path: String
 
-    package init(prefix: Int = 0, path: String) { (self.prefix, self.path) = (prefix, path) }
+    package init(prefix: Int = 0, path: String) {
+        self.prefix = prefix
+        self.path = path
+    }
 
     package var name: String { String(path.unicodeScalars[nameStart...]) }
     /// Empty, or with a trailing slash.

@@ -40,7 +40,8 @@ struct DotenvParser {
             throw failure("expected NAME=value; begin a comment with #, and quote multiline values")
         }
         let followsBlank = cursor.skipBlanks()
-        (parts, value) = ([], [])
+        parts = []
+        value = []
         if let quote = cursor.next, quote == UInt8(ascii: "'") || quote == UInt8(ascii: "\"") {
             try readQuoted(by: quote)
         } else if !(followsBlank && isAtEndOfStatement) {

@@ -189,7 +189,9 @@ extension ServiceInstance.Check {
 
     private static func maintenance(id: String, name: String, reason: String) -> Self {
         var check = Self(name: name, status: .critical)
-        (check.id, check.notes, check.kind) = (id, reason, "maintenance")
+        check.id = id
+        check.notes = reason
+        check.kind = "maintenance"
         return check
     }
 }

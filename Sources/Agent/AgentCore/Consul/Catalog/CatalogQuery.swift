@@ -202,7 +202,9 @@ struct CatalogView: Sendable {
     private(set) var catalog: InstanceCatalog
 
     init(known: KnownInstances, ownNode: CatalogNode) {
-        (self.known, self.ownNode, catalog) = (known, ownNode, known.catalog)
+        self.known = known
+        self.ownNode = ownNode
+        catalog = known.catalog
         guard catalog.records[ownNode.name.exact] == nil else { return }
         catalog.setRecord(ownNode.record, ofNode: ownNode.name)
     }

@@ -45,7 +45,8 @@ actor ConsulCatalog {
                 signals.fire(topic)
             }
         } else {
-            (bodies, cachedBytes) = ([:], 0)
+            bodies = [:]
+            cachedBytes = 0
             signals.fireAll()
         }
         updated.fire()
@@ -102,7 +103,8 @@ actor ConsulCatalog {
     /// An empty result would make clients drop their servers, so it is an error unless the view is
     /// complete.
     private func body(for query: CatalogQuery) throws(ConsulError) -> ByteBuffer {
-        let (known, body) = (view.known, encoded(query))
+        let known = view.known
+        let body = encoded(query)
         guard
             known.isComplete
                 || known.source != .nothing
@@ -114,7 +116,10 @@ actor ConsulCatalog {
     private func encoded(_ query: CatalogQuery) -> ByteBuffer {
         if let body = bodies[query.topic]?[query] { return body }
         let body = ByteBuffer(bytes: query.body(in: view))
-        if cachedBytes + Self.cost(body) > Self.maxCachedBytes { (bodies, cachedBytes) = ([:], 0) }
+        if cachedBytes + Self.cost(body) > Self.maxCachedBytes {
+            bodies = [:]
+            cachedBytes = 0
+        }
         bodies[query.topic, default: [:]][query] = body
         cachedBytes += Self.cost(body)
         return body
@@ -128,7 +133,8 @@ actor ConsulCatalog {
             try await client.range(.keys(.key(prefix + "\0"))).header
         }
         while !Task.isCancelled, .now() < deadline {
-            let (known, signal) = (view.known, updated)
+            let known = view.known
+            let signal = updated
             if known.source == .store, try await isCurrent(known, at: target) { return }
             await signal.wait(until: deadline)
         }
@@ -178,7 +184,9 @@ actor ConsulCatalog {
     /// No newer key and an equal count mean no put and no delete since the view's revision.
     private func matchesKeys(_ known: KnownInstances) async throws(ConsulError) -> Bool {
         var request: Etcd.RangeRequest = .keys(.prefix(prefix))
-        (request.minModRevision, request.limit, request.keysOnly) = (known.revision + 1, 1, true)
+        request.minModRevision = known.revision + 1
+        request.limit = 1
+        request.keysOnly = true
         let newer: Etcd.RangeResponse
         do { newer = try await client.range(request) } catch { throw ConsulError(store: error) }
         return newer.kvs.isEmpty && newer.count == known.keyCount

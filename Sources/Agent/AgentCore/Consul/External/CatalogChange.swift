@@ -65,7 +65,8 @@ struct CatalogChange: Sendable {
 
     private static func deregistration(_ object: inout FileObject) throws -> Action {
         _ = object.take("address")
-        let (service, check) = (try object.string("service_id"), try object.string("check_id"))
+        let service = try object.string("service_id")
+        let check = try object.string("check_id")
         return service.map(Action.deregisterService) ?? check.map(Action.deregisterCheck)
             ?? .deregisterNode
     }
@@ -76,7 +77,8 @@ struct CatalogChange: Sendable {
         if let fault = InstanceKeys.fault(inName: node) {
             throw DefinitionError(cause: "invalid node name: \(fault)", remedy: "choose another")
         }
-        let (address, id) = (try object.string("address"), try object.string("id"))
+        let address = try object.string("address")
+        let id = try object.string("id")
         let skipsNodeUpdate: Bool = try object.bool("skip_node_update") ?? false
         guard address != nil || skipsNodeUpdate else {
             throw ConsulError(
@@ -115,7 +117,8 @@ struct CatalogChange: Sendable {
         var result = ServiceInstance.Check(
             name: name ?? "", status: status,
             reason: ServiceHealth.shortened(try object.string("output") ?? ""))
-        (result.id, result.notes) = (id, ServiceHealth.shortened(try object.string("notes") ?? ""))
+        result.id = id
+        result.notes = ServiceHealth.shortened(try object.string("notes") ?? "")
         result.kind =
             try object.string("type")
             ?? ["http", "tcp", "grpc", "udp"].first(

@@ -138,12 +138,14 @@ struct ExternalCatalog: Sendable {
         for instance in before where !kept.contains(key(instance, isInService: true).exact) {
             writes.append([true, false].map { .delete(.key(key(instance, isInService: $0))) })
         }
-        var (batches, bytes): ([[KVTransaction.Operation]], Int) = ([[]], 0)
+        var batches: [[KVTransaction.Operation]] = [[]]
+        var bytes: Int = 0
         for write in writes {
             if batches[batches.count - 1].count >= Self.maxOperations
                 || bytes >= Self.maxTransactionBytes
             {
-                (batches, bytes) = (batches + [[]], 0)
+                batches = batches + [[]]
+                bytes = 0
             }
             batches[batches.count - 1] += write
             bytes += write[0].request.requestPut.value.count

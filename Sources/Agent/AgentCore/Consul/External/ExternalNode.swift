@@ -14,7 +14,8 @@ struct ExternalNode {
     private var services: [ExactText: ServiceInstance] = [:]
 
     init(name: String, record: NodeRecord?, instances: [ServiceInstance]) {
-        (self.name, self.record) = (name, record)
+        self.name = name
+        self.record = record
         let nodeChecks: Set<String> = Set(record?.checks.map(\.id) ?? [])
         for var instance in instances {
             instance = instance.applying(nodeChecks: [])
@@ -43,7 +44,9 @@ struct ExternalNode {
                 remove(check: check.id)
             }
         case .deregisterCheck(let id): remove(check: id)
-        case .deregisterNode: (record, services) = (nil, [:])
+        case .deregisterNode:
+            record = nil
+            services = [:]
         }
     }
 

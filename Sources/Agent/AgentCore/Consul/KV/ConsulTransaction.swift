@@ -63,7 +63,8 @@ struct ConsulTransaction {
         _ operations: [KVOperation], exposed: ExposedKeys, readsLocks: Bool = true,
         likelyAgent: String? = nil
     ) {
-        (self.operations, self.exposed) = (operations, exposed)
+        self.operations = operations
+        self.exposed = exposed
         self.likelyAgent = likelyAgent.map(ConsulKeys.agent)
         families = [[], ConsulKeys.flags] + (readsLocks ? [ConsulKeys.locks] : [])
     }
@@ -71,7 +72,10 @@ struct ConsulTransaction {
     mutating func start() -> Step {
         guard attempts < Self.maxAttempts else { return .finish(.contended) }
         attempts += 1
-        (stored, requested, unsettled, phase) = (StoredKeys(), namedKeys, [], .reading)
+        stored = StoredKeys()
+        requested = namedKeys
+        unsettled = []
+        phase = .reading
         let limit: Int64 = Int64(Self.maxTreeKeys / max(trees.count, 1))
         let reads: [KVTransaction.Operation] =
             requested.map { .get(.key($0)) } + treeReads(limit: limit)
@@ -180,7 +184,8 @@ struct ConsulTransaction {
             return .grant(seconds: seconds)
         }
         let commit: KVCommit = KVCommit(settling: batch, on: stored, leases: leases)
-        (phase, leases) = (.settling, [:])
+        phase = .settling
+        leases = [:]
         return send(commit.writes, if: commit.guards)
     }
 

@@ -20,7 +20,8 @@ struct KVCommit {
     ) {
         let keys: [[UInt8]] = evaluation.entries.keys.sorted { $0.lexicographicallyPrecedes($1) }
         for key in keys {
-            let (old, new) = (stored.entry(key), evaluation.entries[key] ?? nil)
+            let old = stored.entry(key)
+            let new = evaluation.entries[key] ?? nil
             if old == new || evaluation.observed.contains(key) {
                 guards.append(stored.unchanged(key))
                 // Only the end of a holder changes a lock without writing its key.

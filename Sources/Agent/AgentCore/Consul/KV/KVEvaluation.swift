@@ -30,7 +30,8 @@ struct KVEvaluation {
     private(set) var failures: [KVFailure] = []
 
     init(_ operations: [KVOperation], on stored: StoredKeys, exposed: ExposedKeys) {
-        (self.stored, self.exposed) = (stored, exposed)
+        self.stored = stored
+        self.exposed = exposed
         for operation in operations where !operation.verb.isTree {
             entries[operation.key] = .some(stored.entry(operation.key))
         }
@@ -68,7 +69,8 @@ struct KVEvaluation {
     }
 
     private mutating func apply(_ operation: KVOperation) throws(KVFailure) {
-        let (key, current) = (operation.key, entries[operation.key] ?? nil)
+        let key = operation.key
+        let current = entries[operation.key] ?? nil
         var name: String { operation.quotedKey }
         if ![.set, .delete, .getTree, .deleteTree].contains(operation.verb) {
             observed.insert(key)
@@ -127,7 +129,9 @@ struct KVEvaluation {
     private mutating func write(_ operation: KVOperation, _ lock: LockRecord) {
         let current: KVEntry? = entries[operation.key] ?? nil
         var next: KVEntry = current ?? Self.emptyEntry(operation.key)
-        (next.pair.value, next.flags, next.lock) = (Data(operation.value), operation.flags, lock)
+        next.pair.value = Data(operation.value)
+        next.flags = operation.flags
+        next.lock = lock
         if current == nil {
             // The store cannot delete and put a key at one revision, so the key stays.
             let replaced: Etcd.KeyValue? = stored[operation.key]

@@ -65,7 +65,8 @@ struct KVIndex {
             reset()
         }
         if selection.kind == .key, next.fingerprint.count == 1 {
-            let (modified, previous) = (next.fingerprint.newestRevision, last?.index ?? 0)
+            let modified = next.fingerprint.newestRevision
+            let previous = last?.index ?? 0
             if isSame {
                 next.index = previous
             } else if snapshot.staged.pairs.isEmpty, !servesRollouts || modified > previous {

@@ -151,7 +151,8 @@ actor KVQueries {
     // MARK: - Reads
 
     private func read(_ query: Query) async throws(ConsulError) -> Reading {
-        let (selection, sent) = (query.selection, NIODeadline.now())
+        let selection = query.selection
+        let sent = NIODeadline.now()
         index.note(selection)
         let nextChange: ChangeSignal = signals.next(selection)
         var confirmed: KVSnapshot?

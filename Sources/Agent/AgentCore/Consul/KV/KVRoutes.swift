@@ -32,7 +32,8 @@ struct KVRoutes: Sendable {
     }
 
     private func checkExposed(_ selection: KVSelection) throws(ConsulError) {
-        let (key, isKey) = (selection.key, selection.kind == .key)
+        let key = selection.key
+        let isKey = selection.kind == .key
         guard !isKey || !key.isEmpty else { throw ConsulError(.badRequest, "Missing key name") }
         guard isKey ? store.exposed.contains(key) : !store.exposed.intervals(under: key).isEmpty
         else { throw ConsulError(.forbidden, Self.denial) }

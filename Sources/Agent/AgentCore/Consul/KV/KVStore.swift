@@ -31,7 +31,8 @@ struct KVSnapshot: Sendable {
     private(set) var hiddenRevision: Int64 = 0
 
     init(entries: [KVEntry], revision: Int64) {
-        (self.entries, self.revision) = (entries, revision)
+        self.entries = entries
+        self.revision = revision
         livenessKeys = Set(entries.flatMap { $0.lock.holder?.livenessKeys ?? [] })
     }
 
@@ -166,7 +167,8 @@ struct KVStore: Sendable {
         _ selection: KVSelection, families: [[UInt8]], _ start: Cursor
     ) async throws(KVClientError) -> KVSnapshot {
         var cursor: Cursor = start
-        var (pairs, parts): ([Etcd.KeyValue], StoredKeys) = ([], StoredKeys())
+        var pairs: [Etcd.KeyValue] = []
+        var parts: StoredKeys = StoredKeys()
         if selection.kind == .key {
             parts.add(try await get(([[]] + families).map { $0 + selection.key }, &cursor))
             pairs = parts[selection.key].map { [$0] } ?? []
@@ -227,8 +229,10 @@ struct KVStore: Sendable {
         _ range: KeyRange, keysOnly: Bool = false, _ cursor: inout Cursor
     ) async throws(KVClientError) -> [Etcd.KeyValue] {
         var request = Etcd.RangeRequest.keys(range)
-        (request.limit, request.keysOnly) = (Self.pageSize, keysOnly)
-        (request.revision, request.serializable) = (cursor.revision, cursor.isSerializable)
+        request.limit = Self.pageSize
+        request.keysOnly = keysOnly
+        request.revision = cursor.revision
+        request.serializable = cursor.isSerializable
         var scan: RangeScan = RangeScan(client, request, mayStream: false)
         var pairs: [Etcd.KeyValue] = []
         while let page = try await scan.next() { pairs += page }

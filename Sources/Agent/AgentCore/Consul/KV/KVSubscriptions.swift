@@ -37,7 +37,9 @@ actor KVSubscriptions {
     private var loggedProblem: String?
 
     init(_ client: KVClient, as subscriber: Subscriber, log: Logger) {
-        (self.client, self.subscriber, self.log) = (client, subscriber, log)
+        self.client = client
+        self.subscriber = subscriber
+        self.log = log
     }
 
     /// Runs the wait of a blocking query whose client has this snapshot.
@@ -50,7 +52,8 @@ actor KVSubscriptions {
         else { return await wait() }
         // Reads can finish out of order.
         if snapshot.revision >= subscription.readRevision {
-            (subscription.status, subscription.readRevision) = (status, snapshot.revision)
+            subscription.status = status
+            subscription.readRevision = snapshot.revision
         }
         subscription.waiterCount += 1
         subscriptions[selection] = subscription

@@ -50,7 +50,9 @@ actor KVWatches {
 
     /// - Parameter fallback: a few intervals that cover all exposed keys.
     init(_ client: KVClient, fallback: [Interval], log: Logger) {
-        (self.client, self.fallback, self.log) = (client, fallback, log)
+        self.client = client
+        self.fallback = fallback
+        self.log = log
     }
 
     /// Makes sure that `notify` gets the changes after a revision, until `leave`.

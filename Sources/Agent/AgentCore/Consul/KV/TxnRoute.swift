@@ -74,7 +74,8 @@ struct TxnRoute: Sendable {
     private static func response(
         _ outcome: Result<[KVEvaluation.Result], KVFailures>, isRead: Bool
     ) -> HTTPReply {
-        var (results, errors): (JSON, JSON) = (.null, .null)
+        var results: JSON = .null
+        var errors: JSON = .null
         var response: HTTPReply = HTTPReply()
         switch outcome {
         case .success(let entries):

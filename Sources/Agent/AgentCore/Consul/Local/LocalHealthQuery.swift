@@ -17,7 +17,8 @@ struct LocalHealthQuery {
         guard !name.isEmpty else {
             throw ConsulError(.badRequest, "Bad request: Missing name or ID after \(path)")
         }
-        (isByID, self.name) = (id != nil, name)
+        isByID = id != nil
+        self.name = name
         let accepted: String = request.head.headers.first(name: "accept") ?? ""
         wantsText = request["format"].map { $0 == "text" } ?? accepted.hasPrefix("text/plain")
     }

@@ -39,7 +39,9 @@ actor LocalServices {
         _ services: [ServiceDefinition], _ coverage: LoadProgress,
         nodeChecks: [CheckDefinition] = []
     ) async {
-        (defined, self.coverage, self.nodeChecks) = (services, coverage, nodeChecks)
+        defined = services
+        self.coverage = coverage
+        self.nodeChecks = nodeChecks
         await updateMonitor()
     }
 
@@ -51,7 +53,8 @@ actor LocalServices {
             @Sendable (inout Registrations, () -> [ServiceDefinition]) throws(ConsulError) -> Void
     ) async throws(ConsulError) {
         var next = registrations
-        (next.registeredChecks, next.touched) = ([], [])
+        next.registeredChecks = []
+        next.touched = []
         try edit(&next) { all + [registrations.node(with: nodeChecks)] }
         if next.hasSameRecords(as: registrations) {
             await lastUpdate?.value

@@ -199,7 +199,8 @@ struct RegistrationBody {
     static func check(_ bytes: [UInt8]) throws(ConsulError) -> Registrations.Check {
         var body = try RegistrationBody(bytes)
         var copy = body
-        let (name, id) = (try copy.takeText("name"), try copy.takeText("id"))
+        let name = try copy.takeText("name")
+        let id = try copy.takeText("id")
         guard let defaultID = name ?? id else {
             throw ConsulError(.badRequest, "Missing check name")
         }
@@ -222,13 +223,15 @@ struct RegistrationBody {
     private mutating func check(
         of service: String, defaultID: String
     ) throws(ConsulError) -> Registrations.Check {
-        let (checkID, plainID) = (try takeText("checkid"), try takeText("id"))
+        let checkID = try takeText("checkid")
+        let plainID = try takeText("id")
         let id = checkID ?? plainID ?? defaultID
         guard id != "serfHealth", !id.hasPrefix("_service_maintenance:"),
             id != ServiceInstance.Check.nodeMaintenanceID
         else { throw ConsulError(.badRequest, "Invalid check: the ID \(id) is reserved") }
         if has("scriptargs") { throw Self.scriptRefusal }
-        (_, _) = (take("token"), take("serviceid"))
+        _ = take("token")
+        _ = take("serviceid")
         for scope in ConsulScope.all { try scope.check(takeText(scope.field)) }
         // Go encodes a duration as a number of nanoseconds. A small number is a missing unit.
         for name in Self.durations {

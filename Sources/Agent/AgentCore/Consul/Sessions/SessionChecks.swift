@@ -30,9 +30,10 @@ actor SessionChecks {
     private var earlyFailures: Set<String>? = []
 
     init(_ sessions: SessionStore, monitor: HealthMonitor, registrar: Registrar, log: Logger) {
-        (self.sessions, self.monitor, self.registrar, self.log) = (
-            sessions, monitor, registrar, log
-        )
+        self.sessions = sessions
+        self.monitor = monitor
+        self.registrar = registrar
+        self.log = log
     }
 
     /// The status of each check of this node by its ID; nil until they are known after a restart.
@@ -53,13 +54,15 @@ actor SessionChecks {
     }
 
     private func watchAndCreate(_ body: SessionBody) async throws(ConsulError) {
-        let (id, checks) = (body.record.id, body.record.localChecks)
+        let id = body.record.id
+        let checks = body.record.localChecks
         // Watching first leaves no time in which a failure could be missed.
         watched[id] = checks
         creating.insert(id)
         defer { creating.remove(id) }
         if let problem = Self.problem(of: checks, await statuses) {
-            (watched[id], failed[id]) = (nil, nil)
+            watched[id] = nil
+            failed[id] = nil
             throw ConsulError(.internalServerError, problem)
         }
         try await sessions.create(body)
@@ -95,18 +98,23 @@ actor SessionChecks {
             pause = failed.isEmpty ? Self.interval : Self.retryInterval
             // A restore revives sessions.
             let count: Int = registrar.status.comparisonCount
-            if count != comparisonCount { (comparisonCount, nextLoad) = (count, .now) }
+            if count != comparisonCount {
+                comparisonCount = count
+                nextLoad = .now
+            }
             guard .now >= nextLoad, let agent = sessions.ownAgent, await statuses != nil
             else {
                 continue
             }
             do throws(ConsulError) {
                 try await ConsulError.onStore { try await load(of: agent) }
-                (nextLoad, denials) = (.now + Self.reloadInterval, .afterUsualRejection)
+                nextLoad = .now + Self.reloadInterval
+                denials = .afterUsualRejection
             } catch {
                 // Many agents never get the permission for sessions, but it may also come back.
                 if error.status == .forbidden {
-                    (nextLoad, earlyFailures) = (.now + denials.next(), nil)
+                    nextLoad = .now + denials.next()
+                    earlyFailures = nil
                 }
                 pause = Self.retryInterval
             }
@@ -118,7 +126,8 @@ actor SessionChecks {
         var endsAny: Bool = false
         for (id, own) in watched {
             guard let check = own.intersection(checks).min() else { continue }
-            (failed[id], endsAny) = (check, true)
+            failed[id] = check
+            endsAny = true
         }
         if endsAny { _ = await withTimeout(Self.endWait) { await self.endFailed() } }
     }

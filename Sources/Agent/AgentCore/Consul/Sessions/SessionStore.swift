@@ -21,7 +21,10 @@ final class SessionStore: Sendable {
     private let sessionCount: Atomic<Int64> = Atomic(SessionStore.maxSessions)
 
     init(_ keys: KVStore, node: String, instances: InstanceKeys, registrar: Registrar) {
-        (self.keys, self.node, self.instances, self.registrar) = (keys, node, instances, registrar)
+        self.keys = keys
+        self.node = node
+        self.instances = instances
+        self.registrar = registrar
     }
 
     private var client: KVClient { keys.client }
