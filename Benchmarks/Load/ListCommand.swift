@@ -4,7 +4,7 @@ import NIOCore
 
 /// Lists keys in pages, as Kubernetes does.
 struct ListCommand: AsyncParsableCommand {
-    static let configuration: CommandConfiguration = CommandConfiguration(
+    static let configuration = CommandConfiguration(
         commandName: "list",
         abstract: "Lists the first keys of `fill` in pages, all at the first page's revision.",
         discussion: "The latency is that of a whole list. Every page's count is verified.")
@@ -36,12 +36,12 @@ private final class ListLoad: Load {
     private let server: Server
     private let loop: any EventLoop
     private var done: ((Result<Report, LoadError>) -> Void)?
-    private var request: RangeRequest = RangeRequest()
+    private var request = RangeRequest()
     private var response: [UInt8] = []
     /// The count that the next page must report; nil for the first.
     private var remaining: Int64?
     private var listStart: NIODeadline = .now()
-    private var latencies: Latencies = Latencies()
+    private var latencies = Latencies()
 
     init(_ command: ListCommand, _ server: Server, on loop: any EventLoop) {
         self.command = command

@@ -4,7 +4,7 @@ import SwiftProtobuf
 
 /// Obtains a token for `--token`.
 struct LoginCommand: AsyncParsableCommand {
-    static let configuration: CommandConfiguration = CommandConfiguration(
+    static let configuration = CommandConfiguration(
         commandName: "login", abstract: "Prints a user's token.")
 
     @Argument(help: "The user.")

@@ -36,7 +36,7 @@ package struct LockRecord: Equatable, Sendable {
 
     /// Decodes a stored record. One that cannot be read has no holder.
     package init(_ stored: Etcd.KeyValue) {
-        let fields: JSONNode.Object = JSONNode.Object(stored)
+        let fields = JSONNode.Object(stored)
         index = fields.integer("LockIndex") ?? 0
         holder = fields.string("Session").map {
             Holder(

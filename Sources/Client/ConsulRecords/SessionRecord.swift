@@ -33,7 +33,7 @@ package struct SessionRecord: Equatable, Sendable {
 
     /// Decodes a key below `ConsulKeys.sessions`.
     package init(_ stored: Etcd.KeyValue) {
-        let fields: JSONNode.Object = JSONNode.Object(stored)
+        let fields = JSONNode.Object(stored)
         id = String(untrusted: stored.key.dropFirst(ConsulKeys.sessions.count))
         name = fields.string("Name") ?? ""
         node = fields.string("Node") ?? ""

@@ -1,9 +1,9 @@
 /// Exponential backoff with jitter, so that many clients do not retry at the same time.
 package struct Backoff: Sendable {
     /// For requests that the server has rejected, as for a missing permission.
-    package static let afterRejection: Backoff = Backoff(first: .seconds(1), last: .seconds(4))
+    package static let afterRejection = Backoff(first: .seconds(1), last: .seconds(4))
     /// For optional data, which many clients never get the permission to read.
-    package static let afterUsualRejection: Backoff = Backoff(
+    package static let afterUsualRejection = Backoff(
         first: .seconds(1), last: .seconds(60))
 
     private var delay: Duration

@@ -205,7 +205,7 @@ final class ConnectionPool: Sendable {
         var limits = HTTP2Limits()
         limits.maximumMessageBytes = Self.maximumMessageBytes
         limits.maximumAssemblyBytes = Self.maximumMessageBytes
-        var configuration: GRPCClientConfiguration = GRPCClientConfiguration(
+        var configuration = GRPCClientConfiguration(
             authority: endpoint.authority, isSecure: isSecure, userAgent: userAgent, limits: limits,
             keepaliveIntervalNanoseconds: Self.keepaliveIntervalNanoseconds,
             keepaliveTimeoutNanoseconds: Self.keepaliveTimeoutNanoseconds)

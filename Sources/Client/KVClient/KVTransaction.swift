@@ -28,7 +28,7 @@ extension Data: KVBytes {
 /// An atomic if/then/else over keys.
 public struct KVTransaction: Equatable, Sendable {
     /// The protobuf form, for `confirmedCommit` and `setLastWill`.
-    public private(set) var request: Etcd.TxnRequest = Etcd.TxnRequest()
+    public private(set) var request = Etcd.TxnRequest()
 
     /// Runs `success` if all conditions hold, and otherwise `failure`.
     public init(
@@ -132,7 +132,7 @@ extension KVTransaction {
 
     /// A step of a branch.
     public struct Operation: Equatable, Sendable {
-        package var request: Etcd.RequestOp = Etcd.RequestOp()
+        package var request = Etcd.RequestOp()
 
         /// Wraps a protobuf operation, for options that the other constructors lack.
         public init(_ request: Etcd.RequestOp) { self.request = request }

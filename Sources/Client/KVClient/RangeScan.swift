@@ -102,7 +102,7 @@ package struct RangeScan: Sendable {
         guard let connection = try? await client.pool.connection(index),
             let metadata = try? await client.streamMetadata(at: index, reading: Array(rest.key))
         else { return }
-        var head: GRPCRequest = GRPCRequest(path: RPCMethod.rangeStream.path, metadata: metadata)
+        var head = GRPCRequest(path: RPCMethod.rangeStream.path, metadata: metadata)
         head.endsOnSilence = true
         let call: GRPCClientStream = connection.openStream(head)
         guard (try? await call.send(KVClient.encode(rest))) != nil else { return }

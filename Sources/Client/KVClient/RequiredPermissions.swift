@@ -85,7 +85,7 @@ enum RequiredPermissions {
     }
 
     private static func quoted(_ key: Data) -> String {
-        let text: String = String(decoding: key.prefix(maxKeyBytes), as: UTF8.self)
+        let text = String(decoding: key.prefix(maxKeyBytes), as: UTF8.self)
         return (key.count > maxKeyBytes ? text + "…" : text).debugDescription
     }
 }

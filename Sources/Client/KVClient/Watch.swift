@@ -171,7 +171,7 @@ public actor Watch {
         let user = try await client.streamMetadata(at: endpointIndex, reading: options.range.start)
         let connection = try await client.pool.connection(endpointIndex)
         self.connection = connection
-        var head: GRPCRequest = GRPCRequest(
+        var head = GRPCRequest(
             path: RPCMethod.watch.path, metadata: [("hasleader", "true")] + user)
         head.endsOnSilence = true
         let opened = connection.openStream(head)

@@ -8,7 +8,7 @@ import TextDecoding
 struct StoredConfiguration: Sendable {
     /// How keys that hold configuration files are read.
     struct Expansion: Sendable {
-        var selection: LayerSelection = LayerSelection()
+        var selection = LayerSelection()
         var encoding: TextEncoding?
     }
 

@@ -25,7 +25,7 @@ public struct InstanceOverride: Hashable, Sendable {
 /// It is stored with the instance, so a reader can undo an override that an outdated record or
 /// cache file still reflects.
 struct AppliedOverride: Hashable, Sendable {
-    var override: InstanceOverride = InstanceOverride()
+    var override = InstanceOverride()
     var status: ServiceInstance.Status = .passing
     var weight: Int = 1
     var warningWeight: Int = 1
@@ -62,7 +62,7 @@ extension ServiceInstance {
     public func applying(_ override: InstanceOverride) -> ServiceInstance {
         var instance: ServiceInstance = withoutOverride
         guard !override.isEmpty else { return instance }
-        var applied: AppliedOverride = AppliedOverride(
+        var applied = AppliedOverride(
             override: override, status: instance.status, weight: instance.weight,
             warningWeight: instance.warningWeight)
         if let weight = override.weight {
@@ -71,7 +71,7 @@ extension ServiceInstance {
         }
         if let reason = override.drainReason {
             instance.status = .maintenance
-            var check: Check = Check(name: "Service Maintenance Mode", status: .critical)
+            var check = Check(name: "Service Maintenance Mode", status: .critical)
             check.id = "_service_maintenance:\(localID.isEmpty ? id : localID)"
             check.kind = "maintenance"
             check.notes = reason

@@ -227,7 +227,7 @@ extension JSONReader {
     }
 
     fileprivate mutating func appliedOverride() throws(ParseError) -> AppliedOverride {
-        var applied: AppliedOverride = AppliedOverride()
+        var applied = AppliedOverride()
         try readObject { (reader, name) throws(ParseError) in
             switch String(untrusted: name) {
             case "drain": applied.override.drainReason = try reader.text()

@@ -19,7 +19,7 @@ public struct ServiceInstances: AsyncSequence, Sendable {
             let (stream, continuation) = AsyncStream.makeStream(
                 of: Result<[ServiceInstance], KVClientError>.self,
                 bufferingPolicy: .bufferingNewest(1))
-            let follower: ServiceFollower = ServiceFollower(
+            let follower = ServiceFollower(
                 instances.client, service: instances.service, keys: instances.keys,
                 cache: instances.cache
             ) { continuation.yield(.success($0)) }

@@ -26,7 +26,7 @@ public struct ServiceDirectory: Sendable {
         self.keys = keys
         overrides = OverrideTable(keys: keys)
         for instance in instances {
-            let place: InstanceKeys.Place = InstanceKeys.Place(
+            let place = InstanceKeys.Place(
                 service: instance.service, id: instance.id, isInService: instance.status.isInService
             )
             store(instance, at: place)
@@ -106,7 +106,7 @@ public struct ServiceDirectory: Sendable {
             }
         case .changes(let events, _):
             for event in events {
-                let key: String = String(untrusted: event.kv.key)
+                let key = String(untrusted: event.kv.key)
                 for (service, id) in affected(by: key) {
                     touched[service.exact, default: []].insert(id.exact)
                 }

@@ -63,7 +63,7 @@ extension KVClient {
         }
         var view = SubscriberView(subscriber, keys)
         view.replaceRollouts(with: response.responses.flatMap(\.responseRange.kvs))
-        var staged: StagedValues = StagedValues(
+        var staged = StagedValues(
             revision: revision > 0 ? revision : response.header.revision)
         staged.pairs = view.all()
         staged.rollouts = view.visibleRollouts

@@ -42,7 +42,7 @@ public actor SubscriberStatusReporter {
         _ client: KVClient, of subscriber: Subscriber, range: String, isKey: Bool, reader: String
     ) {
         self.client = client
-        var status: SubscriberStatus = SubscriberStatus(subscriber: subscriber, range: range)
+        var status = SubscriberStatus(subscriber: subscriber, range: range)
         status.isKey = isKey
         status.reader = reader
         report = status

@@ -19,8 +19,8 @@ struct BoltWriter {
         var page: Int = Self.freeListPage + 1
         var headers: [(key: [UInt8], value: [UInt8])] = []
         for bucket in buckets {
-            let tree: BoltTree = BoltTree(bucket.elements, firstPage: page)
-            var header: [UInt8] = [UInt8](repeating: 0, count: Layout.bucketHeaderBytes)
+            let tree = BoltTree(bucket.elements, firstPage: page)
+            var header = [UInt8](repeating: 0, count: Layout.bucketHeaderBytes)
             header.store(littleEndian: UInt64(tree.rootPage), at: 0)
             headers.append((Array(bucket.name.utf8), header))
             trees.append(tree)

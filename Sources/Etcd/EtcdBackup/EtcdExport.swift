@@ -62,7 +62,7 @@ private struct KeyBucket: BoltElements {
 
     func sizes(of index: Int) -> (key: Int, value: Int) {
         let (revision, _, isDeletion): (Int64, Int64, Bool) = changes.place(of: index)
-        let key: RevisionKey = RevisionKey(revision: revision, isDeletion: isDeletion)
+        let key = RevisionKey(revision: revision, isDeletion: isDeletion)
         return (key.byteCount, changes.keyValueSize(of: index))
     }
 

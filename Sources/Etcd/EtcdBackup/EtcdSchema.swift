@@ -15,7 +15,7 @@ enum EtcdSchema {
 /// deletion.
 struct RevisionKey {
     private static let putByteCount: Int = 17
-    private static let deletionMark: UInt8 = UInt8(ascii: "t")
+    private static let deletionMark = UInt8(ascii: "t")
 
     let revision: Int64
     let isDeletion: Bool

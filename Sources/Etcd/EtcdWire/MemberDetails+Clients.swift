@@ -28,7 +28,7 @@ extension MemberDetails {
 
         init(decoding message: ArraySlice<UInt8>) throws(WireError) {
             self.init(address: "", user: "")
-            var reader: WireReader = WireReader(message)
+            var reader = WireReader(message)
             while let tag = try reader.nextTag() {
                 switch tag.fieldNumber {
                 case 1: address = try MemberDetails.text(&reader, tag)
@@ -70,7 +70,7 @@ extension MemberDetails {
 
     /// Returns whether an encoded `StatusRequest` requests `clients`.
     public static func asksForClients(_ request: ArraySlice<UInt8>) -> Bool {
-        var reader: WireReader = WireReader(request)
+        var reader = WireReader(request)
         while let tag = try? reader.nextTag() {
             if tag.fieldNumber == clientsRequestField { return (try? reader.readBool(tag)) == true }
             guard (try? reader.skip(tag)) != nil else { break }

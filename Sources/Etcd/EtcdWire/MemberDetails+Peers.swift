@@ -25,7 +25,7 @@ extension MemberDetails {
         public init(id: UInt64) { self.id = id }
 
         init(decoding message: ArraySlice<UInt8>) throws(WireError) {
-            var reader: WireReader = WireReader(message)
+            var reader = WireReader(message)
             while let tag = try reader.nextTag() {
                 switch tag.fieldNumber {
                 case 1: id = try reader.readUInt64(tag)
@@ -73,7 +73,7 @@ extension MemberDetails {
         }
 
         init(decoding message: ArraySlice<UInt8>) throws(WireError) {
-            var reader: WireReader = WireReader(message)
+            var reader = WireReader(message)
             while let tag = try reader.nextTag() {
                 switch tag.fieldNumber {
                 case 1: name = try MemberDetails.text(&reader, tag)

@@ -49,7 +49,7 @@ final class AuditLog {
 
     private let cluster: String
     private let formatter: AuditFormatter
-    @exclusivity(unchecked) private var batch: Batch = Batch()
+    @exclusivity(unchecked) private var batch = Batch()
     private let logger: Logger
     private let backlog = Backlog()
     private let settings: Settings

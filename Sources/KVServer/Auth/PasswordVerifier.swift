@@ -21,7 +21,7 @@ final class PasswordVerifier {
     /// `worker`. Started on first use, because it costs a thread and three descriptors.
     private var decoy: FairWorker<Void>?
     private let checkTime = CheckTime()
-    private let cache: PasswordCache = PasswordCache()
+    private let cache = PasswordCache()
 
     init(loop: any EventLoop, cost: Int) {
         self.loop = loop

@@ -16,7 +16,7 @@ final class ClientListener {
     private let openFiles: OpenFiles
     private let security: ListenerSecurity?
     private let limits: HTTP2Limits
-    private let rotation: ReadRotation = ReadRotation()
+    private let rotation = ReadRotation()
     private let logger: Logger
     private var servers: [SocketListener] = []
 

@@ -20,18 +20,18 @@ final class ClientServices {
         configuration: ServerConfiguration, drainedBytes: Int, logger: Logger
     ) {
         let loop: any EventLoop = replica.loop
-        let budget: MemoryBudget = MemoryBudget(
+        let budget = MemoryBudget(
             limitBytes: configuration.clientMemoryBytes, loop: loop, logger: logger
         ) { replica.submitAfterPolling($0) }
         budget.evictions.isWorkWaiting = {
             replica.status.queuedRequests > 0 || replica.counts.slowWatches > 0
         }
-        let outbox: ClientOutbox = ClientOutbox(
+        let outbox = ClientOutbox(
             nodeName: configuration.name, requestObserver: requestObserver)
-        let tokens: TokenAuthenticator = TokenAuthenticator(
+        let tokens = TokenAuthenticator(
             replica: replica, provider: configuration.auth.tokenProvider,
             ttl: configuration.auth.tokenTTL)
-        let requireLeader: RequireLeaderPolicy = RequireLeaderPolicy(
+        let requireLeader = RequireLeaderPolicy(
             loop: loop,
             electionTimeout: .microseconds(
                 Int64(configuration.replica.raft.electionTimeoutMicroseconds)))
@@ -49,9 +49,9 @@ final class ClientServices {
             tokens: tokens, requireLeader: requireLeader,
             rateLimiter: RateLimiter(configuration.rateLimits, loop: loop),
             certificatesNameUsers: configuration.tls.certificatesNameUsers)
-        let auth: AuthRequests = AuthRequests(
+        let auth = AuthRequests(
             replica: replica, passwords: passwords, tokens: tokens)
-        let details: StatusDetails = StatusDetails(
+        let details = StatusDetails(
             replica: replica, host: host, sessions: sessions,
             emptyPasswords: EmptyPasswordScan(replica: replica, logger: logger))
         service = EtcdService(
@@ -91,7 +91,7 @@ final class ClientServices {
     private static func ranges(
         of replica: ReplicaLoop, within budget: MemoryBudget, drainedBytes: Int
     ) -> RangeRequests {
-        let streams: RangeStreams = RangeStreams(
+        let streams = RangeStreams(
             loop: replica.loop, drainedBytes: drainedBytes, takeView: { replica.view() })
         streams.hasMemory = { budget.allowsOutput(on: $0) }
         // With values of 1 MiB, these steps take a quarter of the budget.

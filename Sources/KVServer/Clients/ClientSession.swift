@@ -13,7 +13,7 @@ final class ClientSession {
     /// The row charged for this connection's load, keyed by its address and most recent user.
     private var usageRow: UsageTable.Row
     /// Traffic that has not been added to `usageRow` yet.
-    @exclusivity(unchecked) var traffic: UsageTable.Traffic = UsageTable.Traffic()
+    @exclusivity(unchecked) var traffic = UsageTable.Traffic()
     @exclusivity(unchecked) private var usageUser: Principal?
     /// The closure that cancels the current step of each `DeferredRequest`.
     var deferredSteps: [StreamID: () -> Void] = [:]

@@ -10,7 +10,7 @@ final class ClientSessions {
     private let outbox: ClientOutbox
     private let ranges: RangeRequests
     private var sessions: [ObjectIdentifier: ClientSession] = [:]
-    private var closedConnectionTraffic: ClientTraffic = ClientTraffic()
+    private var closedConnectionTraffic = ClientTraffic()
 
     init(budget: MemoryBudget, usageTable: UsageTable, outbox: ClientOutbox, ranges: RangeRequests)
     {
@@ -35,7 +35,7 @@ final class ClientSessions {
     func open(
         _ connection: any ClientConnection, by owner: Principal?, charging account: ClientAccount
     ) {
-        let session: ClientSession = ClientSession(
+        let session = ClientSession(
             connection, by: owner, account: account, usageTable: usageTable, outbox: outbox,
             ranges: ranges)
         sessions[ObjectIdentifier(connection)] = session

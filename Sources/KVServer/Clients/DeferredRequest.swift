@@ -76,7 +76,7 @@ struct DeferredRequest {
     ) {
         guard session.connection.tag(of: call.stream) != nil else { return }
         session.account.chargeRequest(heldBytes)
-        let callback: ResponseCallback = ResponseCallback { result in
+        let callback = ResponseCallback { result in
             session.deferredSteps[call.stream] = nil
             session.account.chargeRequest(-heldBytes)
             take(result)
@@ -93,7 +93,7 @@ struct DeferredRequest {
     /// Charges the account for a job that waits for a worker thread. The job is cancelled if the
     /// client disconnects. The caller must call `end` afterwards.
     func beginJob(byteCount: Int) -> (cancellation: Cancellation, end: () -> Void) {
-        let cancellation: Cancellation = Cancellation()
+        let cancellation = Cancellation()
         if session.connection.tag(of: call.stream) == nil { cancellation.cancel() }
         let cost: Int = ClientAccount.cost(ofRequestBytes: byteCount)
         session.deferredSteps[call.stream] = { cancellation.cancel() }

@@ -84,7 +84,7 @@ final class EtcdService: GRPCService {
         _ stream: StreamID, tag: UInt64, _ message: [UInt8], isLast: Bool,
         on connection: some ClientConnection
     ) {
-        let tag: StreamTag = StreamTag(bits: tag)
+        let tag = StreamTag(bits: tag)
         let session: ClientSession = connection.session
         session.traffic.requests &+= 1
         session.traffic.receivedBytes &+= UInt64(message.count)
@@ -98,12 +98,12 @@ final class EtcdService: GRPCService {
 
     /// Handles the end of the client's side of a stream.
     func requestEnded(_ stream: StreamID, tag: UInt64, on connection: some ClientConnection) {
-        let tag: StreamTag = StreamTag(bits: tag)
+        let tag = StreamTag(bits: tag)
         handler(of: tag.method)?.ended(stream, tag, of: connection.session)
     }
 
     func streamCancelled(_ stream: StreamID, tag: UInt64, on connection: some ClientConnection) {
-        let tag: StreamTag = StreamTag(bits: tag)
+        let tag = StreamTag(bits: tag)
         let session: ClientSession = connection.session
         if handler(of: tag.method)?.cancel(stream, tag, of: session) != true {
             outbox.requestObserver.ended(tag.method, GRPCStatus(.canceled), stream, on: connection)
@@ -112,7 +112,7 @@ final class EtcdService: GRPCService {
     }
 
     func streamDrained(_ stream: StreamID, tag: UInt64, on connection: some ClientConnection) {
-        let tag: StreamTag = StreamTag(bits: tag)
+        let tag = StreamTag(bits: tag)
         let session: ClientSession = connection.session
         session.account.measure()
         handler(of: tag.method)?.drained(stream, tag, of: session)

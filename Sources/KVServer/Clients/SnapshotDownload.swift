@@ -96,7 +96,7 @@ final class SnapshotDownload {
                     "sending a snapshot that may lack recent writes: no quorum has confirmed it")
                 write()
             case .failure(let failure):
-                let refusal: RequestFailure = RequestFailure(.staleBackup, detail: failure.detail)
+                let refusal = RequestFailure(.staleBackup, detail: failure.detail)
                 outbox.reject(stream, refusal, on: connection)
                 connection.flush()
                 queue.finished()
@@ -210,6 +210,6 @@ final class SnapshotDownload {
 
 extension EtcdError {
     /// `etcdctl snapshot save` has one endpoint, and would retry `UNAVAILABLE` there without end.
-    fileprivate static let staleBackup: EtcdError = EtcdError(
+    fileprivate static let staleBackup = EtcdError(
         code: .aborted, message: "martlet: this member may lack recent writes; save from another")
 }

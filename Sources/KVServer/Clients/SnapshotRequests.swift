@@ -24,7 +24,7 @@ final class SnapshotRequests: RequestHandler {
         {
             return session.reject(stream, RequestFailure(rejection))
         }
-        let download: SnapshotDownload = SnapshotDownload(
+        let download = SnapshotDownload(
             replica: replica, connection: session.connection, stream: stream, outbox: outbox,
             account: session.account, queue: downloads)
         guard !downloads.add(download) else { return }

@@ -50,7 +50,7 @@ final class SnapshotSource: @unchecked Sendable {
     }
 
     private func open(exportOf view: StoreView, on disk: inout some Disk) -> Opened {
-        let unread: EtcdExport = EtcdExport(view)
+        let unread = EtcdExport(view)
         do throws(DiskError) {
             try write(unread, on: &disk)
         } catch {

@@ -21,7 +21,7 @@ final class WatchStreams: RequestHandler {
         on connection: any ClientConnection
     ) -> UInt64 {
         let session: ClientSession = connection.session
-        let watch: WatchStream = WatchStream(
+        let watch = WatchStream(
             stream, of: session, replica: replica, outbox: outbox, drainedBytes: drainedBytes)
         session.watches[stream] = watch
         return watch.id
@@ -61,7 +61,7 @@ final class WatchStream: ReplicaWatcher {
     /// The stream's ID in the replica. It is set once, during initialization.
     private(set) var id: WatchStreamID = 0
     private var isPaused = false
-    private var backlog: WatchBacklog = WatchBacklog()
+    private var backlog = WatchBacklog()
     /// The bytes charged to the memory budget for the backlog.
     private var reservedBytes: Int = 0
     private var hasEnded: Bool = false

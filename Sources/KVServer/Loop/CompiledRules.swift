@@ -7,7 +7,7 @@ struct CompiledRules {
     /// The maximum number of rules. It is limited because all rules are reloaded when one changes.
     private static let maximumRules: Int = 1_000
 
-    private var rules: RuleSet = RuleSet()
+    private var rules = RuleSet()
     /// The compiled rules by their source text, so that a reload compiles only new rules.
     private var compiled: [[UInt8]: ValidationRule] = [:]
     /// The revision of the most recent change to a rule.

@@ -86,7 +86,7 @@ final class ReplicaLoop: @unchecked Sendable {
     /// individually.
     private var isSnapshotOutOfSpace = false
     @exclusivity(unchecked) private var entryTimes = EntryTimes()
-    private var lag: ReplicationLag = ReplicationLag()
+    private var lag = ReplicationLag()
     private var nextLagSample: Microseconds = 0
     private static let lagSampleMicroseconds: Microseconds = 50_000
     private let validator: ValueValidator
@@ -214,7 +214,7 @@ final class ReplicaLoop: @unchecked Sendable {
     /// Waits until this member has every acknowledged write. The result is false if that cannot be
     /// confirmed, but a backup should be taken anyway.
     func prepareBackup(_ done: @escaping (Result<Bool, RequestFailure>) -> Void) {
-        let callback: ResponseCallback = ResponseCallback { [self] result in
+        let callback = ResponseCallback { [self] result in
             guard case .failure(let failure) = result else { return done(.success(true)) }
             done(replica.allowsBackup(after: failure) ? .success(false) : .failure(failure))
         }

@@ -65,7 +65,7 @@ final class ValueValidator: @unchecked Sendable {
     func validate(
         _ request: ClientRequest, _ take: @escaping (Result<ClientRequest, RequestFailure>) -> Void
     ) {
-        let cancellation: Cancellation = Cancellation()
+        let cancellation = Cancellation()
         validations[request.id] = cancellation
         func step(_ values: ArraySlice<PutRequest>?, firstRevision: Int64?) {
             submit(for: request.client, unless: cancellation) { checker in
@@ -109,7 +109,7 @@ final class ValueValidator: @unchecked Sendable {
             byteCount: values.pairs.reduce(0) { $0 + $1.key.count + $1.value.count })
         submit(for: call.session.account.id, unless: cancellation) { checker -> [UInt8] in
             let end: NIODeadline = .now() + Self.checkTime
-            var response: ValueCheckResponse = ValueCheckResponse(header: header)
+            var response = ValueCheckResponse(header: header)
             for pair in values.pairs {
                 let reason: String? =
                     if let syntax = SyntaxCheck(pair.key) {

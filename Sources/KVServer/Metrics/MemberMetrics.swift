@@ -53,7 +53,7 @@ struct MemberMetrics {
         text.add(.proposalsPending, UInt64(status.pendingWrites))
         text.add(.proposalsFailed, replica.requestCounts.failedWrites)
         text.add(.serverVersion, [(["server_version": Version.etcdAPI], 1)])
-        let id: String = String(status.id, radix: 16)
+        let id = String(status.id, radix: 16)
         text.add(.serverID, [(["server_id": id], 1)])
         let minor: String = Version.etcdAPI.split(separator: ".").prefix(2).joined(separator: ".")
         text.add(.etcdClusterVersion, [(["cluster_version": minor], 1)])

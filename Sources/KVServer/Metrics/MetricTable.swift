@@ -26,49 +26,49 @@ extension Metric {
     static let proposalsFailed = Metric(
         .counter, "etcd_server_proposals_failed_total",
         "Writes that were cancelled, timed out, or failed with no leader or an unknown outcome.")
-    static let clientRequests: Metric = Metric(
+    static let clientRequests = Metric(
         .counter, "etcd_server_client_requests_total", "Unary requests and streams started.")
-    static let healthFailures: Metric = Metric(
+    static let healthFailures = Metric(
         .counter, "etcd_server_health_failures", "Requests to /health that reported a failure.")
     static let quota = Metric(
         .gauge, "etcd_server_quota_backend_bytes",
         "Space quota in bytes, above which writes are rejected; absent if there is no quota.")
     static let serverVersion = Metric(
         .gauge, "etcd_server_version", "The etcd API version served, as a label; always 1.")
-    static let serverID: Metric = Metric(
+    static let serverID = Metric(
         .gauge, "etcd_server_id", "The member's ID in hexadecimal, as a label; always 1.")
-    static let etcdClusterVersion: Metric = Metric(
+    static let etcdClusterVersion = Metric(
         .gauge, "etcd_cluster_version", "The minor version of the etcd API, as a label; always 1.")
 
     // MARK: - etcd metrics: contents
 
-    static let keys: Metric = Metric(
+    static let keys = Metric(
         .gauge, "etcd_debugging_mvcc_keys_total", "Keys that exist at the current revision.")
-    static let watches: Metric = Metric(
+    static let watches = Metric(
         .gauge, "etcd_debugging_mvcc_watcher_total", "Watches on this member.")
-    static let watchStreams: Metric = Metric(
+    static let watchStreams = Metric(
         .gauge, "etcd_debugging_mvcc_watch_stream_total", "Open watch streams on this member.")
-    static let currentRevision: Metric = Metric(
+    static let currentRevision = Metric(
         .gauge, "etcd_debugging_mvcc_current_revision", "The store's current revision.")
-    static let compactedRevision: Metric = Metric(
+    static let compactedRevision = Metric(
         .gauge, "etcd_debugging_mvcc_compact_revision", "The revision of the last compaction.")
-    static let authRevision: Metric = Metric(
+    static let authRevision = Metric(
         .gauge, "etcd_debugging_auth_revision", "The revision of users and roles.")
-    static let puts: Metric = Metric(.counter, "etcd_mvcc_put_total", "Keys written.")
-    static let ranges: Metric = Metric(
+    static let puts = Metric(.counter, "etcd_mvcc_put_total", "Keys written.")
+    static let ranges = Metric(
         .counter, "etcd_mvcc_range_total", "Range requests served, excluding transactions.")
-    static let deletions: Metric = Metric(.counter, "etcd_mvcc_delete_total", "Keys deleted.")
-    static let slowWatches: Metric = Metric(
+    static let deletions = Metric(.counter, "etcd_mvcc_delete_total", "Keys deleted.")
+    static let slowWatches = Metric(
         .gauge, "etcd_debugging_mvcc_slow_watcher_total", "Watches that are behind the store.")
-    static let grantedLeases: Metric = Metric(
+    static let grantedLeases = Metric(
         .counter, "etcd_debugging_lease_granted_total", "Leases granted.")
-    static let renewedLeases: Metric = Metric(
+    static let renewedLeases = Metric(
         .counter, "etcd_debugging_lease_renewed_total", "Lease renewals served as the leader.")
-    static let revokedLeases: Metric = Metric(
+    static let revokedLeases = Metric(
         .counter, "etcd_debugging_lease_revoked_total", "Leases revoked or expired.")
-    static let expiredLeases: Metric = Metric(
+    static let expiredLeases = Metric(
         .counter, "etcd_debugging_server_lease_expired_total", "Leases expired.")
-    static let logBytes: Metric = Metric(
+    static let logBytes = Metric(
         .counter, "etcd_disk_wal_write_bytes_total", "Bytes written to the log.")
 
     // MARK: - etcd metrics: data and disk
@@ -88,9 +88,9 @@ extension Metric {
 
     // MARK: - etcd metrics: network
 
-    static let knownPeers: Metric = Metric(
+    static let knownPeers = Metric(
         .gauge, "etcd_network_known_peers", "The members that this member knows; always 1.")
-    static let activePeers: Metric = Metric(
+    static let activePeers = Metric(
         .gauge, "etcd_network_active_peers", "Whether this member is connected to another member.")
     static let peerSentBytes = Metric(
         .counter, "etcd_network_peer_sent_bytes_total",
@@ -147,12 +147,12 @@ extension Metric {
     static let term = Metric(.gauge, "martlet_raft_term", "The current Raft term.")
     static let revision = Metric(
         .gauge, "martlet_revision", "The current revision of this member's store.")
-    static let leaderPriority: Metric = Metric(
+    static let leaderPriority = Metric(
         .gauge, "martlet_leader_priority", "This member's leader priority, labelled with its zone.")
-    static let peerLagEntries: Metric = Metric(
+    static let peerLagEntries = Metric(
         .gauge, "martlet_peer_lag_entries",
         "Committed entries not yet durable on another member; reported by the leader only.")
-    static let peerLagTime: Metric = Metric(
+    static let peerLagTime = Metric(
         .gauge, "martlet_peer_lag_seconds",
         "Age of the oldest committed entry not yet durable on another member; leader only.")
     static let revisionHistorySize = Metric(
@@ -161,33 +161,33 @@ extension Metric {
     static let changeHistorySize = Metric(
         .gauge, "martlet_kept_changes_bytes",
         "Size of the change history, which is outside the space quota and at most a tenth of it.")
-    static let leases: Metric = Metric(.gauge, "martlet_leases", "Leases that have not ended.")
+    static let leases = Metric(.gauge, "martlet_leases", "Leases that have not ended.")
     static let leaseSize = Metric(
         .gauge, "martlet_leases_bytes", "Bytes of the space quota used by leases.")
     static let alarms = Metric(
         .gauge, "martlet_alarm_active", "Whether an alarm of this kind is active.")
     static let connections = Metric(
         .gauge, "martlet_client_connections", "Open connections of gRPC clients.")
-    static let clientMemory: Metric = Metric(
+    static let clientMemory = Metric(
         .gauge, "martlet_client_memory_bytes",
         "Bytes held for clients: their requests and unsent responses.")
-    static let clientMemoryLimit: Metric = Metric(
+    static let clientMemoryLimit = Metric(
         .gauge, "martlet_client_memory_limit_bytes", "The client memory budget in bytes.")
-    static let throttledConnections: Metric = Metric(
+    static let throttledConnections = Metric(
         .gauge, "martlet_client_connections_throttled",
         "Connections that are paused because they exceed their share of the memory budget.")
-    static let evictedConnections: Metric = Metric(
+    static let evictedConnections = Metric(
         .counter, "martlet_client_connections_evicted_total",
         "Slow connections that were closed or lost their watches to a full memory budget.")
-    static let queuedRequests: Metric = Metric(
+    static let queuedRequests = Metric(
         .gauge, "martlet_requests_queued", "Requests queued by the scheduler.")
-    static let diskStalled: Metric = Metric(
+    static let diskStalled = Metric(
         .gauge, "martlet_disk_stalled",
         "Whether a write to the log has been outstanding for an election timeout.")
     static let healthProblem = Metric(
         .gauge, "martlet_health_problem",
         "Whether this member has the labelled problem, which also fails kvctl's health checks.")
-    static let lastBackup: Metric = Metric(
+    static let lastBackup = Metric(
         .gauge, "martlet_snapshot_sent_timestamp_seconds",
         "When this process last sent a client a whole snapshot, in seconds since 1970, or 0.")
     static let certificateExpiry = Metric(

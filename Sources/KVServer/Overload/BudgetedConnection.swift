@@ -37,7 +37,7 @@ final class BudgetedSocket: ChannelDuplexHandler, BudgetedConnection {
 
     /// Adds the handler to a channel. The account closes with the channel.
     static func account(for channel: any Channel, in budget: MemoryBudget) throws -> ClientAccount {
-        let socket: BudgetedSocket = BudgetedSocket(turns: budget.uploadTurns)
+        let socket = BudgetedSocket(turns: budget.uploadTurns)
         try channel.pipeline.syncOperations.addHandler(socket)
         let account: ClientAccount = budget.openAccount(for: socket)
         socket.account = account

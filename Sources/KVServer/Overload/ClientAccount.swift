@@ -45,7 +45,7 @@ final class ClientAccount {
     var endSlowWatches: () -> Void = {}
     /// Whether the connection has ever opened a keep-alive stream.
     var renewsLeases: Bool = false
-    var throttle: MemoryBudget.Throttle = MemoryBudget.Throttle()
+    var throttle = MemoryBudget.Throttle()
 
     init(number: UInt64, connection: any BudgetedConnection, budget: MemoryBudget, now: NIODeadline)
     {

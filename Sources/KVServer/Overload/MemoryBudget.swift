@@ -45,15 +45,15 @@ final class MemoryBudget {
     @exclusivity(unchecked) private(set) var isUnderPressure: Bool = false
     @exclusivity(unchecked) private(set) var isFull: Bool = false
     let evictions: Evictions
-    let uploadTurns: UploadTurns = UploadTurns()
+    let uploadTurns = UploadTurns()
 
     private let loop: any EventLoop
     private let notifyReplica: (ReplicaEvent) -> Void
     /// The accounts of open connections, by their numbers.
     private var accounts: [UInt64: ClientAccount] = [:]
     private var nextNumber: UInt64 = 1
-    private var shares: MemoryShares = MemoryShares()
-    private var passes: UploadPasses = UploadPasses()
+    private var shares = MemoryShares()
+    private var passes = UploadPasses()
     /// The sums of `Throttle.exemptBytes` and of `ClientAccount.unsentBytes`.
     private var exemptBytes: Int = 0
     private var unsentBytes: Int = 0
@@ -83,7 +83,7 @@ final class MemoryBudget {
     func unsentChanged(by bytes: Int) { unsentBytes += bytes }
 
     func openAccount(for connection: any BudgetedConnection) -> ClientAccount {
-        let account: ClientAccount = ClientAccount(
+        let account = ClientAccount(
             number: nextNumber, connection: connection, budget: self, now: loop.now)
         accounts[account.id.connection] = account
         nextNumber += 1
@@ -201,7 +201,7 @@ final class MemoryBudget {
 
 extension RequestFailure {
     /// The failure for a request that is rejected because its connection `isOverdrawn`.
-    static let overdrawn: RequestFailure = RequestFailure(
+    static let overdrawn = RequestFailure(
         .tooManyRequests,
         detail: """
             the client memory budget is full, and this connection holds more than its share; send \
@@ -209,7 +209,7 @@ extension RequestFailure {
             """)
 
     /// The same for a watch stream. After `too many requests`, etcd's Go client would not resume it.
-    static let overdrawnWatch: RequestFailure = RequestFailure(
+    static let overdrawnWatch = RequestFailure(
         EtcdError(code: .unavailable, message: "martlet: the client exceeds its share of memory"),
         detail: overdrawn.detail)
 }

@@ -23,7 +23,7 @@ final class UsageTable {
         fileprivate var idleCount: Int = 0
         /// The leases renewed in the current and the previous period.
         fileprivate var leases: (current: Set<Int64>, previous: Set<Int64>) = ([], [])
-        var traffic: Traffic = Traffic()
+        var traffic = Traffic()
 
         fileprivate init(_ key: Key) { self.key = key }
     }
@@ -44,7 +44,7 @@ final class UsageTable {
     private var rows: [Key: Row] = [:]
     /// All rows without connections, and some that have one again.
     private var idle: CircularBuffer<Row> = CircularBuffer()
-    private let overflow: Row = Row(Key(address: "", user: []))
+    private let overflow = Row(Key(address: "", user: []))
     private var leaseCount: Int = 0
     private var isRotationScheduled: Bool = false
 
@@ -77,7 +77,7 @@ final class UsageTable {
             oldest.idleCount = 0
             if wasUsed { noteIfIdle(oldest) } else { rows[oldest.key] = nil }
         }
-        let row: Row = Row(key)
+        let row = Row(key)
         rows[key] = row
         return row
     }
@@ -113,7 +113,7 @@ final class UsageTable {
         return (rows.values + [overflow]).filter { $0.traffic.requests > 0 || $0.connections > 0 }
             .map {
                 row in
-                var usage: MemberDetails.ClientUsage = MemberDetails.ClientUsage(
+                var usage = MemberDetails.ClientUsage(
                     address: row.key.address, user: String(decoding: row.key.user, as: UTF8.self))
                 usage.connections = UInt64(row.connections)
                 usage.requests = row.traffic.requests

@@ -17,7 +17,7 @@ extension MemberDetails {
             replica.heardMembers
             ?? network.meters.first { $0.peer == status.leader }?.meter.heardMembers
         peers = network.meters.map { id, meter in
-            var peer: Peer = Peer(id: id)
+            var peer = Peer(id: id)
             let placement: MemberPlacement? = replica.placement(of: id)
             peer.zone = placement?.zone ?? ""
             peer.leaderPriority = placement.map { UInt64($0.leaderPriority) }

@@ -120,7 +120,7 @@ enum Server {
 
     /// Returns whether the directory belongs to a member that has never run, as after a restore.
     private static func hasUnusedDirectory(_ configuration: ServerConfiguration) -> Bool {
-        var disk: PosixDisk = PosixDisk(directory: configuration.dataDirectory)
+        var disk = PosixDisk(directory: configuration.dataDirectory)
         defer { disk.closeAll() }
         return DirectoryContent(configuration.dataDirectory) == .member
             && (try? StartRecord.load(from: &disk))?.startIDs.isEmpty == true
@@ -235,7 +235,7 @@ enum Server {
         _ restore: RestoreRecord?
     ) throws(StartupError) -> (Fence?, FencingPlan?) {
         try reading(configuration) { () throws(LogError) in
-            var disk: PosixDisk = PosixDisk(directory: configuration.dataDirectory)
+            var disk = PosixDisk(directory: configuration.dataDirectory)
             defer { disk.closeAll() }
             return (
                 try Fence.load(from: &disk, identity: identity),

@@ -20,7 +20,7 @@ struct ResponseParser {
 
     /// The limit on everything but the body's data.
     private static let maxLineBytes: Int = 1 << 20
-    private static let space: UInt8 = UInt8(ascii: " ")
+    private static let space = UInt8(ascii: " ")
 
     private let method: HTTPMethod
     private var state: State = .statusLine

@@ -427,7 +427,7 @@ final class GRPCClientHandler: ChannelDuplexHandler {
                 at: now + min(timeout, .nanoseconds(configuration.silenceNanoseconds)))
             return flush()
         }
-        let status: GRPCStatus = GRPCStatus(.unavailable, "the server does not respond")
+        let status = GRPCStatus(.unavailable, "the server does not respond")
         guard now < probedAt + timeout else {
             let channel: (any Channel)? = context?.channel
             end(status)

@@ -30,9 +30,9 @@ public struct Store: ~Copyable, @unchecked Sendable {
     /// work, and is not replicated.
     public internal(set) var visitedKeys: Int = 0
     /// Counts of the applied changes.
-    public internal(set) var activity: StoreActivity = StoreActivity()
-    let permissionCache: PermissionCache = PermissionCache()
-    let creationOrders: CreationOrders = CreationOrders()
+    public internal(set) var activity = StoreActivity()
+    let permissionCache = PermissionCache()
+    let creationOrders = CreationOrders()
     @usableFromInline let extensionState: ExtensionState
     var tree: KeyTree<KeyOrder>
     var leasedKeys: KeyTree<LeaseOrder>

@@ -23,7 +23,7 @@ package struct LockQueue {
     /// front.
     package var visibilityChecks: [Compare] {
         guard start.starts(with: ReservedKeys.start) else { return [] }
-        var check: Compare = Compare()
+        var check = Compare()
         check.key = start
         check.rangeEnd = end
         check.target = .version

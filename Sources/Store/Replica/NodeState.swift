@@ -25,26 +25,26 @@ struct NodeState: ~Copyable {
     var now: Microseconds
     /// The replica's only source of randomness.
     var random: RandomStream
-    var entryClock: EntryClock = EntryClock()
+    var entryClock = EntryClock()
 
     /// The peers whose main link is up.
     var connectedPeers: Set<MemberID> = []
     /// The profiles that peers sent when they connected.
     var peerProfiles: [MemberID: PeerProfile] = [:]
-    var placements: PeerPlacements = PeerPlacements()
+    var placements = PeerPlacements()
 
     var budget: TurnBudget
-    var queue: RequestQueue = RequestQueue()
+    var queue = RequestQueue()
     /// The total work of all responses so far. Callers charge the difference that they have caused.
     private(set) var responseWork: Int = 0
 
-    var backgroundApply: BackgroundApply = BackgroundApply()
+    var backgroundApply = BackgroundApply()
     /// Set by `WatchManager` while the last entry's effect on the watchers takes more steps. The
     /// next entry waits for it.
     var awaitsWatchers: Bool = false
 
     /// Set by `RestoreSession`.
-    var restoreGate: RestoreGate = RestoreGate()
+    var restoreGate = RestoreGate()
     /// Whether a restored cluster has superseded this one; the gate then stays closed.
     var isFenced: Bool = false
     /// Set by `DiskSpaceMonitor` while the leader's entries do not fit on this member's disk.

@@ -37,24 +37,24 @@ public struct Replica: ~Copyable {
     var node: NodeState
 
     var writes: WritePath
-    var succession: Succession = Succession()
+    var succession = Succession()
     var reads: ReadPath
     var leases: LeaseManager
     var watches: WatchManager
-    var membership: MembershipManager = MembershipManager()
-    var transfers: LeadershipTransfers = LeadershipTransfers()
-    var preference: LeaderPreference = LeaderPreference()
+    var membership = MembershipManager()
+    var transfers = LeadershipTransfers()
+    var preference = LeaderPreference()
     var announcer: MemberAnnouncer
-    var versionManager: ClusterVersionManager = ClusterVersionManager()
-    var corruption: CorruptionGuard = CorruptionGuard()
-    var diskSpace: DiskSpaceMonitor = DiskSpaceMonitor()
-    var diskStall: DiskStallMonitor = DiskStallMonitor()
-    var lag: LagMonitor = LagMonitor()
+    var versionManager = ClusterVersionManager()
+    var corruption = CorruptionGuard()
+    var diskSpace = DiskSpaceMonitor()
+    var diskStall = DiskStallMonitor()
+    var lag = LagMonitor()
     var reports: MemberReporter
     var staleDirectoryCheck: StaleDirectoryCheck
     var replicator: Replicator
     var snapshots: SnapshotManager
-    private var retention: ChangeRetention = ChangeRetention()
+    private var retention = ChangeRetention()
 
     let applyObserver: ApplyObserver?
     /// When `.timer` is due next. It is stored, because computing it on demand would copy the state

@@ -26,7 +26,7 @@ public struct ReplicaSettings: Sendable {
     /// The approximate maximum size of a frame of forwarded writes.
     public var forwardFrameBytes = 1 << 20
     /// How time is shared among clients.
-    public var scheduling: SchedulingSettings = SchedulingSettings()
+    public var scheduling = SchedulingSettings()
     /// How long a request may wait before it fails.
     public var requestTimeoutMicroseconds: Microseconds = 5_000_000
     /// The maximum number of pending requests. Further requests are rejected, except lease
@@ -55,7 +55,7 @@ public struct ReplicaSettings: Sendable {
     /// The interval between a member's reports under load.
     public var reportMicroseconds: Microseconds = 5_000_000
     /// This member's zone and leader priority.
-    public var placement: MemberPlacement = MemberPlacement()
+    public var placement = MemberPlacement()
     /// How long a manual transfer holds leadership against a member with a higher priority.
     public var leaderHoldMicroseconds: Microseconds = 600_000_000
     /// The maximum backoff between transfers to a preferred member that keeps failing.

@@ -6,7 +6,7 @@
 
 /// A legacy character encoding, which the C library's `iconv` converts.
 package struct TextEncoding: Equatable, Sendable {
-    package static let latin1: TextEncoding = TextEncoding(known: "ISO-8859-1")
+    package static let latin1 = TextEncoding(known: "ISO-8859-1")
 
     /// No encoding needs more UTF-8 bytes for one input byte.
     private static let maxExpansion: Int = 12

@@ -8,7 +8,7 @@ package enum Release {
     /// The abbreviated commit, with `-dirty` for a modified checkout. Only the build scripts set
     /// it.
     package static let commit: String? = {
-        let commit: String = String(cString: martlet_commit())
+        let commit = String(cString: martlet_commit())
         return commit.isEmpty ? nil : commit
     }()
 }

@@ -9,7 +9,7 @@ import Synchronization
 package enum StandardError {
     private static let maxQueuedBytes: Int = 1 << 20
     private static let backlog: Mutex<(bytes: Int, droppedLines: Int)> = Mutex((0, 0))
-    private static let writes: DispatchGroup = DispatchGroup()
+    private static let writes = DispatchGroup()
 
     /// Nil if standard error is a file.
     private static let queue: DispatchQueue? = {

@@ -58,7 +58,7 @@ extension String {
     /// Decoding the result again changes nothing.
     @inlinable
     package init(untrusted bytes: some Collection<UInt8>) {
-        let text: String = String(decoding: bytes, as: UTF8.self)
+        let text = String(decoding: bytes, as: UTF8.self)
         self = text.utf8.allSatisfy { $0 < 0x80 } ? text : String(repairing: Array(bytes))
     }
 

@@ -3,7 +3,7 @@ package enum YAMLSize {
     /// Returns the line on which the text exceeds `limit` nodes, with its aliases expanded. Returns
     /// nil if it does not, or if `YAMLTreeReader` would fail before that.
     package static func line(exceeding limit: Int, in text: [UInt8], maxDepth: Int) -> Int? {
-        let parser: YAMLParser = YAMLParser(text)
+        let parser = YAMLParser(text)
         var count: Int = 0
         var anchors: [String: Int] = [:]
         var open: [(anchor: String?, start: Int)] = []

@@ -9,7 +9,7 @@ import KVCore
 
 extension SnapshotCommand {
     struct Export: AsyncParsableCommand {
-        static let configuration: CommandConfiguration = CommandConfiguration(
+        static let configuration = CommandConfiguration(
             abstract: "Write an etcd snapshot of a cluster, a snapshot or a stopped member.",
             discussion: """
                 `etcdutl snapshot restore` accepts FILE. It has the store's revision, the keys with \
@@ -112,7 +112,7 @@ extension SnapshotCommand {
 
         private static func load(_ source: String) throws -> StoreView {
             if source != FileDestination.dash, StoppedMember.status(source) != nil {
-                var progress: ProgressLine = ProgressLine()
+                var progress = ProgressLine()
                 defer { progress.finish() }
                 progress.show("reading \(source)")
                 var clusterID: UInt64 = 0
@@ -121,7 +121,7 @@ extension SnapshotCommand {
                 Output.note(StoppedMember.logEnd(of: store, in: source, action: "export"))
                 return store.takeView()
             }
-            let snapshot: SnapshotFile = try SnapshotFile(source)
+            let snapshot = try SnapshotFile(source)
             guard case .martlet(let clusterID) = snapshot.writer else {
                 throw CommandFailure(
                     "\(snapshot.name) already has etcd's format; pass it to `etcdutl snapshot restore`"
@@ -132,7 +132,7 @@ extension SnapshotCommand {
         }
 
         private static func load(_ snapshot: SnapshotFile, clusterID: UInt64) throws -> StoreView {
-            var progress: ProgressLine = ProgressLine()
+            var progress = ProgressLine()
             defer { progress.finish() }
             var store: Store = try snapshot.loadStore(clusterID: clusterID) { byteCount in
                 progress.show(share("read", byteCount, of: snapshot.contentByteCount))
@@ -143,11 +143,11 @@ extension SnapshotCommand {
         // MARK: Output
 
         private func write(_ view: StoreView, to output: OutputFile) throws -> ExportReport {
-            var progress: ProgressLine = ProgressLine()
+            var progress = ProgressLine()
             defer { progress.finish() }
             progress.show("sorting \(Words.count(view.liveKeyCount, "key"))")
-            var export: EtcdExport = EtcdExport(view)
-            var hash: SHA256 = SHA256()
+            var export = EtcdExport(view)
+            var hash = SHA256()
             var byteCount: Int = 0
             while let bytes = export.next() {
                 hash.update(data: bytes)
@@ -161,7 +161,7 @@ extension SnapshotCommand {
 
         /// Passes on the download from a member that has done the export itself, or from etcd.
         private func copy(_ download: SnapshotFile, to output: OutputFile) throws -> ExportReport {
-            let report: ExportReport = ExportReport(try SnapshotSummary(download))
+            let report = ExportReport(try SnapshotSummary(download))
             try download.input.forEachPiece(of: download.input.byteCount) { try output.write($0) }
             return report
         }

@@ -14,7 +14,7 @@ struct SnapshotCommand: AsyncParsableCommand {
 
     /// Opens the destination of a snapshot.
     static func openOutput(_ path: String) throws -> OutputFile {
-        let file: OutputFile = try OutputFile(path, isPrivate: true)
+        let file = try OutputFile(path, isPrivate: true)
         guard !file.isTerminal else {
             throw CommandFailure.usage(
                 "cannot write a snapshot to a terminal; redirect the output, or name a file")

@@ -218,7 +218,7 @@ extension MemberCommand {
             -> Bool
         {
             if case .refused = error.kind { return true }
-            let probe: PortProbe = PortProbe(
+            let probe = PortProbe(
                 endpoint, tls: try globals.connection.tls(),
                 limit: globals.connection.dialTimeout.duration)
             return switch await probe.run() {

@@ -10,7 +10,7 @@ extension Printer {
             let rows: [JSON] = members.map { Self.json($0, among: members, topology) }
             return jsonLine(.object([("members", .array(rows))]))
         }
-        var table: Table = Table(
+        var table = Table(
             ["ID", "NAME", "ZONE", "PRIORITY", "ROLE", "LAG"] + members.map { "RTT \($0.name)" })
         for member in members {
             let lag: UInt64? = topology.leader?.report(on: member)?.lagMicroseconds

@@ -3,9 +3,9 @@ import TextDecoding
 
 /// The `NAME=VALUE` lines that shells, systemd and dotenv libraries read.
 enum EnvironmentFile {
-    private static let backslash: UInt8 = UInt8(ascii: "\\")
-    private static let apostrophe: UInt8 = UInt8(ascii: "'")
-    private static let underscore: UInt8 = UInt8(ascii: "_")
+    private static let backslash = UInt8(ascii: "\\")
+    private static let apostrophe = UInt8(ascii: "'")
+    private static let underscore = UInt8(ascii: "_")
 
     /// `db/max-size` is `DB_MAX_SIZE`.
     static func variable(_ name: [UInt8]) -> [UInt8] {

@@ -19,7 +19,7 @@ struct ExpandedSettings {
         var identity: [UInt8] = []
         /// The identity of the list that it is part of.
         var list: [UInt8]?
-        var spelling: SettingList.Spelling = SettingList.Spelling()
+        var spelling = SettingList.Spelling()
         var fallback: SettingList.Fallback?
 
         var origin: String {
@@ -94,7 +94,7 @@ struct ExpandedSettings {
     private mutating func add(_ entry: Entry, directoryBytes: Int) throws(CommandFailure) {
         var entry = entry
         if hasSpringFiles {
-            let name: String = String(rawBytes: entry.name)
+            let name = String(rawBytes: entry.name)
             entry.spelling.variables = SettingName.springVariables(name.replacing("]", with: ""))
             if entry.list != nil {
                 entry.spelling.listVariables = SettingName.springVariables(

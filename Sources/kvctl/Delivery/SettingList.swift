@@ -36,7 +36,7 @@ struct SettingList {
         var list: [UInt8]?
         /// The key, and the line of a document.
         var origin: String = ""
-        var spelling: Spelling = Spelling()
+        var spelling = Spelling()
         var fallback: Fallback?
     }
 

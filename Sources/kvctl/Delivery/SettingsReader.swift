@@ -10,7 +10,7 @@ struct SettingsReader {
         /// The format of keys without a known file extension.
         var defaultFormat: DocumentFormat?
         var encoding: TextEncoding?
-        var selection: LayerSelection = LayerSelection()
+        var selection = LayerSelection()
     }
 
     /// Configuration formats that users may expect `--expand` to read.
@@ -27,7 +27,7 @@ struct SettingsReader {
     /// The profiles that a Spring program must be told to activate.
     private var springProfiles: [String] = []
     private(set) var files: [(key: String, isApplied: Bool, reason: String)] = []
-    private(set) var list: SettingList = SettingList()
+    private(set) var list = SettingList()
     /// The keys that the format cannot represent, with the reason.
     private(set) var omissions: [String] = []
     /// Warnings that do not depend on the format.
@@ -135,7 +135,7 @@ struct SettingsReader {
         var plainKeys: [PlainKey] = []
         for (index, prefix) in prefixes.enumerated() {
             for key in representableKeys(of: prefix) {
-                let name: String = String(rawBytes: prefix.name(of: key))
+                let name = String(rawBytes: prefix.name(of: key))
                 guard documentFormat(of: key) != nil else {
                     warnOfOtherFormat(key)
                     plainKeys.append((key, (index, name, prefix.values[key] ?? [])))
@@ -155,7 +155,7 @@ struct SettingsReader {
         }
         let hasSpringFiles: Bool = layers.contains(where: \.layer.isSpring)
         for index in prefixes.indices {
-            var settings: ExpandedSettings = ExpandedSettings(
+            var settings = ExpandedSettings(
                 format, hasSpringFiles: hasSpringFiles)
             for (directory, layer) in layers where layer.file.prefix == index {
                 guard let key = documents[layer.file], let format = documentFormat(of: key) else {
@@ -171,7 +171,7 @@ struct SettingsReader {
         }
         omitUnsetFallbacks()
         for verdict in resolved.verdicts {
-            let key: String = String(rawBytes: documents[verdict.file] ?? [])
+            let key = String(rawBytes: documents[verdict.file] ?? [])
             files.append((key, verdict.isApplied, verdict.reason))
             guard verdict.isAmbiguous else { continue }
             warnings.append(

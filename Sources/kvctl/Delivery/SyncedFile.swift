@@ -30,7 +30,7 @@ struct SyncedFile {
     func stage(_ content: [UInt8]) throws(CommandFailure) -> Delivery.StagedCopy {
         let name: String = AtomicFile.temporaryPath(beside: path)
         do throws(FileError) {
-            let file: AtomicFile = try AtomicFile(path, stagingPath: name)
+            let file = try AtomicFile(path, stagingPath: name)
             try file.write(content)
             try file.stage(isSynced: false)
             return Delivery.StagedCopy(path: name, remove: file.discard)

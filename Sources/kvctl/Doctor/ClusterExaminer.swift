@@ -73,7 +73,7 @@ struct ClusterExaminer: Sendable {
         }
         guard !absent.isEmpty, let source = leader ?? serving.first else { return }
         let client: KVClient = client(source.endpoint)
-        let contact: LeaderContact = await LeaderContact(of: cluster.id, asking: client)
+        let contact = await LeaderContact(of: cluster.id, asking: client)
         await client.shutdown()
         for index in absent {
             members[index].leaderContact = contact.heard(members[index].member.id)
@@ -138,7 +138,7 @@ struct ClusterExaminer: Sendable {
         if Self.isLoginFailure(error) { return port(.login) }
         // Of the requests that can end a query, only the login needs a current member.
         if error.isMemberBehind { return port(.quorum, "it is behind its cluster") }
-        let probe: PortProbe = PortProbe(endpoint, tls: tls, limit: Self.probeWait)
+        let probe = PortProbe(endpoint, tls: tls, limit: Self.probeWait)
         switch await probe.run() {
         case .noConnection: return port(.noConnection)
         case .silent: return port(.silence)

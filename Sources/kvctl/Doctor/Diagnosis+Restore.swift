@@ -2,7 +2,7 @@ import KVClient
 import Replica
 
 extension Diagnosis {
-    static let restoreRemedy: Remedy = Remedy(
+    static let restoreRemedy = Remedy(
         "kvctl snapshot restore --help",
         if: "if a majority of the disks is lost; writes missing from the source are lost too")
 

@@ -125,7 +125,7 @@ struct RollbackCommand: AsyncParsableCommand {
         }
         try await StoredRules.check(difference.newValues, client)
         try change.check(keyCount: difference.items.count)
-        var plan: RollbackPlan = RollbackPlan(difference.items, atomicity)
+        var plan = RollbackPlan(difference.items, atomicity)
         guard !dryRun else {
             try await plan.rehearse(try globals.makeClient())
             return Output.note(

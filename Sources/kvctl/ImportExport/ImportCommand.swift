@@ -152,7 +152,7 @@ struct ImportCommand: AsyncParsableCommand {
         _ plan: ImportPlan, _ writer: ImportWriter
     ) async throws -> [ImportPlan.Change] {
         guard let first = plan.changes.first else { return [] }
-        var changeset: Changeset = Changeset(plan.changes, atomicity) {
+        var changeset = Changeset(plan.changes, atomicity) {
             $0.key.count + $0.byteCount
         }
         do {

@@ -104,7 +104,7 @@ struct ImportPlan {
     /// Reads a change's file. A deletion applies only if the key is unchanged, because another
     /// client may have claimed it since.
     func write(for change: Change) throws(CommandFailure) -> KeyWrite {
-        var write: KeyWrite = KeyWrite(key: Data(change.key))
+        var write = KeyWrite(key: Data(change.key))
         if case .deleted(let revision) = change.kind { write.expectedRevision = revision }
         if let file = change.file {
             write.value = Data(try FileIO.read(FileTree.join(directory, file)))

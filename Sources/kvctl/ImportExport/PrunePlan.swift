@@ -27,7 +27,7 @@ struct PrunePlan {
     init(_ tree: FileTree, _ prefix: DirectoryPrefix, _ client: KVClient) async throws {
         self.prefix = prefix
         let wanted: Set<[UInt8]> = Set(tree.files.compactMap { prefix.key(ofPath: $0.path) })
-        var scan: RangeScan = RangeScan(
+        var scan = RangeScan(
             client, KeyDirectory.keys(prefix.bytes, pageKeys: Self.pageKeys))
         while let page = try await scan.next() {
             for pair in page {

@@ -158,9 +158,9 @@ struct GetCommand: AsyncParsableCommand {
 
     /// Prints a range of any size with bounded memory.
     private func printInParts(_ client: KVClient) async throws {
-        var scan: RangeScan = RangeScan(client, range.range, revision: max(rev, 0))
+        var scan = RangeScan(client, range.range, revision: max(rev, 0))
         scan.request.keysOnly = keysOnly
-        var part: Etcd.RangeResponse = Etcd.RangeResponse()
+        var part = Etcd.RangeResponse()
         while let pairs = try await scan.next() {
             part.kvs = pairs
             Output.write(globals.printer.get(part, content: content))

@@ -6,7 +6,7 @@ import Settings
 ///
 /// Errors are ignored: the caller may have no permission for the alternative.
 struct SlashHint {
-    private static let slash: UInt8 = UInt8(ascii: "/")
+    private static let slash = UInt8(ascii: "/")
 
     private let client: KVClient
     /// Whether deleted keys that the change history retains count too.
@@ -124,7 +124,7 @@ struct SlashHint {
         for range in ranges { total += await count(range) }
         guard total == 0 else { return Words.count(total, "key") }
         guard includesHistory else { return nil }
-        var log: ChangeLog = ChangeLog(client, ranges: ranges)
+        var log = ChangeLog(client, ranges: ranges)
         return (try? await log.nextRevision()) == nil ? nil : "deleted keys"
     }
 

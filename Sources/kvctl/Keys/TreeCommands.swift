@@ -61,7 +61,7 @@ enum KeyDirectory {
 
     /// Prints a hint, if there is one, for a directory without keys.
     static func noteEmpty(_ directory: String, _ client: KVClient) async {
-        let hints: SlashHint = SlashHint(client)
+        let hints = SlashHint(client)
         var hint: String? = await hints.hint(forPrefix: prefix(directory))
         if hint == nil { hint = await hints.hint(forKey: directory.rawBytes, directoryAdvice: nil) }
         SlashHint.note(hint)

@@ -128,7 +128,7 @@ struct LeaseCommand: AsyncParsableCommand {
             guard globals.writeOut == .table else {
                 return Output.write(globals.printer.leaseList(response))
             }
-            let table: LeaseTable = LeaseTable(client: client, printer: globals.printer)
+            let table = LeaseTable(client: client, printer: globals.printer)
             Output.write(try await table.text(of: response.leases.map(\.id)))
         }
     }

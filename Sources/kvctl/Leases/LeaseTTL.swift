@@ -3,7 +3,7 @@ import ClientCommand
 
 /// A lease's time to live: a number of seconds as in etcdctl, or a duration with a unit.
 struct LeaseTTL: ExpressibleByArgument, Equatable, CustomStringConvertible {
-    static let standard: LeaseTTL = LeaseTTL(seconds: 10)
+    static let standard = LeaseTTL(seconds: 10)
 
     /// Leases have a resolution of one second. A fraction is rounded up, so that the lease never
     /// expires earlier than requested.

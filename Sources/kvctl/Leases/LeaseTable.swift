@@ -26,7 +26,7 @@ struct LeaseTable: Sendable {
             }
             return try await group.reduce(into: []) { $0 += $1 }
         }
-        var table: Table = Table(["ID", "GRANTED", "REMAINING", "KEYS"])
+        var table = Table(["ID", "GRANTED", "REMAINING", "KEYS"])
         for row in rows.sorted(by: { $0[0] < $1[0] }) { table.add(row) }
         let rest: String =
             "and \(all.count - ids.count) more; see kvctl lease list, and kvctl lease timetolive ID --keys\n"

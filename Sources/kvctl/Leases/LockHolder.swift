@@ -15,7 +15,7 @@ struct LockOptions: ParsableArguments {
     var timeout: DurationArgument?
 
     @Option(help: "The time between TERM and KILL for the command's processes.")
-    var grace: DurationArgument = DurationArgument(.seconds(5))
+    var grace = DurationArgument(.seconds(5))
 
     func validate() throws {
         if ttl.seconds <= 0 { throw ValidationError("--ttl must be positive") }

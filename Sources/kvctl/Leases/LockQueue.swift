@@ -20,7 +20,7 @@ struct LockQueue {
         var request: Etcd.RangeRequest = .keys(.prefix(name.last == slash ? name : name + [slash]))
         request.keysOnly = true
         request.limit = pageKeys
-        var scan: RangeScan = RangeScan(client, request)
+        var scan = RangeScan(client, request)
         var queues: [Data: [Etcd.KeyValue]] = [:]
         // Any older key under a lock's name blocks it, also one that is data.
         var oldest: [Data: Int64] = [:]

@@ -8,7 +8,7 @@ import Settings
 
 /// `kvctl locks`.
 struct LocksCommand: AsyncParsableCommand {
-    static let configuration: CommandConfiguration = CommandConfiguration(
+    static let configuration = CommandConfiguration(
         commandName: "locks", abstract: "List locks, and who holds them.",
         discussion: """
             With a name, shows the holder and the waiters of each lock or election at or under it, \

@@ -17,7 +17,7 @@ struct Fields {
     static func of(_ header: Etcd.ResponseHeader?, _ build: (inout Fields) -> Void = { _ in })
         -> [UInt8]
     {
-        var fields: Fields = Fields()
+        var fields = Fields()
         if let header {
             fields.add([
                 "ClusterID": header.clusterID, "MemberID": header.memberID,

@@ -22,11 +22,11 @@ struct Printer {
     func columns(_ header: [String], _ rows: [[String]]) -> [UInt8] {
         let rows: [[String]] = rows.map { $0.map { cell(Data($0.utf8)) } }
         if format == .table {
-            var table: Table = Table(header)
+            var table = Table(header)
             for row in rows { table.add(row) }
             return Array(table.text.utf8)
         }
-        var lines: AlignedLines = AlignedLines()
+        var lines = AlignedLines()
         for row in [header] + rows { lines.add(row) }
         return Array(lines.text.utf8)
     }

@@ -100,10 +100,10 @@ final class ChildProcess: Sendable {
         _ command: [String], as purpose: Purpose = .program, environment: [String: String?] = [:],
         grace: Duration, stopSignal: Int32 = SIGTERM
     ) throws(CommandFailure) -> ChildProcess {
-        let arguments: CStrings = CStrings(command.map(\.rawBytes))
+        let arguments = CStrings(command.map(\.rawBytes))
         let relay: NotificationRelay? = purpose == .check ? nil : .shared
         relay?.commandWillStart()
-        let variables: CStrings = CStrings(merged(environment, relay: relay))
+        let variables = CStrings(merged(environment, relay: relay))
         let options: martlet_guard_options = martlet_guard_options(
             default_signals: Inheritance.atStart.defaultSignals.reduce(0) { $0 | 1 << UInt64($1) },
             grace_milliseconds: Int64(grace / .milliseconds(1)), stop_signal: stopSignal,
@@ -116,7 +116,7 @@ final class ChildProcess: Sendable {
                 arguments.pointers, variables.pointers, descriptors + [-1], options, &channel)
         }
         guard guardID > 0 else { throw failure(command, -guardID) }
-        let child: ChildProcess = ChildProcess(
+        let child = ChildProcess(
             pid: report(from: channel) ?? -ECHILD,
             treeGuard: Guard(
                 pid: guardID, channel: channel, strangers: strangers, stopSignal: stopSignal),

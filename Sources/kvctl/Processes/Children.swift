@@ -6,7 +6,7 @@ import Synchronization
 /// What kvctl was started with. Its libraries later open descriptors and ignore SIGPIPE.
 struct Inheritance {
     /// `Entry` reads this first, on the main thread.
-    static let atStart: Inheritance = Inheritance()
+    static let atStart = Inheritance()
 
     let descriptors: [Int32] = numbers(in: "/proc/self/fd").filter { fcntl($0, F_GETFD) == 0 }
     /// The signals that a command gets with their default action.

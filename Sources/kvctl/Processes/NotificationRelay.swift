@@ -132,7 +132,7 @@ final class NotificationRelay: Sendable {
         var passed: [Int32] = descriptors
         for line in text[..<message.length].split(separator: UInt8(ascii: "\n")) {
             let key: ArraySlice<UInt8> = line.prefix { $0 != UInt8(ascii: "=") }
-            let name: String = String(decoding: key, as: UTF8.self)
+            let name = String(decoding: key, as: UTF8.self)
             if !Self.withheldNames.contains(name) { kept.append(line) }
             switch name {
             case "MAINPID":

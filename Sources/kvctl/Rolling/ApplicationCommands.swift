@@ -73,7 +73,7 @@ extension ApplicationKeys {
 
 extension RolloutCommand {
     struct Retry: AsyncParsableCommand {
-        static let configuration: CommandConfiguration = CommandConfiguration(
+        static let configuration = CommandConfiguration(
             abstract: "Try a stopped rolling change again, with the same values.")
 
         @Option(help: ArgumentHelp("The application of kvctl run --app.", valueName: "name"))
@@ -86,7 +86,7 @@ extension RolloutCommand {
             if try await app.readExisting(client).obstacle == nil {
                 Output.note("kvctl: no change of \(app.name.shellQuoted) has stopped")
             }
-            let retry: KVTransaction = KVTransaction(then: [
+            let retry = KVTransaction(then: [
                 .delete(.key(app.failure)), .delete(.prefix(app.turn(""))), .put(app.retry, ""),
             ])
             _ = try await writing(check: "kvctl rollout status --app \(app.name.shellQuoted)") {

@@ -44,7 +44,7 @@ struct ApplicationKeys: ExpressibleByArgument, Sendable {
 
     /// Passes on each new state, until the task is cancelled.
     func follow(_ client: KVClient, _ take: (Application) -> Void) async {
-        var state: Application = Application()
+        var state = Application()
         let updates = client.follow(all).retryingRejections {
             Output.printError("\($0); changes wait until \(name)'s keys are readable")
         }
@@ -67,8 +67,8 @@ struct ApplicationKeys: ExpressibleByArgument, Sendable {
     }
 
     private func decode(_ pair: Etcd.KeyValue, exists: Bool, into state: inout Application) {
-        let path: String = String(untrusted: pair.key.dropFirst(all.start.count))
-        let id: String = String(path.drop { $0 != "/" }.dropFirst())
+        let path = String(untrusted: pair.key.dropFirst(all.start.count))
+        let id = String(path.drop { $0 != "/" }.dropFirst())
         let written: Int64 = exists ? pair.modRevision : 0
         let prefix: Application.Prefix = Data(pair.key.dropFirst(proven(Data()).count))
         switch Array(pair.key) {
@@ -126,7 +126,7 @@ struct ApplicationKeys: ExpressibleByArgument, Sendable {
     }
 
     static func encoded(_ record: some Encodable) -> Data {
-        let encoder: JSONEncoder = JSONEncoder()
+        let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         return (try? encoder.encode(record)) ?? Data()
     }

@@ -6,7 +6,7 @@ import Settings
 actor ApplicationSession {
     private static let retryPause: Duration = .milliseconds(500)
 
-    nonisolated let id: String = String(UInt64.random(in: 0 ... .max), radix: 16)
+    nonisolated let id = String(UInt64.random(in: 0 ... .max), radix: 16)
     private let client: KVClient
     private let keys: ApplicationKeys
     private let registration: RegistrationOptions

@@ -63,7 +63,7 @@ struct RollingChange {
     }
 
     func text(_ printer: Printer) -> [UInt8] {
-        var head: TextBuilder = TextBuilder()
+        var head = TextBuilder()
         if let obstacle = state.obstacle {
             head.line("STOPPED by \(obstacle)")
         }

@@ -88,7 +88,7 @@ struct RollingOptions: ParsableArguments {
 
     /// Runs the checks once. Returns why the program is not ready, or nil.
     func check(environment: [String: String]) async -> String? {
-        let limit: TimeAmount = TimeAmount(Self.checkTimeout)
+        let limit = TimeAmount(Self.checkTimeout)
         do {
             if let ready, let path = ready.path {
                 let code: UInt = try await HTTP1Request.get(

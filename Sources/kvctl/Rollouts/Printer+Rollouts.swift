@@ -63,7 +63,7 @@ extension Printer {
         var app: String?
 
         init(_ entry: Rollouts.Entry, _ reports: [SubscriberStatus]) {
-            let progress: RolloutProgress = RolloutProgress(entry, reports)
+            let progress = RolloutProgress(entry, reports)
             prefix = entry.rollout.prefix
             target = "\(entry.rollout.target)"
             reason = entry.rollout.reason
@@ -89,8 +89,8 @@ extension Printer {
     /// One line per canary rollout and rolling change.
     func rolloutList(_ state: Rollouts.State, _ changes: [RollingChange]) -> [UInt8] {
         var items: [JSON] = []
-        var table: Table = Table(["PREFIX", "TARGET", "STATE", "STAGED", "SUBSCRIBERS", "REASON"])
-        var lines: AlignedLines = AlignedLines()
+        var table = Table(["PREFIX", "TARGET", "STATE", "STAGED", "SUBSCRIBERS", "REASON"])
+        var lines = AlignedLines()
         for each in state.entries.map({ Summary($0, state.reports) }) + changes.map(Summary.init) {
             var fields: [(String, JSON)] = [
                 ("prefix", .base64(each.prefix)), ("to", .string(each.target)),

@@ -48,7 +48,7 @@ struct RolloutCommand: AsyncParsableCommand {
     }
 
     struct List: AsyncParsableCommand {
-        static let configuration: CommandConfiguration = CommandConfiguration(
+        static let configuration = CommandConfiguration(
             abstract: "List the canary rollouts and rolling changes in progress, one per line.")
 
         @OptionGroup var globals: GlobalOptions
@@ -98,11 +98,11 @@ struct RolloutCommand: AsyncParsableCommand {
 
         func run() async throws {
             if let app { return try await app.showStatus(waiting, globals) }
-            let rollouts: Rollouts = Rollouts(try globals.makeClient())
+            let rollouts = Rollouts(try globals.makeClient())
             let text: String = prefix ?? ""
             await noteApplication(named: text, rollouts.client)
             guard waiting.wait else { return try await show(text, rollouts) }
-            var wait: RolloutWait = try await RolloutWait(rollouts, prefix: text, waiting)
+            var wait = try await RolloutWait(rollouts, prefix: text, waiting)
             let outcome: RolloutOutcome = try await wait.run()
             let state: Rollouts.State = wait.state.overlapping(wait.entry.rollout.prefix)
             await write(state, [], outcome, rollouts.client)
@@ -218,7 +218,7 @@ struct RolloutCommand: AsyncParsableCommand {
 
         func run() async throws {
             var rollouts = Rollouts(try globals.makeClient(reason: reason))
-            var wait: RolloutWait = try await RolloutWait(rollouts, prefix: prefix, waiting)
+            var wait = try await RolloutWait(rollouts, prefix: prefix, waiting)
             if waiting.wait {
                 let outcome: RolloutOutcome = try await wait.run()
                 try wait.check(outcome)

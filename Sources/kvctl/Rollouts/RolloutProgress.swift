@@ -22,7 +22,7 @@ struct RolloutProgress: Equatable {
         for report in reports where rollout.target.includes(report.subscriber, salt: rollout.salt) {
             guard let stagedAt = staged.filter({ report.reads($0.key) }).map(\.revision).max()
             else { continue }
-            let reader: Reader = Reader(name: report.subscriber.name, label: report.label)
+            let reader = Reader(name: report.subscriber.name, label: report.label)
             if report.hasApplied(rollout: entry.revision, stagedAt: stagedAt) {
                 applied.insert(reader)
             } else {

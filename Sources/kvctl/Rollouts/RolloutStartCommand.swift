@@ -64,8 +64,8 @@ extension RolloutCommand {
 
         func run() async throws {
             let target: RolloutTarget = try Rollouts.target(to)
-            let rollouts: Rollouts = Rollouts(try globals.makeClient(reason: reason))
-            var rollout: Rollout = Rollout(
+            let rollouts = Rollouts(try globals.makeClient(reason: reason))
+            var rollout = Rollout(
                 prefix: from == nil ? prefix.rawBytes : DirectoryPrefix(prefix.rawBytes).bytes,
                 target: target, salt: String(UInt64.random(in: 0 ... .max), radix: 36))
             rollout.stopsOnFailure = !(continueOnFailure || goOn)
@@ -99,11 +99,11 @@ extension RolloutCommand {
             if stable == nil {
                 await SlashHint.note(forKey: key, client, directoryAdvice: "use --from DIRECTORY")
             }
-            let change: ImportPlan.Change = ImportPlan.Change(
+            let change = ImportPlan.Change(
                 key: key, kind: stable == nil ? .new : .changed)
             ImportCommand.show([change], globals.printer)
             try await StoredRules.check([(key, content)], client)
-            let write: KeyWrite = KeyWrite(key: Data(Rollout.valueKey(key)), value: Data(content))
+            let write = KeyWrite(key: Data(Rollout.valueKey(key)), value: Data(content))
             try await rollouts.start(rollout) { isOwn in
                 try await rollouts.change(KVTransaction([write], if: [isOwn]))
             }
@@ -115,7 +115,7 @@ extension RolloutCommand {
         ) async throws -> [ImportPlan.Change] {
             let client: KVClient = rollouts.client
             let tree: FileTree = try files.read(directory)
-            var plan: ImportPlan = ImportPlan(
+            var plan = ImportPlan(
                 directory: directory.rawBytes, prefix: DirectoryPrefix(prefix.rawBytes))
             try await plan.compare(tree.files, with: client)
             for failure in plan.failures { Output.printError(failure) }
@@ -135,7 +135,7 @@ extension RolloutCommand {
                 await SlashHint.note(for: rollout.prefix, client)
             }
             if let other = plan.changes.first(where: { !$0.key.starts(with: rollout.prefix) }) {
-                let key: String = String(rawBytes: other.key)
+                let key = String(rawBytes: other.key)
                 throw CommandFailure(
                     "a rollout covers only the keys under \(key)/, not \(key) itself; remove the "
                         + "file \(String(rawBytes: other.file ?? [])), and change that key with "
@@ -150,7 +150,7 @@ extension RolloutCommand {
         )
             async throws
         {
-            let writer: ImportWriter = ImportWriter(
+            let writer = ImportWriter(
                 ChangeWriter(client), timeout: globals.connection.commandTimeout.duration,
                 to: ImportWriter.Destination(
                     place: Rollout.valueKey,

@@ -36,7 +36,7 @@ extension Rollouts {
         try await StoredRules.check(
             promotions.lazy.map { ([UInt8]($0.key), [UInt8]($0.value)) }, client)
         try approve()
-        var changeset: Changeset = Changeset(promotions, atomicity) {
+        var changeset = Changeset(promotions, atomicity) {
             $0.key.count + $0.value.count
         }
         if try await changeset.sendWhole({ try await commit($0, entry, isLast: true) }) == nil {

@@ -210,7 +210,7 @@ struct Rollouts {
     func put(
         _ rollout: Rollout, over revision: Int64, if conditions: [KVTransaction.Condition] = []
     ) async throws -> Int64 {
-        let record: KeyWrite = KeyWrite(
+        let record = KeyWrite(
             key: Data(Rollout.recordKey(rollout.prefix)), value: Data(rollout.stored),
             expectedRevision: revision)
         return try await change(KVTransaction([record], if: conditions))

@@ -13,7 +13,7 @@ enum RolloutOutcome: String {
 
 /// The flags of commands that can wait for a change to reach its readers, and their loop.
 struct WaitOptions: ParsableArguments {
-    private static let defaultTimeout: DurationArgument = DurationArgument(.seconds(600))
+    private static let defaultTimeout = DurationArgument(.seconds(600))
     private static let pollInterval: Duration = .milliseconds(500)
 
     @Flag(help: "Wait until all selected subscribers have applied the staged values.")

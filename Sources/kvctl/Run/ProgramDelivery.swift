@@ -74,7 +74,7 @@ struct ProgramDelivery {
             if published == nil { published = delivery.existing(or: values.content) }
             try write(values.content)
         }
-        let check: ShellCheck = ShellCheck(
+        let check = ShellCheck(
             flag: "--check", command: "exec >&2; " + command, timeout: Self.checkTimeout)
         if let problem = try await check.run(environment: variables(values)) {
             throw CommandFailure(problem)

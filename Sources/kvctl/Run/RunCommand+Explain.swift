@@ -8,14 +8,14 @@ extension RunCommand {
         let state: ConfigurationState = try await source.read()
         await source.noteEmptyPrefixes(of: state)
         guard allowEmpty || !state.isEmpty else { throw Delivery.noKeys(under: state.prefixes) }
-        var files: Delivery = Delivery(delivery, setsEnvironment: !noVariables)
+        var files = Delivery(delivery, setsEnvironment: !noVariables)
         let variables: [String: String] = try files.render(state.prefixes).variables
-        let reader: SettingsReader = try SettingsReader(
+        let reader = try SettingsReader(
             state.prefixes, as: noVariables && delivery.env == nil ? .json : .variables,
             expansion: delivery.expansion)
         let settings: [[String]] = (noVariables ? reader.list : reader.environment).settings
             .compactMap {
-                let name: String = String(rawBytes: $0.name)
+                let name = String(rawBytes: $0.name)
                 guard let value = noVariables ? String(rawBytes: $0.value) : variables[name] else {
                     return nil
                 }
@@ -41,7 +41,7 @@ extension RunCommand {
             return globals.writeIfJSON(
                 [("profiles", .array(reader.activeProfiles.map(JSON.string)))] + lists)
         }
-        var text: TextBuilder = TextBuilder()
+        var text = TextBuilder()
         text.line(
             "active profiles: "
                 + (delivery.expand

@@ -71,7 +71,7 @@ struct RunCommand: AsyncParsableCommand {
     var check: String?
 
     @Option(help: "The time between TERM and KILL for the program's processes.")
-    var grace: DurationArgument = DurationArgument(.seconds(30))
+    var grace = DurationArgument(.seconds(30))
 
     @Option(help: "Wait this long after a change, and merge further changes into it.")
     var debounce: DurationArgument?
@@ -165,7 +165,7 @@ struct RunCommand: AsyncParsableCommand {
     func run() async throws {
         DeliveryOptions.noteMistakenProfile(globals.connection.profile)
         let client: KVClient = try globals.makeClient()
-        var source: ConfigurationSource = try ConfigurationSource(
+        var source = try ConfigurationSource(
             client, prefixes: prefixes.map { DirectoryPrefix($0.rawBytes).bytes },
             subscriber: delivery.subscriber, cachePath: cache)
         source.probe = rolling.app?.probe

@@ -21,7 +21,7 @@ struct OverrideChange {
     ) async throws {
         self.options = options
         client = try options.globals.makeClient(reason: reason)
-        let catalog: ServiceCatalog = try await ServiceCatalog(client, options)
+        let catalog = try await ServiceCatalog(client, options)
         if force {
             before =
                 (try? catalog.service(named: target.service))

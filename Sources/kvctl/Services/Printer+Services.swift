@@ -56,7 +56,7 @@ extension Printer {
             rows.append([id, "", "", status, override.weight.map { "\($0)" } ?? "", ""])
             details += Self.drainDetail(id, override)
         }
-        var text: TextBuilder = TextBuilder()
+        var text = TextBuilder()
         text.raw(columns(["ID", "ADDRESS", "NODE", "STATUS", "WEIGHT", "TAGS"], rows))
         if !details.isEmpty { text.line("") }
         for detail in details { text.line(cell(Data(detail.utf8))) }

@@ -32,7 +32,7 @@ struct ServiceCatalog {
     init(_ client: KVClient, _ options: ServiceCommand.Options) async throws(KVClientError) {
         let (pairs, revision) = try await client.state(of: .prefix(options.keys.prefix))
         if pairs.isEmpty { await SlashHint.note(for: Array(options.keys.prefix.utf8), client) }
-        var directory: ServiceDirectory = ServiceDirectory(keys: options.keys)
+        var directory = ServiceDirectory(keys: options.keys)
         _ = directory.take(.state(pairs, revision: revision))
         self.init(directory, options)
         let ownersPrefix: String = OverrideOwner.prefix(options.keys)

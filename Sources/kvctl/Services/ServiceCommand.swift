@@ -5,7 +5,7 @@ import KVDiscovery
 
 /// `kvctl service …`.
 struct ServiceCommand: AsyncParsableCommand {
-    static let configuration: CommandConfiguration = CommandConfiguration(
+    static let configuration = CommandConfiguration(
         commandName: "service",
         abstract: "List services, drain instances and change their weights.",
         discussion: """
@@ -52,7 +52,7 @@ struct ServiceCommand: AsyncParsableCommand {
     }
 
     struct List: AsyncParsableCommand {
-        static let configuration: CommandConfiguration = CommandConfiguration(
+        static let configuration = CommandConfiguration(
             abstract: "List the services, with the number of instances in each state.")
 
         @OptionGroup var options: Options
@@ -69,7 +69,7 @@ struct ServiceCommand: AsyncParsableCommand {
     }
 
     struct Show: AsyncParsableCommand {
-        static let configuration: CommandConfiguration = CommandConfiguration(
+        static let configuration = CommandConfiguration(
             abstract: "Show a service's instances, overrides and failing checks.")
 
         @Argument(help: "The service name.")
@@ -85,7 +85,7 @@ struct ServiceCommand: AsyncParsableCommand {
     }
 
     struct Drain: AsyncParsableCommand {
-        static let configuration: CommandConfiguration = CommandConfiguration(
+        static let configuration = CommandConfiguration(
             abstract: "Take an instance out of service until it is resumed.",
             discussion: "The instance stays registered, and its health checks keep running.")
 
@@ -110,7 +110,7 @@ struct ServiceCommand: AsyncParsableCommand {
     }
 
     struct Resume: AsyncParsableCommand {
-        static let configuration: CommandConfiguration = CommandConfiguration(
+        static let configuration = CommandConfiguration(
             abstract: "Return a drained instance to service.")
 
         @OptionGroup var target: Target
@@ -140,7 +140,7 @@ struct ServiceCommand: AsyncParsableCommand {
     }
 
     struct Weight: AsyncParsableCommand {
-        static let configuration: CommandConfiguration = CommandConfiguration(
+        static let configuration = CommandConfiguration(
             abstract: "Override an instance's load-balancing weight.",
             discussion: "The weight also caps the registered weight for the warning state.")
 

@@ -37,7 +37,7 @@ struct ClusterLoad {
 
     init(from earlier: [LoadSample], to later: [LoadSample], order: Order) {
         for sample in later {
-            var member: Member = Member(id: sample.id, name: sample.name)
+            var member = Member(id: sample.id, name: sample.name)
             switch sample.outcome {
             case .denied(let cause): member.problem = "access denied: \(cause)"
             case .failed(let cause): member.problem = "unreachable: \(cause)"
@@ -91,7 +91,7 @@ struct ClusterLoad {
         _ old: MemberDetails.ClientUsage?, _ new: MemberDetails.ClientUsage, _ seconds: Double
     ) -> Rates {
         // A new row, or one whose counters were reset, starts from zero.
-        var base: MemberDetails.ClientUsage = MemberDetails.ClientUsage(address: "", user: "")
+        var base = MemberDetails.ClientUsage(address: "", user: "")
         if let old, old.requests <= new.requests, old.receivedBytes <= new.receivedBytes,
             old.sentBytes <= new.sentBytes
         {

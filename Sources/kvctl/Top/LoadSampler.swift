@@ -88,7 +88,7 @@ actor LoadSampler {
         if let client = clients[Self.address(endpoint)] { return client }
         var own: KVClientConfiguration = configuration
         own.endpoints = [endpoint]
-        let client: KVClient = KVClient(own)
+        let client = KVClient(own)
         clients[Self.address(endpoint)] = client
         return client
     }

@@ -33,10 +33,10 @@ extension Printer {
     }
 
     private func loadLines(_ load: ClusterLoad) -> [String] {
-        var summary: AlignedLines = AlignedLines()
+        var summary = AlignedLines()
         for member in load.members { summary.add([member.name, Self.state(of: member)]) }
-        var table: Table = Table(Self.loadHeader)
-        var aligned: AlignedLines = AlignedLines()
+        var table = Table(Self.loadHeader)
+        var aligned = AlignedLines()
         aligned.add(Self.loadHeader)
         for cells in load.rows.map(Self.cells(of:)) {
             if format == .table { table.add(cells) } else { aligned.add(cells) }

@@ -4,7 +4,7 @@ import KVClient
 
 /// `kvctl top`.
 struct TopCommand: AsyncParsableCommand {
-    static let configuration: CommandConfiguration = CommandConfiguration(
+    static let configuration = CommandConfiguration(
         commandName: "top",
         abstract: "Show which clients cause the load.",
         discussion: """
@@ -28,7 +28,7 @@ struct TopCommand: AsyncParsableCommand {
     var limit: Int?
 
     @Option(help: "Time between the samples from which rates are calculated.")
-    var interval: DurationArgument = DurationArgument(.seconds(1))
+    var interval = DurationArgument(.seconds(1))
 
     @Flag(help: "Print one report, also on a terminal.")
     var once: Bool = false
@@ -45,7 +45,7 @@ struct TopCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let sampler: LoadSampler = try LoadSampler(globals)
+        let sampler = try LoadSampler(globals)
         let first: [LoadSample] = await sampler.sample()
         try requireResponse(first)
         if !once, globals.writeOut != .json, FullScreen.isAvailable {
@@ -63,7 +63,7 @@ struct TopCommand: AsyncParsableCommand {
     }
 
     private func load(from earlier: [LoadSample], to later: [LoadSample]) -> ClusterLoad {
-        var load: ClusterLoad = ClusterLoad(from: earlier, to: later, order: sort)
+        var load = ClusterLoad(from: earlier, to: later, order: sort)
         if let limit { load.keepRows(limit) }
         return load
     }
@@ -89,7 +89,7 @@ struct TopCommand: AsyncParsableCommand {
     }
 
     private func showLive(_ sampler: LoadSampler, after first: [LoadSample]) async throws {
-        let signals: CaughtSignals = CaughtSignals()
+        let signals = CaughtSignals()
         FullScreen.enter()
         defer { FullScreen.leave() }
         FullScreen.draw(["Measuring. Press Ctrl-C to quit."])

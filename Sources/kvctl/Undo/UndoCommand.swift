@@ -161,7 +161,7 @@ struct UndoCommand: AsyncParsableCommand {
                 "that change is a step of a rollout; end a rollout with kvctl rollout abort, or name "
                     + "the keys to revert: kvctl undo PREFIX")
         }
-        let reversal: Reversal = try await Reversal(
+        let reversal = try await Reversal(
             of: target.change, laterChanges: target.laterChanges, reader)
         noteSkipped(reversal.leasedCount, "attached to a lease")
         noteSkipped(reversal.keptCount, "with a later change")

@@ -29,7 +29,7 @@ struct ChangeFeed: Sendable {
 
     /// Runs until the task is cancelled.
     func follow(_ take: (ChangeBatch, Origin) async -> Void) async throws(KVClientError) {
-        var tracker: KeyTracker = KeyTracker()
+        var tracker = KeyTracker()
         var hasInitialState: Bool = false
         var isInterrupted: Bool = false
         for await update in updates.retryingRejections() {
@@ -47,7 +47,7 @@ struct ChangeFeed: Sendable {
                 }
             case .changes(let events, let revision):
                 if keepsState { tracker.follow(events) }
-                let batch: ChangeBatch = ChangeBatch(events: events, revision: revision)
+                let batch = ChangeBatch(events: events, revision: revision)
                 await take(batch, subscriber == nil ? .history : .difference)
             case .interrupted(let error):
                 guard error.isRetryable || keepsState && hasInitialState else { throw error }

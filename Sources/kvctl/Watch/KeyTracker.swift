@@ -7,7 +7,7 @@ struct KeyTracker {
 
     /// The value counts too, because a rebuilt cluster uses the same revisions again.
     private static func fingerprint(_ pair: Etcd.KeyValue) -> Int {
-        var hasher: Hasher = Hasher()
+        var hasher = Hasher()
         hasher.combine(pair.modRevision)
         pair.value.withUnsafeBytes { hasher.combine(bytes: $0) }
         return hasher.finalize()

@@ -123,7 +123,7 @@ struct WatchCommand: AsyncParsableCommand {
         // The hint must not delay the start of the watch.
         let hint = Task { if !delivery.hasFiles { await range.noteNoMatch(client) } }
         defer { hint.cancel() }
-        let feed: ChangeFeed = ChangeFeed(
+        let feed = ChangeFeed(
             client: client, options: options, subscriber: reader,
             keepsState: !command.isEmpty || delivery.hasFiles)
         if feed.keepsState {

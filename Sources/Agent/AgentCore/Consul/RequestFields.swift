@@ -26,7 +26,7 @@ struct RequestFields {
             throw Self.invalid("\(what) must be an object")
         }
         for member in object.members {
-            let name: String = String(untrusted: member.name)
+            let name = String(untrusted: member.name)
             guard known?.contains(name.lowercased()) ?? true else {
                 throw Self.invalid("unknown field \"\(name)\" in \(what)")
             }

@@ -79,7 +79,7 @@ package struct DNSRecord: Hashable, Sendable {
         var positions: [SetKey: Int] = [:]
         var sets: [[DNSRecord]] = []
         for record in records {
-            let key: SetKey = SetKey(labels: record.labels, kind: record.kind)
+            let key = SetKey(labels: record.labels, kind: record.kind)
             if let position = positions[key] {
                 sets[position].append(record)
             } else {

@@ -95,7 +95,7 @@ package struct DNSRequest: Hashable, Sendable {
         classNumber = number(offset + 2)
         offset += 4
         // The OPT record may be anywhere in the additional section (RFC 6891, section 6.1.1).
-        let authorityCount: Int = Int(number(8))
+        let authorityCount = Int(number(8))
         for index in 0..<authorityCount + Int(number(10)) {
             guard let fields = Self.end(ofNameAt: offset, in: message), fields + 10 <= message.count
             else { throw .malformed(id: id) }

@@ -39,7 +39,7 @@ package struct DNSResponse: Hashable, Sendable {
     /// truncated, so that the client retries over TCP. Additional RRsets are omitted whole and
     /// without that mark (RFC 2181, section 9).
     package func message(to question: DNSRequest, maxBytes: Int) -> [UInt8] {
-        var writer: DNSMessageWriter = DNSMessageWriter(question, code: code, maxBytes: maxBytes)
+        var writer = DNSMessageWriter(question, code: code, maxBytes: maxBytes)
         let isComplete: Bool =
             records.allSatisfy { writer.append([$0], to: .answer) }
             && writer.append(authority, to: .authority)

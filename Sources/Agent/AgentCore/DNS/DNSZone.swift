@@ -72,7 +72,7 @@ package struct DNSZone: Sendable {
         case "node": return node(rest.joined(separator: "."), kind, catalog)
         case "addr":
             guard rest.count == 1, let address = DNSName.address(ofHex: rest[0]) else { return nil }
-            let record: DNSRecord = DNSRecord(.address(address), seconds: seconds)
+            let record = DNSRecord(.address(address), seconds: seconds)
             return DNSResponse(records: kind == .any || kind == record.kind ? [record] : [])
         default: return underscoreService(labels, kind, catalog)
         }
@@ -132,7 +132,7 @@ package struct DNSZone: Sendable {
         _ labels: [String], _ kind: DNSRequest.Kind?, _ catalog: InstanceCatalog
     ) -> DNSResponse? {
         guard let last = labels.last, last.hasPrefix("_") else { return nil }
-        let label: String = String(last.dropFirst())
+        let label = String(last.dropFirst())
         let tag: String? = Self.anyTag.contains(label) ? nil : label
         let name: String = labels.dropLast().joined(separator: ".")
         if name.hasPrefix("_") {

@@ -42,7 +42,7 @@ package struct StoredRecords: Sendable {
     /// No DNS name has more labels. It also bounds the recursion.
     private static let maxLabels: Int = 128
 
-    private var root: Node = Node()
+    private var root = Node()
     private let prefix: String
 
     /// An empty set of the records under a key prefix.

@@ -46,7 +46,7 @@ struct CatalogCache: Sendable {
     /// failures, which affect only the next start during an outage.
     func write(_ known: KnownInstances) -> Duration {
         let services: ServiceDirectory = known.directory
-        let cache: InstanceCache = InstanceCache(path: instancesPath, keys: services.keys)
+        let cache = InstanceCache(path: instancesPath, keys: services.keys)
         let instances = cache.records(services.names.flatMap { services.instances(of: $0) })
         let nodes: [LocalCacheFile.Record] = known.catalog.records.map {
             ($0.key.text, $0.value.bytes)

@@ -177,7 +177,7 @@ package struct InstanceCatalog: Sendable {
     private mutating func count(_ instance: ServiceInstance, _ delta: Int32) {
         let service: String = instance.service
         let node: String = instance.nodeName
-        let implied: NodeRecord = NodeRecord(
+        let implied = NodeRecord(
             address: instance.nodeAddress,
             checks: instance.checks + [.init(name: "", status: instance.status)])
         count(node: node, implied, isInDNS: !instance.node.isEmpty, delta)
@@ -190,11 +190,11 @@ package struct InstanceCatalog: Sendable {
         let address: [UInt8]? = IPAddress(instance.host)?.bytes
         if let address { names.count(service, under: .servicesAt(address), delta) }
         guard instance.status.isInService else { return }
-        let server: Target = Target(
+        let server = Target(
             host: instance.host, port: UInt16(clamping: instance.port),
             weight: UInt16(clamping: instance.currentWeight))
         for tag: ExactText? in [nil] + instance.tags.map({ $0.lowercased().exact }) {
-            var selection: Selection = Selection(
+            var selection = Selection(
                 service: service.lowercased().exact, tag: tag,
                 isPreferred: preference?.prefers(instance) ?? false)
             targets.count(server, under: selection, delta)

@@ -26,8 +26,8 @@ actor InstanceFollower {
     private let published: Mutex<KnownInstances>
     /// The topics that have changed since the observer was last called.
     private var unreported: Set<InstanceCatalog.Topic> = []
-    private let updates: Wakeups = Wakeups()
-    private let cacheWrites: Wakeups = Wakeups()
+    private let updates = Wakeups()
+    private let cacheWrites = Wakeups()
     private var isCacheOutdated: Bool = false
     private var recovery: Task<Void, Never>?
     private var settling: Task<Void, Never>?
@@ -38,7 +38,7 @@ actor InstanceFollower {
         self.log = log
         cache = settings.isBesideAgent ? nil : CatalogCache(directory: settings.stateDirectory)
         let machine: ServiceDefinition.Machine = settings.machine
-        var initial: KnownInstances = KnownInstances(
+        var initial = KnownInstances(
             keys: settings.instances, preferring: machine.prefersZone ? machine.zone : nil)
         // Before any server listens, so that the first query finds the instances.
         cache?.load(into: &initial)

@@ -144,7 +144,7 @@ struct KnownInstances: Sendable {
             isAfterOutage = true
             retainedNodes = TreeSet(catalog.records.keys)
             for instance in all {
-                var pair: Etcd.KeyValue = Etcd.KeyValue()
+                var pair = Etcd.KeyValue()
                 pair.key = Data(directory.keys.key(of: instance).utf8)
                 pair.value = Data(InstanceRecord.bytes(of: instance))
                 retained[.init(service: instance.service, id: instance.id)] = pair
@@ -196,7 +196,7 @@ struct KnownInstances: Sendable {
     }
 
     private static func deletion(of pair: Etcd.KeyValue) -> Etcd.Event {
-        var event: Etcd.Event = Etcd.Event()
+        var event = Etcd.Event()
         event.type = .delete
         event.kv = pair
         return event

@@ -25,7 +25,7 @@ package final class TCPProxy: Sendable {
     {
         self.definition = definition
         self.log = log
-        var pool: ServicePool = ServicePool(definition.strategy)
+        var pool = ServicePool(definition.strategy)
         pool.zonePreference = preference
         state = Mutex(State(pool: pool, budget: ConnectionBudget(definition, at: .now)))
     }

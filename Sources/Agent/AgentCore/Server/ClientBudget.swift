@@ -33,7 +33,7 @@ package final class ClientBudget: Sendable {
 
     /// Admits a new connection if enough descriptors are left. It is counted until it closes.
     func admit(_ channel: any Channel, descriptors: Int) -> Bool {
-        let id: ObjectIdentifier = ObjectIdentifier(channel)
+        let id = ObjectIdentifier(channel)
         let hasRoom: Bool = state.withLock { state in
             guard state.used + descriptors <= state.shares.forClients else { return false }
             state.admitted[id] = Admitted(

@@ -6,8 +6,8 @@ import NIOHTTP1
 struct HTTPReply: Sendable {
     var status: HTTPResponseStatus = .ok
     var type: String = "application/json"
-    var headers: HTTPHeaders = HTTPHeaders()
-    var body: ByteBuffer = ByteBuffer()
+    var headers = HTTPHeaders()
+    var body = ByteBuffer()
 }
 
 extension HTTPReply {

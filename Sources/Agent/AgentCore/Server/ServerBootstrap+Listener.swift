@@ -29,7 +29,7 @@ extension NIOAsyncChannel {
     /// A cancelled listener drops the connections that it has not handed out, and SwiftNIO traps if
     /// the wrapper of an open connection is released.
     static func accepted(_ channel: any Channel) throws -> Self {
-        let connection: Self = try Self(wrappingChannelSynchronously: channel)
+        let connection = try Self(wrappingChannelSynchronously: channel)
         channel.closeFuture.whenComplete { _ in withExtendedLifetime(connection) {} }
         return connection
     }

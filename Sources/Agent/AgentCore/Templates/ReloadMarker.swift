@@ -8,7 +8,7 @@ import JSONCoding
 /// Each line has a path and its previous contents in Base64. Earlier releases leave it empty.
 struct ReloadMarker {
     private static let maxBytes: Int = 1 << 30
-    private static let newline: UInt8 = UInt8(ascii: "\n")
+    private static let newline = UInt8(ascii: "\n")
 
     private let path: String
     /// Nil if no reload is due.

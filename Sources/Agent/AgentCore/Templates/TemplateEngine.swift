@@ -364,7 +364,7 @@ package actor TemplateEngine {
     }
 
     private func follow(_ prefix: [UInt8]) async {
-        let name: String = String(decoding: prefix, as: UTF8.self)
+        let name = String(decoding: prefix, as: UTF8.self)
         let reports = SubscriberStatusReporter(client, of: subscriber, range: name)
         reporting[prefix] = Reporting(reports: reports)
         let updates: RetriedRange<SubscriberRange> =

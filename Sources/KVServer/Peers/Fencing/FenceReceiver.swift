@@ -36,7 +36,7 @@ final class FenceReceiver {
         guard fence.clusterID == clusterID else { return .otherCluster(clusterID) }
         enforce(fence)
         if !isSaved {
-            var disk: PosixDisk = PosixDisk(directory: directory)
+            var disk = PosixDisk(directory: directory)
             defer { disk.closeAll() }
             do throws(LogError) {
                 try fence.save(to: &disk)

@@ -93,7 +93,7 @@ final class FenceSender: @unchecked Sendable {
         var next: FencingPlan = plan
         next.targets[index].isSettled = true
         next.add(members)
-        var disk: PosixDisk = PosixDisk(directory: directory)
+        var disk = PosixDisk(directory: directory)
         defer { disk.closeAll() }
         do throws(LogError) {
             try next.save(to: &disk)

@@ -26,7 +26,7 @@ struct ReadQuorum {
             lastResponses[Leadership(leader: message.to, term: message.term), default: [:]][
                 message.from] = time
         case .readIndexRequest(let context):
-            let request: Request = Request(follower: message.from, context: context)
+            let request = Request(follower: message.from, context: context)
             if requests[request] == nil { requests[request] = time }
         case .readIndexResponse(let context, _?):
             let start: Int = requests[Request(follower: message.to, context: context)] ?? 0

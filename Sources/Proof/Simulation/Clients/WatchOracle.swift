@@ -60,7 +60,7 @@ struct WatchOracle {
 
     /// The same watch on a new connection.
     var resumed: WatchOracle {
-        var watch: WatchOracle = WatchOracle(options, start: resumeRevision)
+        var watch = WatchOracle(options, start: resumeRevision)
         watch.newestReceived = newestReceived
         return watch
     }

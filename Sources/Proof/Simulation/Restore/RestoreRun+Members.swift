@@ -107,7 +107,7 @@ extension RestoreRun {
     private func fence(_ other: Machine, from machine: Machine, in cluster: UInt64) {
         guard !check.fenced.contains(other.position) else { return }
         send(from: machine, to: other) { [self] in
-            let fence: Fence = Fence(clusterID: Self.sourceClusterID, successorClusterID: cluster)
+            let fence = Fence(clusterID: Self.sourceClusterID, successorClusterID: cluster)
             try deliver(.fenced(notice: fence.notice), to: other)
             try fence.save(to: &other.disk)
             log(other, "is fenced")

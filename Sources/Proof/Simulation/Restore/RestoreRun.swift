@@ -274,7 +274,7 @@ public final class RestoreRun {
         }
         guard let cluster = machine.process?.replica.identity.clusterID else { return }
         nextRequest += 2
-        var put: PutRequest = PutRequest()
+        var put = PutRequest()
         put.key = ArraySlice("\(nextRequest)".utf8)
         var requests: [ClientRequest] = [ClientRequest(id: nextRequest, kind: .put, body: [])]
         put.encode(into: &requests[0].body)
@@ -282,7 +282,7 @@ public final class RestoreRun {
             $0.cluster == cluster || $0.position == machine.position
         }
         if let write = random.pick(known)?.write {
-            var range: RangeRequest = RangeRequest()
+            var range = RangeRequest()
             range.key = ArraySlice("\(write)".utf8)
             requests.append(ClientRequest(id: nextRequest + 1, kind: .range, body: []))
             range.encode(into: &requests[1].body)

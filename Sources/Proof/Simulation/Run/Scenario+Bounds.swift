@@ -32,7 +32,7 @@ extension Scenario {
     /// Draws small budgets, memory pressure, hung disks, purges and forks, from its own random
     /// stream.
     mutating func drawOverload(_ seed: UInt64) {
-        var random: RandomStream = RandomStream(seed: seed ^ 0x0E4_10AD)
+        var random = RandomStream(seed: seed ^ 0x0E4_10AD)
         settings.scheduling.turnPauseMicroseconds = random.draw(UInt64(1)...1_000)
         settings.scheduling.smallRequestWork = random.draw(8...40)
         if random.chance(400) { settings.scheduling.writeWindowWork = random.draw(1...60) }
@@ -57,7 +57,7 @@ extension Scenario {
 
     /// Draws backups, cancellations, slow apply and broken forwards, from its own random stream.
     mutating func drawStaleness(_ seed: UInt64) {
-        var random: RandomStream = RandomStream(seed: seed ^ 0x57A1E)
+        var random = RandomStream(seed: seed ^ 0x57A1E)
         work.backupEveryMicroseconds = 3_000_000
         // Each write with an unknown outcome can double the work of `OrderSearch`.
         if !work.singleKeysOnly, random.chance(300) {

@@ -268,7 +268,7 @@ public struct Scenario: Sendable {
     /// Draws leader priorities from its own random stream. It uses few distinct values, so that
     /// some members tie.
     private mutating func drawPriorities(_ seed: UInt64) {
-        var random: RandomStream = RandomStream(seed: seed ^ 0x5_17E5)
+        var random = RandomStream(seed: seed ^ 0x5_17E5)
         guard random.chance(250) else { return }
         priorities = (0..<7).map { _ in random.pick([0, 50, 50, 100, 100]) ?? 0 }
         settings.leaderHoldMicroseconds =

@@ -20,7 +20,7 @@ extension SimulationRun {
         if faults.random.chance(500) { WireWriter.appendString(2, "l", to: &span) }
         if kind == .history { body = span }
         if kind == .changes { WireWriter.appendBytes(1, span[...], to: &body) }
-        let request: ClientRequest = ClientRequest(
+        let request = ClientRequest(
             id: clients.nextOperatorRequest(), kind: .extensionRequest(kind), body: body,
             principal: session.principal)
         clients.extensionReads[request.id] = Clients.ExtensionRead(

@@ -78,7 +78,7 @@ extension SimulationRun {
 
     func takeBackup() {
         guard let member = faults.random.pick(runningMembers) else { return }
-        let request: ClientRequest = ClientRequest(
+        let request = ClientRequest(
             id: clients.nextOperatorRequest(), kind: .barrier, body: [],
             timeoutMicroseconds: member.process?.replica.backupTimeoutMicroseconds)
         clients.backups[request.id] = clients.oracle.acknowledged

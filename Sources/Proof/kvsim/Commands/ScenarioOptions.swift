@@ -19,7 +19,7 @@ struct ScenarioOptions: ParsableArguments {
 
     func run(seed: UInt64, listener: ((String) -> Void)? = nil) -> RunResult {
         guard !restores else { return RestoreRun(seed: seed).run(listener: listener) }
-        let scenario: Scenario = Scenario(
+        let scenario = Scenario(
             seed: seed, without: without, faultMicroseconds: faultMilliseconds.map { $0 * 1_000 })
         return SimulationRun(seed: seed, scenario: scenario).run(listener: listener)
     }

@@ -31,7 +31,7 @@ extension Store {
 
 extension EtcdError {
     /// A user without any write permission requested a lease while leases take 1 % of the quota.
-    public static let tooManyLeasesForReader: EtcdError = EtcdError(
+    public static let tooManyLeasesForReader = EtcdError(
         code: .resourceExhausted,
         message: """
             martlet: leases take 1 % of the space quota, so a user without a write permission \

@@ -18,7 +18,7 @@ package struct BoundedCache<Key: Hashable, Value>: ~Copyable {
     private var totalCost: Int = 0
     private var clock: UInt64 = 0
     /// A deterministic source of samples.
-    private var sampler: RollingHash = RollingHash()
+    private var sampler = RollingHash()
 
     /// Creates a cache whose entries cost at most `capacity` together.
     package init(capacity: Int) { self.capacity = capacity }
@@ -54,7 +54,7 @@ package struct BoundedCache<Key: Hashable, Value>: ~Copyable {
         var victim: Int = entries.count - 1
         for _ in 0..<Self.sampleCount {
             sampler.combine(clock)
-            let slot: Int = Int(sampler.value % UInt64(entries.count))
+            let slot = Int(sampler.value % UInt64(entries.count))
             if entries[slot].lastUse < entries[victim].lastUse { victim = slot }
         }
         remove(entries[victim].key)

@@ -127,7 +127,7 @@ private final class CreationOrder {
         revisions[key] = old == nil ? version.createRevision : nil
         byteCount += (old == nil ? 1 : -1) * (Self.itemBytes + key.count)
         guard unread == nil else { return }
-        let item: Item = Item(created: old ?? version.createRevision, key: key)
+        let item = Item(created: old ?? version.createRevision, key: key)
         let position: Int = items.partitionPoint { $0 < item }
         // Moving this many items takes as long as a visit.
         visits -= (items.count - position) / 1_024

@@ -229,7 +229,7 @@ struct ChangeHistory {
         var found: [Int64] = []
         var revision: Int64 = 0
         var records: Int = 0
-        let start: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0)
+        let start = UnsafeRawBufferPointer(start: nil, count: 0)
         byRevision.reader.scan(from: TreePosition(lead: 0, bytes: start)) { record in
             records = record.modRevision == revision ? records + 1 : 1
             revision = record.modRevision

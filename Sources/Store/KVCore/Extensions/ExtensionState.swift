@@ -3,14 +3,14 @@
 /// It is a class, so that a store carries only one reference for all three. Only its store mutates
 /// it, and the parts that views share never change.
 @usableFromInline final class ExtensionState {
-    @exclusivity(unchecked) var history: ChangeHistoryState = ChangeHistoryState()
-    @exclusivity(unchecked) var wills: LastWillTable = LastWillTable() {
+    @exclusivity(unchecked) var history = ChangeHistoryState()
+    @exclusivity(unchecked) var wills = LastWillTable() {
         didSet {
             willBytes = wills.byteCount
             updateWantsAllChanges()
         }
     }
-    @exclusivity(unchecked) var reservedKeys: ReservedKeyCache = ReservedKeyCache() {
+    @exclusivity(unchecked) var reservedKeys = ReservedKeyCache() {
         didSet {
             hasRules = !reservedKeys.ruleRevisions.isEmpty
             updateWantsAllChanges()
@@ -27,7 +27,7 @@
 
     /// A copy for `Store.fork`.
     func fork() -> ExtensionState {
-        let fork: ExtensionState = ExtensionState()
+        let fork = ExtensionState()
         fork.history = history.fork()
         fork.wills = wills
         fork.reservedKeys = reservedKeys

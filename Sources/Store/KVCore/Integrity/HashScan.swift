@@ -32,7 +32,7 @@ extension RangeReader {
 /// Computes HashKV in steps, all of which must read the same state.
 struct HashScan: Sendable {
     private let revision: Int64
-    private var hasher: RollingHash = RollingHash()
+    private var hasher = RollingHash()
     private var rest: KeyRange = .everything
 
     init(revision: Int64) { self.revision = revision }

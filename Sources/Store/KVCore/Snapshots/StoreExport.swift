@@ -105,7 +105,7 @@ extension StoreView {
     /// Counts the state of the extensions, which visits all of it.
     package func extensionCounts() -> ExtensionCounts {
         defer { withExtendedLifetime(lifetime) {} }
-        var counts: ExtensionCounts = ExtensionCounts()
+        var counts = ExtensionCounts()
         tree.scan(KeyRange(prefix: ReservedKeys.rules[...])) { version in
             counts.validationRules += version.liveCount
             return true

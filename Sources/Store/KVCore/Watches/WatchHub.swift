@@ -50,8 +50,8 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
     private var closedStreams: [WatchStream] = []
     private(set) var index = WatchIndex()
     /// All watchers, including those of closed streams.
-    var watchers: WatcherList = WatcherList()
-    var byUser: WatchersByUser = WatchersByUser()
+    var watchers = WatcherList()
+    var byUser = WatchersByUser()
     private var queue: FairQueue<Watcher> = FairQueue()
     /// The watcher whose replay stopped within a revision. It is served before the queue.
     private var suspended: Watcher?
@@ -65,7 +65,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
     var publishedEvents: Int = 0
     /// A counter that increases each time the owner takes deliveries.
     var turn = 1
-    var matches: Matches = Matches()
+    var matches = Matches()
     var review: Review?
     /// Whether a round of progress notifications is unfinished.
     var isNotifying: Bool = false

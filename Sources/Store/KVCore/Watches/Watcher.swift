@@ -37,7 +37,7 @@ final class Watcher {
     /// The watcher's position among its user's in `WatchersByUser`.
     var userSlot: Int = 0
     /// The matching events of the revisions being published or replayed.
-    var batch: EventBatch = EventBatch()
+    var batch = EventBatch()
     /// The number of the change at which a replay that stopped within a revision resumes.
     var suspendedAt: Int?
     /// The size that its next batch is known to reach, after one exceeded its allowance.

@@ -9,7 +9,7 @@ struct ClusterVersionManager: ~Copyable {
     /// The index and version of the last cluster version entry that this leader proposed.
     private var lastProposal: (index: LogIndex, version: UInt32) = (0, 0)
     /// Requests that wait for a newer cluster version.
-    var gatedRequests: VersionGatedRequests = VersionGatedRequests()
+    var gatedRequests = VersionGatedRequests()
     /// The time until which a new cluster's first writes wait for its version. Nil before the first
     /// write.
     private var firstWritesDeadline: Microseconds?

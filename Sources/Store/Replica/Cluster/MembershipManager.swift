@@ -7,7 +7,7 @@ import RaftCore
 /// Invariant: a change of the voters that the leader computes is proposed only after the new quorum
 /// has proven to be in contact and caught up. At most one change waits for that.
 struct MembershipManager: ~Copyable {
-    private var catchUpRound: CatchUpRound = CatchUpRound()
+    private var catchUpRound = CatchUpRound()
     private var quorumChange: QuorumChange?
 
     /// The membership change that waits for its quorum check, or until it can be proposed.

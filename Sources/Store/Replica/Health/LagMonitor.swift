@@ -118,6 +118,6 @@ extension NodeState {
 
 extension EtcdError {
     /// Ends a watch or a waiting lock request, which its client can resume at another member.
-    public static let memberBehind: EtcdError = EtcdError(
+    public static let memberBehind = EtcdError(
         code: .unavailable, message: "martlet: this member is behind its cluster")
 }

@@ -50,7 +50,7 @@ struct LeaseClock: ~Copyable {
     }
 
     private(set) var isRunning = false
-    private(set) var items: Items = Items()
+    private(set) var items = Items()
     /// The number of leases whose expiry is proposed but not applied. Only one expiry entry is in
     /// flight at a time, so that client writes interleave with a mass expiry.
     private var expiringCount = 0
@@ -61,7 +61,7 @@ struct LeaseClock: ~Copyable {
     private var checkpointRound: (shard: Int, next: Microseconds)?
     private(set) var nextCheckpoint: Microseconds = .max
     /// Schedules the more frequent checkpoints of leases with a last will.
-    var willCheckpoints: WillCheckpoints = WillCheckpoints()
+    var willCheckpoints = WillCheckpoints()
 
     /// The interval between regular checkpoints.
     private var checkpointMicroseconds: Microseconds = 0

@@ -6,7 +6,7 @@ import RaftCore
 ///
 /// Invariant: the clock runs only from the apply of this leader's no-op to the end of its term.
 struct LeaseExpirer: ~Copyable {
-    var clock: LeaseClock = LeaseClock()
+    var clock = LeaseClock()
     /// For each lease, the unapplied entry that clears its checkpoint, and the arrival time of the
     /// latest renewal that waits for that entry.
     private var clearing: [Int64: (index: LogIndex, renewal: Microseconds)] = [:]
@@ -201,7 +201,7 @@ struct LeaseExpirer: ~Copyable {
         let limit: Int = node.settings.workLimits.checkpointedLeases
         for start in stride(from: 0, to: leases.count, by: limit) {
             let part: ArraySlice<Int64> = leases[start...].prefix(limit)
-            let checkpoint: LeaseCheckpoint = LeaseCheckpoint(
+            let checkpoint = LeaseCheckpoint(
                 items: part.map { LeaseCheckpoint.Item(id: $0, remainingSeconds: 0) })
             let entry: [UInt8] = node.makeEntry(.leaseCheckpoint, checkpoint.encode()[...])
             guard case .accepted(let index) = node.proposeHere(entry) else { return }

@@ -15,7 +15,7 @@ struct ForwardedLeaseRequest {
 /// leader must not promise time that its successor does not grant. It also waits for earlier
 /// entries, which may revoke the lease. The lease does not expire meanwhile.
 struct LeaseManager: ~Copyable {
-    var expirer: LeaseExpirer = LeaseExpirer()
+    var expirer = LeaseExpirer()
     /// The renewals that this member has granted as the leader.
     private(set) var renewalCount: UInt64 = 0
     /// The forwarded requests, by context. Contexts start at a random number, so that a response to

@@ -129,13 +129,13 @@ public struct PeerFeatures: OptionSet, Equatable, Sendable {
     /// The member supports cluster version 6.
     public static let purgesAndValidatesDocuments = PeerFeatures(rawValue: 64)
     /// The member supports zones and leader priorities.
-    public static let supportsPlacement: PeerFeatures = PeerFeatures(rawValue: 128)
+    public static let supportsPlacement = PeerFeatures(rawValue: 128)
     /// The member supports cluster version 7.
-    public static let revokesTokens: PeerFeatures = PeerFeatures(rawValue: 256)
+    public static let revokesTokens = PeerFeatures(rawValue: 256)
     /// The member campaigns immediately when its leader announces that it has stepped down.
-    public static let supportsStepDown: PeerFeatures = PeerFeatures(rawValue: 512)
+    public static let supportsStepDown = PeerFeatures(rawValue: 512)
     /// The member exchanges applied indexes, which tell a follower that it is behind.
-    public static let reportsApplied: PeerFeatures = PeerFeatures(rawValue: 1_024)
+    public static let reportsApplied = PeerFeatures(rawValue: 1_024)
     /// The member supports cluster version 8.
     public static let recordsChangeIdentity = PeerFeatures(rawValue: 2_048)
     /// All features of this release.

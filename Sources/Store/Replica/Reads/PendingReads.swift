@@ -91,7 +91,7 @@ struct PendingReads: ~Copyable {
     /// When the round of the reads in `ready` was confirmed.
     private(set) var readySince: Microseconds = 0
     /// The deadline of the read that `popReady` returned last.
-    private(set) var readyDeadline: RequestDeadline = RequestDeadline(time: 0, isSetByClient: false)
+    private(set) var readyDeadline = RequestDeadline(time: 0, isSetByClient: false)
     private var nextContext: UInt64
     /// When to retry the read index requests without a response, because a message may have been
     /// lost.

@@ -76,7 +76,7 @@ package struct FencingPlan: SealedRecord, Equatable, Sendable {
         restoredClusterID = try reader.integer()
         fingerprint = [UInt8](try reader.lengthPrefixed())
         targets = try reader.list(elementBytes: 9) { reader throws(MalformedBytes) in
-            var target: Target = try Target(from: &reader)
+            var target = try Target(from: &reader)
             target.isSettled = try reader.integer(UInt8.self) != 0
             return target
         }

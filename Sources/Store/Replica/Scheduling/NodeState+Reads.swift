@@ -44,7 +44,7 @@ extension NodeState {
 
     /// Queues a serializable read.
     mutating func enqueue(_ kind: PendingRead.Kind, for request: ClientRequest) {
-        let read: PendingRead = PendingRead(
+        let read = PendingRead(
             request: request.id, kind: kind, principal: request.principal, client: request.client)
         enqueue(read, in: kind.lane ?? .bulkReads, deadline: deadline(of: request))
     }
@@ -80,7 +80,7 @@ extension NodeState {
     private func responseBytes(
         of operations: [RequestOperation], by principal: Principal?, upTo limit: Int
     ) -> Int? {
-        let bounds: RangeBounds = RangeBounds(
+        let bounds = RangeBounds(
             visits: settings.directRange.visits / max(1, operations.count),
             bytes: min(settings.directRange.bytes, limit))
         var total: Int = 0

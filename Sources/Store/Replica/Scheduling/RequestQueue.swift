@@ -27,7 +27,7 @@ struct RequestQueue: ~Copyable {
 
     /// What the shell has reported about its clients' memory.
     struct Clients {
-        var shares: MemoryShares = MemoryShares()
+        var shares = MemoryShares()
         /// Connections that must read their responses before they get more.
         fileprivate var paused: Set<ClientID> = []
 
@@ -42,7 +42,7 @@ struct RequestQueue: ~Copyable {
 
     /// Set by the shell while the memory budget is full.
     var isMemoryFull: Bool = false
-    var clients: Clients = Clients()
+    var clients = Clients()
     private var items: DeadlineTable<Item> = DeadlineTable(firstNumber: 1)
     private var numbers: [RequestID: UInt64] = [:]
     /// Each lane's queue of numbers in `items`. The numbers of removed requests are skipped.

@@ -8,9 +8,9 @@ import RaftCore
 /// Invariant: a stream's requests take effect in order, also when one waits for a read round.
 struct WatchManager: ~Copyable {
     private var hub: WatchHub
-    private var outbox: WatchOutbox = WatchOutbox()
+    private var outbox = WatchOutbox()
     private var watchersAreBehind = false
-    private var held: HeldWatchRequests = HeldWatchRequests()
+    private var held = HeldWatchRequests()
     private var progressDeadline: Microseconds
     private var clients: [WatchStreamID: ClientID] = [:]
 

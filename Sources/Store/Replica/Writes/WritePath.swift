@@ -13,7 +13,7 @@ struct WritePath: ~Copyable {
     var pending: PendingWrites
     /// Frees space for writes, and throttles them while it cannot.
     var compactor: Compactor
-    var backlog: ApplyBacklog = ApplyBacklog()
+    var backlog = ApplyBacklog()
     /// When to retry the writes that a leader rejected; `.max` while there are none.
     var retryAt: Microseconds = .max
     private let valueChecks: ValueChecks?

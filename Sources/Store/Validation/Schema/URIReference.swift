@@ -1,6 +1,6 @@
 /// Resolves the values of `$id` and `$ref` (RFC 3986, section 5.2).
 enum URIReference {
-    private static let slash: UInt8 = UInt8(ascii: "/")
+    private static let slash = UInt8(ascii: "/")
 
     /// Splits at `#`. The fragment is empty if there is none.
     static func split(_ reference: [UInt8]) -> (resource: [UInt8], fragment: [UInt8]) {

@@ -4,7 +4,7 @@ import JSONCoding
 enum JSONText {
     /// Checks that the text is one value without duplicate keys, of at most `maxNodes` nodes.
     static func check(_ text: [UInt8], maxNodes: Int = .max) throws(ValidationError) {
-        var reader: JSONReader = JSONReader(text, maxDepth: ValidationLimits.valueDepth)
+        var reader = JSONReader(text, maxDepth: ValidationLimits.valueDepth)
         var count: Int = 0
         do throws(JSONReader.ParseError) {
             try skip(&reader, counting: &count)

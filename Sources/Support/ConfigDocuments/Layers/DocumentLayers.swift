@@ -99,7 +99,7 @@ package struct DocumentLayers<Failure: Error> {
                     for section in sections[member.file] ?? [] {
                         knownProfiles.formUnion(section.condition?.profiles ?? [])
                         guard section.applies(to: active) else { continue }
-                        let layer: DocumentLayer = DocumentLayer(
+                        let layer = DocumentLayer(
                             file: member.file, settings: section.settings, family: member.family,
                             assignments: section.assignments)
                         stack.append((layer, section.profileLists))
@@ -207,7 +207,7 @@ package struct DocumentLayers<Failure: Error> {
             if index < layers.count, let lines = layer.assignments {
                 sources.append((layer.file.prefix, index, lines))
             } else if referring != [layer.file.prefix] {
-                let path: String = String(layer.family.directory.dropFirst(directory.count))
+                let path = String(layer.family.directory.dropFirst(directory.count))
                 sources.append(
                     (
                         layer.file.prefix, nil,

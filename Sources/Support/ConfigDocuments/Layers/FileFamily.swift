@@ -93,7 +93,7 @@ struct FileFamily: Hashable {
                     ? profile.split(separator: ".").map(String.init) : [profile]
                 return Member(file: file, family: pattern.family, profiles: profiles)
             }
-            let alone: FileFamily = FileFamily(directory: own.directory, base: file.name)
+            let alone = FileFamily(directory: own.directory, base: file.name)
             return Member(file: file, family: families.contains(own) ? own : alone)
         }
         return restrict(members, to: selection.files)
@@ -183,7 +183,7 @@ struct FileFamily: Hashable {
         }
         readings.append((pattern(file.directory + "default", ""), stem))
         for index in stem.indices.dropFirst() where separators.contains(stem[index]) {
-            let profile: String = String(stem[index...].dropFirst())
+            let profile = String(stem[index...].dropFirst())
             readings.append(
                 (pattern(file.directory + stem[..<index], String(stem[index])), profile))
         }

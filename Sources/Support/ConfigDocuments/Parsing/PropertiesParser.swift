@@ -13,7 +13,7 @@ struct PropertiesParser {
     /// A byte of a logical line, with the physical line that it came from.
     private typealias Unit = (byte: UInt8, line: Int)
 
-    private static let backslash: UInt8 = UInt8(ascii: "\\")
+    private static let backslash = UInt8(ascii: "\\")
 
     private var cursor: TextCursor
     private var parts: [Part] = [Part()]

@@ -16,10 +16,10 @@ actor ConsulCatalog {
     private let client: KVClient
     private let prefix: String
     private(set) var view: CatalogView
-    private var index: CatalogIndex = CatalogIndex()
+    private var index = CatalogIndex()
     private var signals: ChangeSignals<CatalogIndex.Topic> = ChangeSignals()
     /// Fires at every update, even if no topic changes.
-    private var updated: ChangeSignal = ChangeSignal()
+    private var updated = ChangeSignal()
     private var bodies: [CatalogIndex.Topic: [CatalogQuery: ByteBuffer]] = [:]
     private var cachedBytes: Int = 0
     /// The latest revisions that are known to have left the catalog as it was.

@@ -7,7 +7,7 @@ extension KVClient {
     /// Whether a range has changed at one of these revisions; nil if the history does not tell
     /// within half a second. The cost is independent of the number of keys in the range.
     func hasChanged(_ range: KeyRange, at revisions: ClosedRange<Int64>) async -> Bool? {
-        var options: WatchOptions = WatchOptions(range)
+        var options = WatchOptions(range)
         options.startRevision = revisions.lowerBound
         let watch: Watch = self.watch(options)
         let answer: Bool? = await withTaskGroup(of: Bool?.self) { group in

@@ -51,7 +51,7 @@ struct ConsulTransaction {
     private let likelyAgent: [UInt8]?
     private var phase: Phase = .reading
     private var attempts: Int = 0
-    private var stored: StoredKeys = StoredKeys()
+    private var stored = StoredKeys()
     /// The single keys that have been requested in this attempt.
     private var requested: Set<[UInt8]> = []
     private var unsettled: ArraySlice<KVEntry> = []
@@ -76,7 +76,7 @@ struct ConsulTransaction {
         requested = namedKeys
         unsettled = []
         phase = .reading
-        let limit: Int64 = Int64(Self.maxTreeKeys / max(trees.count, 1))
+        let limit = Int64(Self.maxTreeKeys / max(trees.count, 1))
         let reads: [KVTransaction.Operation] =
             requested.map { .get(.key($0)) } + treeReads(limit: limit)
         return reads.isEmpty ? evaluate() : send(reads)
@@ -183,7 +183,7 @@ struct ConsulTransaction {
             phase = .granting(seconds: seconds)
             return .grant(seconds: seconds)
         }
-        let commit: KVCommit = KVCommit(settling: batch, on: stored, leases: leases)
+        let commit = KVCommit(settling: batch, on: stored, leases: leases)
         phase = .settling
         leases = [:]
         return send(commit.writes, if: commit.guards)
@@ -192,10 +192,10 @@ struct ConsulTransaction {
     // MARK: - Commit
 
     private mutating func evaluate() -> Step {
-        let evaluation: KVEvaluation = KVEvaluation(operations, on: stored, exposed: exposed)
+        let evaluation = KVEvaluation(operations, on: stored, exposed: exposed)
         guard evaluation.failures.isEmpty else { return .finish(.failed(evaluation.failures)) }
         guard evaluation.resultBytes <= Self.maxResultBytes else { return .finish(.tooLarge) }
-        let commit: KVCommit = KVCommit(
+        let commit = KVCommit(
             evaluation, on: stored, exposed: exposed, families: families)
         guard !commit.writes.isEmpty else { return succeed(evaluation, at: 0) }
         phase = .committing(evaluation)
@@ -205,7 +205,7 @@ struct ConsulTransaction {
 
     /// The evaluation with the trees as they were at the commit. Only its results can differ.
     private func withTrees(of response: Etcd.TxnResponse) -> KVEvaluation {
-        var current: StoredKeys = StoredKeys(response.ranges.flatMap(\.kvs))
+        var current = StoredKeys(response.ranges.flatMap(\.kvs))
         for key in requested { current[key] = stored[key] }
         return KVEvaluation(operations, on: current, exposed: exposed)
     }

@@ -9,7 +9,7 @@ struct KVEntry: Equatable, Sendable {
     /// Its mod revision is the `ModifyIndex`, which the end of a lock raises too.
     var pair: Etcd.KeyValue
     var flags: UInt64 = 0
-    var lock: LockRecord = LockRecord()
+    var lock = LockRecord()
 
     func json(withValue: Bool = true) -> JSON {
         let session: [(String, JSON)] = lock.holder.map { [("Session", .string($0.session))] } ?? []
@@ -45,7 +45,7 @@ struct StoredKeys: Sendable {
 
     /// Joins a key with its flags and its lock.
     func entry(_ pair: Etcd.KeyValue) -> KVEntry {
-        var entry: KVEntry = KVEntry(pair: pair)
+        var entry = KVEntry(pair: pair)
         guard !pairs.isEmpty else { return entry }
         // Flags apply only to the version of the key that was written with them.
         if let flags = pairs[ConsulKeys.flags + pair.key], flags.modRevision == pair.modRevision {

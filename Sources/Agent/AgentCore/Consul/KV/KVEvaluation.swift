@@ -109,7 +109,7 @@ struct KVEvaluation {
     }
 
     private static func emptyEntry(_ key: [UInt8]) -> KVEntry {
-        var pair: Etcd.KeyValue = Etcd.KeyValue()
+        var pair = Etcd.KeyValue()
         pair.key = Data(key)
         return KVEntry(pair: pair)
     }
@@ -117,7 +117,7 @@ struct KVEvaluation {
     /// A write that keeps the holder. The session's end deletes it only if the commit proves that
     /// the session was still alive.
     private mutating func set(_ operation: KVOperation, heldBy holder: LockRecord.Holder?) {
-        var lock: LockRecord = LockRecord(holder: holder)
+        var lock = LockRecord(holder: holder)
         if let holder, holder.deletesKey {
             observed.insert(operation.key)
             conditions.formUnion(holder.livenessKeys)
@@ -184,7 +184,7 @@ struct KVEvaluation {
         write(operation, LockRecord(index: lock.index))
     }
 
-    private static let missingSession: KVFailure = KVFailure(
+    private static let missingSession = KVFailure(
         message: "missing session", isError: true)
 
     // MARK: - Checks

@@ -16,7 +16,7 @@ struct KVIndex {
         init(_ snapshot: KVSnapshot) {
             count = snapshot.entries.count
             newestRevision = snapshot.entries.lazy.map(\.pair.modRevision).max() ?? 0
-            var hasher: Hasher = Hasher()
+            var hasher = Hasher()
             for pair in snapshot.staged.pairs {
                 hasher.combine([UInt8](pair.key))
                 hasher.combine(pair.modRevision)

@@ -24,7 +24,7 @@ actor KVQueries {
     /// A read in flight, which queries woken by the same change share.
     private final class SharedRead {
         let after: ChangeSignal?
-        let finished: ChangeSignal = ChangeSignal()
+        let finished = ChangeSignal()
         var result: Result<Reading, ConsulError>?
 
         init(after: ChangeSignal?) { self.after = after }
@@ -71,7 +71,7 @@ actor KVQueries {
     func query(
         _ selection: KVSelection, _ options: BlockingOptions, allowsStale: Bool
     ) async throws(ConsulError) -> Reading {
-        let query: Query = Query(selection: selection, allowsStale: allowsStale)
+        let query = Query(selection: selection, allowsStale: allowsStale)
         var reading: Reading = try await read(query, after: nil)
         guard options.index > 0 else { return reading }
         // An index that is ahead of the store comes from another cluster.
@@ -211,7 +211,7 @@ actor KVQueries {
 
     private func share(_ query: Query, after signal: ChangeSignal?) -> SharedRead {
         if let signal, let shared = reads[query], shared.after === signal { return shared }
-        let shared: SharedRead = SharedRead(after: signal)
+        let shared = SharedRead(after: signal)
         if signal != nil { reads[query] = shared }
         Task {
             do throws(ConsulError) {

@@ -26,7 +26,7 @@ struct KVSnapshot: Sendable {
     /// The sessions' and agents' keys whose deletion changes the result.
     var livenessKeys: Set<[UInt8]>
     /// The entries that a rollout supplies.
-    private(set) var staged: StagedValues = StagedValues(revision: 0)
+    private(set) var staged = StagedValues(revision: 0)
     /// The newest mod revision of the stable values that `staged` hides.
     private(set) var hiddenRevision: Int64 = 0
 
@@ -152,7 +152,7 @@ struct KVStore: Sendable {
     func read(
         _ selection: KVSelection, revision: Int64 = 0, isSerializable: Bool = false
     ) async throws(KVClientError) -> KVSnapshot {
-        let cursor: Cursor = Cursor(revision: revision, isSerializable: isSerializable)
+        let cursor = Cursor(revision: revision, isSerializable: isSerializable)
         guard selection.kind != .sessions else { return try await sessions(selection.key, cursor) }
         let flags: [[UInt8]] = selection.kind == .names ? [] : [ConsulKeys.flags]
         do {
@@ -168,7 +168,7 @@ struct KVStore: Sendable {
     ) async throws(KVClientError) -> KVSnapshot {
         var cursor: Cursor = start
         var pairs: [Etcd.KeyValue] = []
-        var parts: StoredKeys = StoredKeys()
+        var parts = StoredKeys()
         if selection.kind == .key {
             parts.add(try await get(([[]] + families).map { $0 + selection.key }, &cursor))
             pairs = parts[selection.key].map { [$0] } ?? []
@@ -190,9 +190,9 @@ struct KVStore: Sendable {
             id.isEmpty ? .prefix(ConsulKeys.sessions) : .key(ConsulKeys.sessions + id)
         let pairs: [Etcd.KeyValue] = try await scan(range, &cursor)
         let agents: [[UInt8]?] = pairs.map { SessionRecord($0).agent.map(ConsulKeys.agent) }
-        let living: StoredKeys = StoredKeys(
+        let living = StoredKeys(
             try await get(Array(Set(agents.compactMap { $0 })), &cursor))
-        var snapshot: KVSnapshot = KVSnapshot(
+        var snapshot = KVSnapshot(
             entries: zip(pairs, agents).filter { $1.map { living[$0] != nil } ?? true }
                 .map { KVEntry(pair: $0.0) }, revision: cursor.revision)
         snapshot.livenessKeys = Set(living.pairs.keys)
@@ -201,7 +201,7 @@ struct KVStore: Sendable {
 
     /// Those of the keys that exist.
     func existing(_ keys: Set<[UInt8]>) async throws(KVClientError) -> StoredKeys {
-        var cursor: Cursor = Cursor(revision: 0, isSerializable: false)
+        var cursor = Cursor(revision: 0, isSerializable: false)
         return StoredKeys(try await get(Array(keys), &cursor))
     }
 
@@ -233,7 +233,7 @@ struct KVStore: Sendable {
         request.keysOnly = keysOnly
         request.revision = cursor.revision
         request.serializable = cursor.isSerializable
-        var scan: RangeScan = RangeScan(client, request, mayStream: false)
+        var scan = RangeScan(client, request, mayStream: false)
         var pairs: [Etcd.KeyValue] = []
         while let page = try await scan.next() { pairs += page }
         cursor.revision = scan.request.revision

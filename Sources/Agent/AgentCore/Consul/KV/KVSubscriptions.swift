@@ -47,7 +47,7 @@ actor KVSubscriptions {
         on selection: KVSelection, having snapshot: KVSnapshot, index: Int64,
         _ wait: @Sendable () async -> Void
     ) async {
-        let status: Status = Status(index: index, rollouts: snapshot.staged.rollouts)
+        let status = Status(index: index, rollouts: snapshot.staged.rollouts)
         guard var subscription = subscriptions[selection] ?? subscribe(selection, status)
         else { return await wait() }
         // Reads can finish out of order.
@@ -68,7 +68,7 @@ actor KVSubscriptions {
             return nil
         }
         let isKey: Bool = selection.kind == .key
-        let reporter: SubscriberStatusReporter = SubscriberStatusReporter(
+        let reporter = SubscriberStatusReporter(
             client, of: subscriber, range: String(decoding: selection.key, as: UTF8.self),
             isKey: isKey, reader: isKey ? "Consul key" : "Consul prefix")
         return Subscription(reporter: reporter, status: status, readRevision: 0)

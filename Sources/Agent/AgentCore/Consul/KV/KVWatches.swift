@@ -66,7 +66,7 @@ actor KVWatches {
     ) -> Membership {
         let added: Int = keys.count { watchers[$0] == nil }
         let fits: Bool = added == 0 || watchers.count + added <= Self.maxWatches
-        var membership: Membership = Membership()
+        var membership = Membership()
         for interval in (fits ? keys : fallback) + reserved {
             var watcher: Watcher = watchers[interval] ?? start(interval, after: revision, notify)
             watcher.memberCount += 1
@@ -104,9 +104,9 @@ actor KVWatches {
     ) -> Watcher {
         lastID += 1
         let task = Task { [id = lastID] in
-            var options: WatchOptions = WatchOptions(interval.range)
+            var options = WatchOptions(interval.range)
             options.startRevision = revision + 1
-            let updates: FollowedRange = FollowedRange(
+            let updates = FollowedRange(
                 client, options, startsWithState: false, readsPairs: false)
             do throws(KVClientError) {
                 for try await update in updates {

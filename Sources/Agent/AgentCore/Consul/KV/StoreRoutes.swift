@@ -17,12 +17,12 @@ struct StoreRoutes: Sendable {
     ) {
         let node: String = settings.machine.node
         let own = [settings.instances.prefix, settings.storedPrefix, settings.recordsPrefix]
-        let exposed: ExposedKeys = ExposedKeys(
+        let exposed = ExposedKeys(
             allowed: access.keyPrefixes, hidden: access.hiddenPrefixes + own.compactMap { $0 })
-        let store: KVStore = KVStore(client: client, exposed: exposed)
+        let store = KVStore(client: client, exposed: exposed)
         let subscriber: Subscriber? =
             access.servesRollouts ? Subscriber(name: node, labels: settings.labels) : nil
-        let sessionStore: SessionStore = SessionStore(
+        let sessionStore = SessionStore(
             store, node: node, instances: settings.instances, registrar: registrar)
         let readableKey: [UInt8] = Array(settings.instances.prefix.utf8)
         probe = ContactProbe(read: { (timeout) throws(KVClientError) in
@@ -60,7 +60,7 @@ struct StoreRoutes: Sendable {
         if request.path.starts(with: "kv/".utf8) {
             return try await keys.respond(to: request, key: Array(request.path.dropFirst(3)))
         }
-        let path: String = String(decoding: request.path, as: UTF8.self)
+        let path = String(decoding: request.path, as: UTF8.self)
         if path == "txn" { return try await transactions.respond(to: request) }
         guard let rest = path.suffix(after: "session/") else { return nil }
         return try await sessions.respond(to: request, path: rest)

@@ -76,7 +76,7 @@ struct TxnRoute: Sendable {
     ) -> HTTPReply {
         var results: JSON = .null
         var errors: JSON = .null
-        var response: HTTPReply = HTTPReply()
+        var response = HTTPReply()
         switch outcome {
         case .success(let entries):
             results = .array(

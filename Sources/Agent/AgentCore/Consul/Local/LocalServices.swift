@@ -10,7 +10,7 @@ actor LocalServices {
     private let log: Logger
     /// Nil without the Consul API. Checks can carry credentials, so the file is private.
     private let file: LocalCacheFile?
-    private(set) var registrations: Registrations = Registrations()
+    private(set) var registrations = Registrations()
     private var defined: [ServiceDefinition] = []
     /// The node's checks from files, which `defined` already includes.
     private var nodeChecks: [CheckDefinition] = []

@@ -159,7 +159,7 @@ actor SessionChecks {
         let known: Set<String> = Set(watched.keys).subtracting(creating)
         var stored: [String: Set<String>] = [:]
         if try await sessions.keys.client.get(ConsulKeys.agent(agent)) != nil {
-            var scan: RangeScan = RangeScan(sessions.keys.client, .prefix(ConsulKeys.sessions))
+            var scan = RangeScan(sessions.keys.client, .prefix(ConsulKeys.sessions))
             while let page = try await scan.next() {
                 for record in page.map(SessionRecord.init)
                 where record.agent == agent && !record.localChecks.isEmpty {

@@ -15,7 +15,7 @@ struct SessionRoutes: Sendable {
                 .forbidden, "Permission denied: sessions need a --consul-kv-prefix other than none")
         }
         let action: Substring = path.prefix { $0 != "/" }
-        let argument: String = String(path[action.endIndex...].dropFirst())
+        let argument = String(path[action.endIndex...].dropFirst())
         switch action {
         case "create" where argument.isEmpty:
             try request.require(.PUT)
@@ -64,7 +64,7 @@ struct SessionRoutes: Sendable {
     private static func response(_ pairs: [Etcd.KeyValue], node: String? = nil) -> HTTPReply {
         var body: [UInt8] = [UInt8(ascii: "[")]
         for pair in pairs {
-            let record: SessionRecord = SessionRecord(pair)
+            let record = SessionRecord(pair)
             guard node == nil || record.node.lowercased() == node else { continue }
             let checks: [JSON] = record.serviceChecks.map {
                 .object([("ID", .string($0)), ("Namespace", .string(""))])

@@ -131,7 +131,7 @@ final class SessionStore: Sendable {
 
     /// Returns the session once the store has confirmed the renewal; nil if it has ended.
     func renew(_ id: String) async throws(KVClientError) -> Etcd.KeyValue? {
-        let selection: KVSelection = KVSelection(key: Array(id.utf8), kind: .sessions)
+        let selection = KVSelection(key: Array(id.utf8), kind: .sessions)
         guard let pair = try await keys.read(selection).entries.first?.pair else { return nil }
         guard pair.lease != 0 else { return pair }
         do {
