@@ -1,8 +1,10 @@
 """Restarts each of three members in turn, under a fleet of native clients (`kvload fleet`).
 
 Each client has a watch and leases with a TTL of 10 s. Within half a second of losing its member, it makes a full
-TLS 1.3 handshake with another one (X25519, a P-256 server certificate), logs in and renews its leases. All clients
+TLS 1.3 handshake with another one (X25519MLKEM768, a P-256 certificate), logs in and renews its leases. All clients
 share one user at the default bcrypt cost. The next member stops one TTL after the last client has reconnected.
+One thread runs all clients, and can be the bottleneck. The clients moved per CPU second of the two remaining
+members, which also renew all other leases, therefore show what a member takes on a core of its own.
 The exit code is 1 if a lease was lost.
 """
 
@@ -17,7 +19,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from compare.clusters import Cluster, Member
+from compare.clusters import TICKS, Cluster, Member
 from crowd import tls
 from crowd.__main__ import SPARE_FILES, make_clusters, raise_file_limit
 from crowd.crowds import PASSWORD
@@ -25,7 +27,8 @@ from crowd.patience import HANG_SECONDS
 
 TTL_SECONDS: int = 10
 COLUMNS: list[str] = [
-    "Restarted", "Clients moved", "Seconds", "Per second", "Slowest other renewal, s", "Leases lost"]
+    "Restarted", "Clients moved", "Seconds", "Generator CPU, s", "Members' CPU, s", "Clients per CPU second",
+    "Slowest other renewal, s", "Leases lost"]
 
 
 def parse() -> argparse.Namespace:
@@ -45,17 +48,27 @@ def kvctl(programs: Path, member: Member, command: str) -> str:
     return subprocess.check_output([programs / "kvctl", *connection, *command.split()], text=True)
 
 
-def read_waves(fleet: subprocess.Popen[bytes]) -> list[dict[str, float]]:
-    """Returns once no client has reconnected for a TTL, so that every lost lease has expired."""
+def cpu_seconds(pid: int) -> float:
+    fields: list[str] = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    return float((int(fields[11]) + int(fields[12])) / TICKS)
+
+
+def read_waves(fleet: subprocess.Popen[bytes], pids: list[int]) -> tuple[list[dict[str, float]], list[float]]:
+    """Returns the waves of reconnections, and the CPU times of these processes at the end of the last one.
+
+    It waits until no client has reconnected for a TTL, so that every lost lease has expired.
+    """
     assert fleet.stdout
     output: bytes = b""
+    times: list[float] = []
     while select.select([fleet.stdout], [], [], TTL_SECONDS if output else HANG_SECONDS)[0]:
         if not (piece := os.read(fleet.stdout.fileno(), 1 << 16)):
             sys.exit("reconnect.sh: the clients have exited")
         output += piece
+        times = list(map(cpu_seconds, pids))
     if not output:
         sys.exit("reconnect.sh: the clients have not connected in time")
-    return [json.loads(line) for line in output.splitlines()]
+    return [json.loads(line) for line in output.splitlines()], times
 
 
 def restart_each(options: argparse.Namespace, cluster: Cluster, fleet: subprocess.Popen[bytes]) -> int:
@@ -64,15 +77,21 @@ def restart_each(options: argparse.Namespace, cluster: Cluster, fleet: subproces
     lost: int = 0
     for member in cluster.members:
         role: str = "Leader" if member is cluster.leader else "Follower"
+        pids: list[int] = [fleet.pid, *(other.process.pid for other in cluster.members if other is not member)]
+        before: list[float] = list(map(cpu_seconds, pids))
         member.end(signal.SIGTERM)  # type: ignore[no-untyped-call]
-        cluster.start()  # type: ignore[no-untyped-call]
-        waves: list[dict[str, float]] = read_waves(fleet)
+        member.start()  # type: ignore[no-untyped-call]
+        waves, after = read_waves(fleet, pids)
+        generator: float = after[0] - before[0]
+        members: float = sum(after[1:]) - sum(before[1:])
+        cluster.wait_until_serving(member)  # type: ignore[no-untyped-call]
         moved: float = sum(wave["reconnections"] for wave in waves)
         seconds: float = sum(wave["seconds"] for wave in waves)
         slowest: float = max(wave["slowestRenewalSeconds"] for wave in waves)
         keys: str = kvctl(options.bin, member, "get --prefix bench/ --count-only -w json")
         lost = options.clients * options.leases - int(json.loads(keys).get("count", 0))
-        print(f"| {role} | {moved:,} | {seconds:.1f} | {moved / seconds:,.0f} | {slowest:.1f} | {lost:,} |", flush=True)
+        print(f"| {role} | {moved:,} | {seconds:.1f} | {generator:.1f} | {members:.1f} | {moved / members:,.0f} "
+              f"| {slowest:.1f} | {lost:,} |", flush=True)
     return lost
 
 
@@ -97,7 +116,7 @@ def main() -> int:
             f"--clients={options.clients}", f"--leases={options.leases}"]
         fleet: subprocess.Popen[bytes] = cleanup.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE))
         cleanup.callback(fleet.kill)
-        read_waves(fleet)
+        read_waves(fleet, [])
         return 1 if restart_each(options, cluster, fleet) else 0
 
 
