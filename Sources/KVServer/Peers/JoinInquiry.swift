@@ -21,7 +21,7 @@ enum JoinInquiry {
         dialer.exchange(PeerJoin(peerURLs: peerURLs).encoded(), with: member).map {
             switch $0 {
             case .response(let frame): PeerJoin.Response(frame).map(Reply.response) ?? .closed
-            case .closed: .closed
+            case .closed, .certificateRejected: .closed
             case .unreachable: .unreachable
             }
         }

@@ -48,7 +48,7 @@ final class PeerDialer: @unchecked Sendable {
             host: endpoint.host, port: endpoint.port, timeout: timeouts.connect,
             ackTimeout: ackTimeout ?? timeouts.acknowledgement, loop: loop
         ) { [self] channel in
-            if endpoint.isSecure, let tls { try secure(channel, tls, endpoint) }
+            if endpoint.isSecure, let tls { try secure(channel, tls, endpoint, callbacks) }
             try channel.pipeline.syncOperations.addHandler(PeerFrameHandler(callbacks))
         }.always { [self] in logResolutionFailure(of: endpoint, $0) }
     }
@@ -70,6 +70,7 @@ final class PeerDialer: @unchecked Sendable {
         case response([UInt8])
         /// The peer closed the connection without a valid frame.
         case closed
+        case certificateRejected(reason: String)
         /// The connection failed or the response timed out.
         case unreachable
     }
@@ -95,20 +96,26 @@ final class PeerDialer: @unchecked Sendable {
                 inactive: { _ in
                     limit?.cancel()
                     result.succeed(.closed)
-                })
+                },
+                certificateRejected: { result.succeed(.certificateRejected(reason: $0)) })
             connect(to: endpoint, callbacks).whenFailure { _ in result.succeed(.unreachable) }
             return result.futureResult
         }
     }
 
-    private func secure(_ channel: SocketChannel, _ tls: TLSSource, _ endpoint: Endpoint) throws {
+    private func secure(
+        _ channel: SocketChannel, _ tls: TLSSource, _ endpoint: Endpoint,
+        _ callbacks: PeerFrameHandler.Callbacks
+    ) throws {
         channel.secure()
         try addTLSClient(
             tls.current, host: endpoint.host, to: channel, limit: timeouts.handshake
         ) { [self] result in
             switch result {
             case .success: failures[endpoint] = nil
-            case .failure(let failure): logFailure(failure, endpoint)
+            case .failure(let failure):
+                logFailure(failure, endpoint)
+                if failure.isRejection { callbacks.certificateRejected(failure.description) }
             }
         }
     }

@@ -110,6 +110,8 @@ final class PeerFrameHandler: ChannelInboundHandler {
         var inactive: (Channel) -> Void
         /// Called after `malformed` if the connection has begun like a member's TLS handshake.
         var refusedTLS: () -> Void = {}
+        /// Called before `inactive` if either side of an outbound connection rejects a certificate.
+        var certificateRejected: (_ reason: String) -> Void = { _ in }
     }
 
     private let callbacks: Callbacks

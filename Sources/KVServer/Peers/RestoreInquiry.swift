@@ -50,7 +50,7 @@ enum RestoreInquiry: Equatable, Sendable {
         dialer.exchange(encoded(), with: endpoint).map {
             switch $0 {
             case .response(let frame): (true, RestoreRecord(frame))
-            case .closed: (true, nil)
+            case .closed, .certificateRejected: (true, nil)
             case .unreachable: (false, nil)
             }
         }

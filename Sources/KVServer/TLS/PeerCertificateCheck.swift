@@ -22,12 +22,10 @@ struct PeerCertificateCheck {
         ].compactMap(\.self)
     }
 
-    /// Whether a connection that peers accept would show that their settings differ, as when each
-    /// allowlist names only the other members.
-    var isRefutable: Bool { outbound.map(Self.dependsOnSettings) ?? false }
-
-    /// - Parameter isRefuted: Whether peers have accepted such a connection.
-    func problem(isRefuted: Bool = false) -> String? {
+    /// - Parameter isAccepted: Whether a peer has accepted a connection from this member. That can
+    ///   show that its settings differ, as when each allowlist names only the other members.
+    func problem(isAccepted: Bool = false) -> String? {
+        let isRefuted: Bool = isAccepted && outbound != nil
         let all: [CertificateRejection] = [outbound].compactMap(\.self) + inbound
         let rejection: CertificateRejection? = all.first {
             !isRefuted || !Self.dependsOnSettings($0)

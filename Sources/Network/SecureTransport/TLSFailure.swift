@@ -11,8 +11,13 @@ import NIOSSL
 /// A readable description of why a TLS handshake failed.
 package struct TLSFailure: Error, Equatable, Sendable, CustomStringConvertible {
     package var description: String
+    /// Whether one side has rejected the other's certificate, so that a retry would fail too.
+    package let isRejection: Bool
 
-    package init(_ description: String) { self.description = description }
+    package init(_ description: String, isRejection: Bool = false) {
+        self.description = description
+        self.isRejection = isRejection
+    }
 
     /// BoringSSL's error names and their explanations. The first match wins.
     private static let meanings: [(name: String, text: String)] = [

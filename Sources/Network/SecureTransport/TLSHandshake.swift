@@ -123,7 +123,7 @@ final class TLSHandshake: ChannelInboundHandler, RemovableChannelHandler {
             return fail("\(CertificateRejection.malformed)", context)
         }
         if let rejection = material.rejection(of: facts, now: TLSMaterial.now) {
-            return fail("\(rejection)", context)
+            return fail("\(rejection)", isRejection: true, context)
         }
         guard let approval else { return accept(facts) }
         state = .awaitsApproval
@@ -132,7 +132,7 @@ final class TLSHandshake: ChannelInboundHandler, RemovableChannelHandler {
             let (handshake, context) = guarded.value
             // The peer may have disconnected, or the handshake may have timed out.
             guard handshake.state == .awaitsApproval else { return }
-            if let rejection { return handshake.fail("\(rejection)", context) }
+            if let rejection { return handshake.fail("\(rejection)", isRejection: true, context) }
             handshake.accept(facts)
             let waiting = handshake.waiting
             handshake.waiting = ByteBuffer()
@@ -179,22 +179,23 @@ final class TLSHandshake: ChannelInboundHandler, RemovableChannelHandler {
         // Ignore a missing close_notify, because the application protocol has its own framing.
         if state == .secure, case NIOSSLError.uncleanShutdown = error { return }
         guard state != .failed else { return }
-        var text = TLSFailure.text(of: error)
         if case .failure(let rejection) = verification {
-            text = "\(rejection)"
+            fail("\(rejection)", isRejection: true, context)
         } else if TLSFailure.isUnexplainedRejection(error), let own = material.certificate {
-            text =
+            let text: String =
                 "the other side does not trust this side's certificate"
                 + (material.ownCertificateProblem.map { ": \($0)" }
                     ?? " \(own.title), issued by \"\(own.issuer.text)\"; its log has the reason")
+            fail(text, isRejection: true, context)
+        } else {
+            fail(TLSFailure.text(of: error), context)
         }
-        fail(text, context)
     }
 
-    private func fail(_ text: String, _ context: ChannelHandlerContext) {
+    private func fail(_ text: String, isRejection: Bool = false, _ context: ChannelHandlerContext) {
         timer?.cancel()
         state = .failed
-        outcome(.failure(TLSFailure(text)))
+        outcome(.failure(TLSFailure(text, isRejection: isRejection)))
         context.close(promise: nil)
     }
 }

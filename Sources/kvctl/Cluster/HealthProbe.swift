@@ -103,8 +103,10 @@ struct HealthProbe: Sendable {
         in status: Etcd.StatusResponse, of target: Target
     ) throws(KVClientError) {
         for problem in status.report.problems {
-            // A script may wait for the first restored member before it starts the others.
-            if problem.kind == .restoreMinority, target.member == nil { continue }
+            // These may be another member's fault, and a script may wait for this one before it
+            // starts the others.
+            let concernsCluster: Bool = [.restoreMinority, .peerCertificate].contains(problem.kind)
+            if concernsCluster, target.member == nil { continue }
             throw KVClientError(
                 .refused(.unavailable), endpoint: target.endpoint.description, cause: problem.text,
                 remedy: "run kvctl doctor for the remedy")

@@ -64,6 +64,7 @@ final class FenceSender: @unchecked Sendable {
     private func handle(_ result: PeerDialer.Exchange, from index: Int) {
         switch result {
         case .unreachable: fail(index, "it is unreachable")
+        case .certificateRejected(let reason): fail(index, reason)
         case .closed:
             fail(
                 index,

@@ -123,6 +123,16 @@ def separate_authorities(martlet):
     pki.install(own.path, Path(pki.leaf(pki.ca(), key=own).path).read_bytes())
     expect_problem(martlet, name, "peer_certificate", "will reject its next connection")
 
+    # The member trusts its new CA, but the others do not yet.
+    renewed = pki.ca()
+    pki.bundle(f"{name}.ca", [*authorities.values(), renewed])
+    pki.install(own.path, Path(pki.leaf(renewed, key=own).path).read_bytes())
+    assert wait_for(lambda: "does not trust this side's" in martlet.kvctl(*GATE, check=False).stderr)
+    martlet.kvctl("endpoint", "health")
+    for other in authorities:
+        pki.bundle(f"{other}.ca", [*authorities.values(), renewed])
+    await_service(martlet, "--cluster")
+
 
 def restarted_restore(martlet):
     martlet.start_store()
