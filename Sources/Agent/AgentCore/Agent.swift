@@ -123,7 +123,7 @@ package actor Agent {
             group.addTask { await self.sources.templateFiles.run() }
             group.addTask {
                 await self.templates.run(
-                    isOneShot: true, reportsStatus: !self.settings.isBesideAgent)
+                    isOneShot: true, isBesideAgent: self.settings.isBesideAgent)
             }
             group.addTask { await self.followInstances() }
             defer { group.cancelAll() }

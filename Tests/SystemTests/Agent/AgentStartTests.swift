@@ -5,7 +5,10 @@ import Testing
 struct AgentStartTests {
     @Test(
         "it owns its state, keeps drains and good files, and applies its settings",
-        arguments: ["second_agent", "files", "checks", "drains", "settings", "busy_ports"])
+        arguments: [
+            "second_agent", "files", "checks", "staged_pair", "interrupted_checks", "drains",
+            "settings", "busy_ports",
+        ])
     func start(scenario: String) throws {
         try PythonScript.check("agent/starts.py", [scenario, PythonScript.programs])
     }

@@ -8,20 +8,18 @@ struct FileBatch {
     /// The files that have been neither installed nor rejected for a reason of their own.
     private var pending: [String: File]
     private let group: [FileInstaller]
-    private let lastLoaded: [String: [UInt8]]
+    private let journal: CheckJournal?
     private var results: [String: ReloadGroup.InstallResult] = [:]
 
     /// Tries all files, then each alone, then all but one of the rest, so that a bad file does not
     /// hold the others back.
     ///
-    /// - Parameters:
-    ///   - group: all files of the reload command. Their checks also judge a file without one.
-    ///   - lastLoaded: the previous contents of files that a killed agent may have left unchecked.
+    /// - Parameter group: all files of the reload command. Their checks also judge a file without one.
     static func install(
         _ files: [String: File], among group: [FileInstaller] = [],
-        lastLoaded: [String: [UInt8]] = [:]
+        journal: CheckJournal? = nil
     ) async -> [String: ReloadGroup.InstallResult] {
-        var batch = FileBatch(pending: files, group: group, lastLoaded: lastLoaded)
+        var batch = FileBatch(pending: files, group: group, journal: journal)
         await batch.attempt(files.keys.sorted())
         guard batch.pending.count > 1 else { return batch.results }
         for path in batch.pending.keys.sorted() { await batch.attempt([path]) }
@@ -34,12 +32,17 @@ struct FileBatch {
 
     private mutating func attempt(_ paths: [String]) async {
         var placed: [(path: String, file: File, before: [UInt8]?)] = []
-        for path in paths where !Task.isCancelled {
+        // A check of a staged file may compare it with the others, so those are in place by then.
+        let staged: [String] = paths.filter { pending[$0]?.installer.checksStagedFile == true }
+        defer { for path in paths { journal?.end(path) } }
+        for path in paths.filter({ !staged.contains($0) }) + staged where !Task.isCancelled {
             guard let file = pending.removeValue(forKey: path) else { continue }
-            results[path] = await place(file, at: path)
+            let awaitsCheck: Bool = !judges(of: [file.installer]).isEmpty
+            results[path] = await file.installer.place(
+                file.contents, journal: awaitsCheck ? journal : nil)
             if case .installed(let before) = results[path] { placed.append((path, file, before)) }
         }
-        guard let reason = await Self.rejection(of: judges(of: placed.map(\.file.installer))) else {
+        guard let reason = await rejection(of: placed.map(\.file.installer)) else {
             return
         }
         for (path, file, before) in placed {
@@ -53,30 +56,35 @@ struct FileBatch {
         }
     }
 
-    private func place(_ file: File, at path: String) async -> ReloadGroup.InstallResult {
-        let result: ReloadGroup.InstallResult = await file.installer.place(file.contents)
-        if case .failed = result { return result }
-        guard let loaded = lastLoaded[path], loaded != file.contents else { return result }
-        return .installed(before: loaded)
-    }
-
+    /// The files whose checks must still pass once these are in place.
+    ///
     /// A key without a check must not replace one that its certificate's check needs. The check of
     /// a missing file would fail whatever the others hold.
     private func judges(of placed: [FileInstaller]) -> [FileInstaller] {
-        guard placed.contains(where: { $0.definition.check == nil }) else { return placed }
-        return placed + group.filter(\.exists)
+        let own: [FileInstaller] = placed.filter {
+            $0.definition.check != nil && !$0.checksStagedFile
+        }
+        guard placed.contains(where: { $0.definition.check == nil }) else { return own }
+        let paths = Set(placed.map(\.definition.destination))
+        return own
+            + group.filter {
+                $0.definition.check != nil && !paths.contains($0.definition.destination)
+                    && $0.exists
+            }
     }
 
-    /// Runs each check that reads the destinations once, and returns the first failure.
-    private static func rejection(of installers: [FileInstaller]) async -> String? {
+    /// Runs each of the remaining checks once, and returns the first failure.
+    private func rejection(of placed: [FileInstaller]) async -> String? {
+        let judges: [FileInstaller] = judges(of: placed)
+        guard !judges.isEmpty else { return nil }
         // A check's output can quote any of the files.
         var redactor = ValueRedactor()
-        for installer in installers { redactor.add(installer.redactor) }
+        for installer in placed + group { redactor.add(installer.redactor) }
         var seen: Set<TemplateDefinition.Action?> = []
-        for var installer in installers
-        where !installer.checksStagedFile && seen.insert(installer.definition.check).inserted {
+        for var installer in judges
+        where installer.checksStagedFile || seen.insert(installer.definition.check).inserted {
             installer.redactor = redactor
-            if let reason = await installer.runCheck() { return reason }
+            if let reason = await installer.checkInstalledFile() { return reason }
         }
         return nil
     }

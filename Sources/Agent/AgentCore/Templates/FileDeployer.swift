@@ -35,16 +35,16 @@ actor FileDeployer {
     private var stampsAfterFailure: [String: FileStamp] = [:]
     /// The files that this deployer is writing.
     private var installing: Set<String> = []
-    /// The previous contents of the files that the last run was replacing, until their first check.
-    private var unfinished: [String: [UInt8]]
+    private let journal: CheckJournal?
     private let wakeups = Wakeups()
 
-    init(_ reload: TemplateDefinition.Action?, marker: String, log: Logger) {
+    init(_ reload: TemplateDefinition.Action?, marker: String, journal: CheckJournal?, log: Logger)
+    {
         self.reload = reload
         let saved = ReloadMarker(path: marker)
         self.marker = saved
         self.log = log
-        unfinished = saved.previousContents ?? [:]
+        self.journal = journal
         group = ReloadGroup(hasCommand: reload != nil, unfinished: saved.previousContents)
     }
 
@@ -159,12 +159,11 @@ actor FileDeployer {
         if reload != nil {
             marker.save(group.previousContents)
             results = await FileBatch.install(
-                batch, among: files.sorted { $0.key < $1.key }.map(\.value), lastLoaded: unfinished)
-            for path in results.keys { unfinished[path] = nil }
+                batch, among: files.sorted { $0.key < $1.key }.map(\.value), journal: journal)
         } else {
             // Nothing relates files without a command to each other.
             for (path, file) in batch.sorted(by: { $0.key < $1.key }) where files[path] != nil {
-                results[path] = await FileBatch.install([path: file])[path]
+                results[path] = await FileBatch.install([path: file], journal: journal)[path]
             }
         }
         for (path, result) in results.sorted(by: { $0.key < $1.key }) {

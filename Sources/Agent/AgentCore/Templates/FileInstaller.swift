@@ -40,7 +40,7 @@ struct FileInstaller {
 
     /// Replaces the destination, unless a check of the staged file fails. `FileBatch` runs any other
     /// check afterwards.
-    func place(_ contents: [UInt8]) async -> ReloadGroup.InstallResult {
+    func place(_ contents: [UInt8], journal: CheckJournal?) async -> ReloadGroup.InstallResult {
         do throws(DefinitionError) {
             let file: String = try Self.regularFile(definition.destination)
             let before = (try? Data(contentsOf: URL(filePath: file))).map { Array($0) }
@@ -54,6 +54,7 @@ struct FileInstaller {
             defer { staged.discard() }
             if checksStagedFile, let reason = await runCheck() { return .failed(reason) }
             if let before, definition.keepsBackup { try backUp(before) }
+            journal?.begin(definition.destination, previous: before)
             try commit(staged, contents)
             return .installed(before: before)
         } catch {
@@ -61,8 +62,20 @@ struct FileInstaller {
         }
     }
 
+    /// Checks the destination as it is; returns the failure, or nil if it passes.
+    func checkInstalledFile() async -> String? {
+        guard checksStagedFile else { return await runCheck() }
+        do {
+            let copy: AtomicFile = try stage(Array(Data(contentsOf: URL(filePath: path))))
+            defer { copy.discard() }
+            return await runCheck()
+        } catch {
+            return "\(error)"
+        }
+    }
+
     /// Runs the check command; returns its failure, or nil if it succeeds.
-    func runCheck() async -> String? {
+    private func runCheck() async -> String? {
         guard let check = definition.check else { return nil }
         let words = check.inserting(path: stagedPath, for: Self.stagedPlaceholder).words
         let outcome = await Command.run(words, timeout: check.timeout)

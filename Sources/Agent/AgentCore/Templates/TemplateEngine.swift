@@ -66,6 +66,8 @@ package actor TemplateEngine {
     private var guardedFiles: GuardedInstanceFiles?
     private let labels: [String: String]
     private var followers: [[UInt8]: Task<Void, Never>] = [:]
+    /// Nil until it runs, because a dry run must not change any file.
+    private var journal: CheckJournal?
     private var deployers: [TemplateDefinition.Action?: (FileDeployer, Task<Void, Never>)] = [:]
     private let wakeups = Wakeups()
     /// This node's identity as a rollout subscriber.
@@ -102,20 +104,24 @@ package actor TemplateEngine {
     /// - Parameters:
     ///   - isOneShot: ignores the instances of earlier runs and what a reload command does to its
     ///     files. With either, a file would never be up to date.
-    ///   - reportsStatus: false if another process reports to rollouts under this node's name.
-    package func run(isOneShot: Bool = false, reportsStatus: Bool = true) async {
+    ///   - isBesideAgent: whether another process owns the state directory and the node's reports.
+    package func run(isOneShot: Bool = false, isBesideAgent: Bool = false) async {
+        if !isBesideAgent { journal = CheckJournal(directory: stateDirectory) }
+        for watched in templates.values { recoverUnchecked(watched.definition) }
         self.isOneShot = isOneShot
         if !isOneShot { guardedFiles = GuardedInstanceFiles(directory: stateDirectory, log: log) }
         hosts = HostAddresses { host in Task { await self.addressesChanged(host: host) } }
         await withTaskGroup { group in
             group.addTask { await self.renderAll() }
             group.addTask { await self.watchFiles() }
-            if reportsStatus { group.addTask { await self.reportStatuses() } }
+            if !isBesideAgent { group.addTask { await self.reportStatuses() } }
             group.addTask { await self.guardedFiles?.run() }
         }
         await guardedFiles?.flush()
         for task in followers.values { task.cancel() }
         for (_, task) in deployers.values { task.cancel() }
+        // A deployer takes back the files whose check it has interrupted.
+        for (_, task) in deployers.values { await task.value }
     }
 
     // MARK: - Definitions and changes
@@ -131,6 +137,7 @@ package actor TemplateEngine {
             await deployers[watched.definition.reload]?.0.forget(path)
         }
         for (path, definition) in wanted where templates[path]?.definition != definition {
+            if templates[path] == nil { recoverUnchecked(definition) }
             if let earlier = templates[path]?.definition, earlier.reload != definition.reload {
                 await deployers[earlier.reload]?.0.forget(path)
             }
@@ -141,6 +148,17 @@ package actor TemplateEngine {
             }
             templates[path] = next
             markDirty(path)
+        }
+    }
+
+    private func recoverUnchecked(_ definition: TemplateDefinition) {
+        do throws(DefinitionError) {
+            guard try journal?.recover(definition) == true else { return }
+            log.warning(
+                "restored the previous file, because the last run ended during a check",
+                metadata: ["file": "\(definition.destination)"])
+        } catch {
+            log.error("cannot restore the previous file: \(error)")
         }
     }
 
@@ -333,7 +351,7 @@ package actor TemplateEngine {
         let name = definition.reload.map { StableHash.of($0.words.joined(separator: "\0")) } ?? 0
         let publisher = FileDeployer(
             definition.reload, marker: "\(stateDirectory)/reload-\(String(name, radix: 16))",
-            log: log)
+            journal: journal, log: log)
         deployers[definition.reload] = (publisher, Task { await publisher.run() })
         return publisher
     }

@@ -112,6 +112,55 @@ def checks(martlet: Martlet) -> None:
     assert set((home / "loaded").read_text().split()) == {"good-good"}
 
 
+def staged_pair(martlet: Martlet) -> None:
+    """The certificate's check compares its staged file with the installed key."""
+    home = martlet.directory
+    command = f"cd {home}; echo $(cat cert)-$(cat key) >>loaded"
+    template(martlet, "cert", check=f"cmp {{{{.src}}}} {home}/key", command=command)
+    template(martlet, "key", command=command)
+    for name in "cert", "key":
+        martlet.kvctl("put", f"app/{name}", "1")
+    api = martlet.start_agent("a")
+
+    def await_both(text: str) -> None:
+        assert wait_for(lambda: sum(text in each["state"] for each in api.get("/status").json["templates"]) == 2)
+
+    await_both("up to date")
+    (home / "loaded").write_text("")
+    martlet.kvctl("put", "app/cert", "bad")
+    martlet.kvctl("put", "app/key", "2")
+    await_both("rejected")
+    martlet.kvctl("put", "app/cert", "2")
+    await_both("up to date")
+    assert set((home / "loaded").read_text().split()) == {"2-2"}
+
+
+def interrupted_checks(martlet: Martlet) -> None:
+    """One file has no reload command, and the other no previous version."""
+    home = martlet.directory
+    check = f"cd {home}; while [ -e slow ]; do sleep 0.1; done; false"
+    old = template(martlet, "old", check=check)
+    new = template(martlet, "new", check=check, command="true")
+    old.write_text("good")
+    (home / "slow").touch()
+    for name in "old", "new":
+        martlet.kvctl("put", f"app/{name}", "bad")
+
+    def start_checks() -> None:
+        martlet.start_agent("a")
+        assert wait_for(lambda: old.read_text() == "bad" and new.exists())
+
+    start_checks()
+    martlet.stop("a")
+    assert old.read_text() == "good" and not new.exists()
+    start_checks()
+    martlet.kill("a")
+    (home / "slow").unlink()
+    martlet.kill("store")
+    martlet.start_agent("a", healthy=False)
+    assert wait_for(lambda: old.read_text() == "good" and not new.exists())
+
+
 def drains(martlet: Martlet) -> None:
     """The ID of web is the node's name, and other nodes could have that of db."""
     ids = {"web": "a", "db": "main"}
@@ -201,4 +250,4 @@ def busy_ports(martlet: Martlet) -> None:
 
 
 if __name__ == "__main__":
-    run_scenario(second_agent, files, checks, drains, settings, busy_ports)
+    run_scenario(second_agent, files, checks, staged_pair, interrupted_checks, drains, settings, busy_ports)
