@@ -218,6 +218,16 @@ struct StoredConfiguration: Sendable {
             return entry.reading.holdsSettings ? use.contains(.parts) : use == .parts
         }
         return fileErrors + ofDocuments.sorted { $0.key < $1.key }.map(\.value)
+            + misplacedText(staged)
+    }
+
+    /// The staged values that are plain text, although the program only looks for settings in them.
+    private func misplacedText(_ staged: StagedKeys) -> [KVConfigurationError] {
+        let names: [String] = staged.changed.compactMap { name(of: String(untrusted: $0)) }
+        return names.sorted().filter {
+            entries[$0.exact]?.reading == .plain && uses[$0.exact] == .parts
+        }
+        .map { invalidDocument($0, "expected named settings, such as `port: 80`") }
     }
 
     /// The keys that can hold secrets, and whose values are not in effect.

@@ -39,6 +39,8 @@ struct StoredValue: Equatable, Sendable {
     private(set) var lastValid: Document?
     /// What the key held before it held settings. An undo or an aborted rollout brings it back.
     private var valueBeforeSettings: [UInt8]?
+    /// Whether the key had a previous value, which supplied no settings either.
+    private let replacesText: Bool
 
     /// If `former`, the key's previous value, held settings and the new value is invalid or has
     /// none, those stay in use, so that a typo does not remove them.
@@ -49,8 +51,14 @@ struct StoredValue: Equatable, Sendable {
         value = pair.value
         createRevision = pair.createRevision ?? former?.createRevision
         format = expansion == nil ? nil : DocumentFormat(fileName: fileName.utf8)
+        replacesText =
+            former.map { $0.value == pair.value ? $0.replacesText : !$0.reading.holdsSettings }
+            ?? false
+        // Without its secrets, a document can be `{}`, which would otherwise be text.
+        let isEmptied: Bool = pair.isRedacted && pair.value.elementsEqual("{}".utf8)
         let mustHoldSettings =
-            former?.reading.holdsSettings == true && pair.value != former?.valueBeforeSettings
+            isEmptied
+            || former?.reading.holdsSettings == true && pair.value != former?.valueBeforeSettings
         do throws(StoredDocument.Fault) {
             reading = try parse(fileName, expansion?.encoding, mustHoldSettings: mustHoldSettings)
             if reading != .plain {
@@ -82,14 +90,14 @@ struct StoredValue: Equatable, Sendable {
     }
 
     /// Whether the value or its last valid version starts like a JSON object, or like YAML with
-    /// several lines. This matters only until the program has read the key.
+    /// several lines that replaces no text. This matters only until the program has read the key.
     var resemblesDocument: Bool {
         [value, lastValid?.value ?? []].contains { text in
             let start = Array(text.lazy.filter { $0 > UInt8(ascii: " ") }.prefix(2))
             guard !start.starts(with: "{".utf8), !start.starts(with: "[".utf8) else {
                 return start.elementsEqual(#"{""#.utf8)
             }
-            return text.split(separator: UInt8(ascii: "\n")).count > 1
+            return !replacesText && text.split(separator: UInt8(ascii: "\n")).count > 1
         }
     }
 

@@ -81,6 +81,31 @@ import Testing
         #expect(asDocument.put(["/app/x": text]).documentErrors.count == 1)
     }
 
+    @Test("a staged value is judged by the program's reads, and by the value that it replaces")
+    func stagedText() throws {
+        var staged = StagedKeys()
+        staged.changed = [Array("/app/x".utf8)]
+        var live = stored(["x": "Subject: Hi\n\nDear x,\nbye"])
+        _ = live.put(["/app/x": "Subject: Hi\n\nDear y,\nbye"])
+        #expect(live.errors(staged: staged).isEmpty)
+
+        let plain = stored(["x": "port:2\nhost:h"])
+        #expect(plain.errors(staged: staged).isEmpty)
+        _ = try plain.content("x.port")
+        #expect(plain.errors(staged: staged).count == 1 && plain.errors().isEmpty)
+    }
+
+    @Test("the cache remembers a document that has only secrets")
+    func onlySecrets() throws {
+        let entries = stored(["db": "key: hidden"], secrets: ["db.key"]).cacheEntries(
+            withSecrets: false)
+        var restarted = stored([:], secrets: ["db.key"])
+        _ = restarted.load(cached: entries)
+        _ = restarted.put(["/app/db": "key:hidden"])
+        #expect(restarted.invalidKeysWithSecrets.count == 1)
+        #expect(throws: KVConfigurationError.self) { try restarted.content("db.key") }
+    }
+
     @Test("only an edited key keeps its cached settings", arguments: ["db", "db/a.yaml"], [2, 9])
     func recreated(name: String, createRevision: Int64) throws {
         var pair = StoredPair(key: "/app/" + name, value: Array("port: 1".utf8), createRevision: 2)
