@@ -77,7 +77,8 @@ def restart_each(options: argparse.Namespace, cluster: Cluster, fleet: subproces
     lost: int = 0
     for member in cluster.members:
         role: str = "Leader" if member is cluster.leader else "Follower"
-        pids: list[int] = [fleet.pid, *(other.process.pid for other in cluster.members if other is not member)]
+        pids: list[int] = [fleet.pid]
+        pids += [other.process.pid for other in cluster.members if other.process and other is not member]
         before: list[float] = list(map(cpu_seconds, pids))
         member.end(signal.SIGTERM)  # type: ignore[no-untyped-call]
         member.start()  # type: ignore[no-untyped-call]
