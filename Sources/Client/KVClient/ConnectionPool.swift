@@ -297,7 +297,8 @@ final class ConnectionPool: Sendable {
             }
         case let failure as TLSFailure:
             cause = failure.description
-            remedy = "check the TLS files and the endpoint's host name"
+            remedy =
+                "check the TLS files and the endpoint's host name, or use http:// if the server has no TLS"
         case let end as ClosedBeforeResponse:
             cause = Self.text(end.error)
             remedy =

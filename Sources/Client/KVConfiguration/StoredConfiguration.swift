@@ -221,13 +221,15 @@ struct StoredConfiguration: Sendable {
             + misplacedText(staged)
     }
 
-    /// The staged values that are plain text, although the program only looks for settings in them.
+    /// The new staged keys that hold plain text, although the program only looks for settings in them.
     private func misplacedText(_ staged: StagedKeys) -> [KVConfigurationError] {
         let names: [String] = staged.changed.compactMap { name(of: String(untrusted: $0)) }
-        return names.sorted().filter {
-            entries[$0.exact]?.reading == .plain && uses[$0.exact] == .parts
+        return names.sorted().compactMap { name in
+            guard let entry = entries[name.exact], entry.reading == .plain, !entry.replacesText,
+                uses[name.exact] == .parts
+            else { return nil }
+            return invalidDocument(name, "expected named settings, such as `port: 80`")
         }
-        .map { invalidDocument($0, "expected named settings, such as `port: 80`") }
     }
 
     /// The keys that can hold secrets, and whose values are not in effect.

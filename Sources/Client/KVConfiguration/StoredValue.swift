@@ -40,7 +40,7 @@ struct StoredValue: Equatable, Sendable {
     /// What the key held before it held settings. An undo or an aborted rollout brings it back.
     private var valueBeforeSettings: [UInt8]?
     /// Whether the key had a previous value, which supplied no settings either.
-    private let replacesText: Bool
+    let replacesText: Bool
 
     /// If `former`, the key's previous value, held settings and the new value is invalid or has
     /// none, those stay in use, so that a typo does not remove them.

@@ -34,7 +34,11 @@ extension Diagnosis {
     func badCertificate(of member: MemberState, _ text: String) -> Finding {
         Finding(
             check: .tls, verdict: .wrong, member: member.name, text: text,
-            remedies: [Remedy("kvctl doctor", if: "after replacing the file; no restart is needed")]
+            remedies: [
+                Remedy(
+                    "kvctl doctor",
+                    if: "after replacing the certificate or CA file, which needs no restart")
+            ]
         )
     }
 

@@ -89,10 +89,12 @@ import Testing
         _ = live.put(["/app/x": "Subject: Hi\n\nDear y,\nbye"])
         #expect(live.errors(staged: staged).isEmpty)
 
-        let plain = stored(["x": "port:2\nhost:h"])
+        var plain = stored(["x": "port:2\nhost:h"])
         #expect(plain.errors(staged: staged).isEmpty)
         _ = try plain.content("x.port")
         #expect(plain.errors(staged: staged).count == 1 && plain.errors().isEmpty)
+        _ = plain.put(["/app/x": "off"])
+        #expect(plain.errors(staged: staged).isEmpty)
     }
 
     @Test("the cache remembers a document that has only secrets")

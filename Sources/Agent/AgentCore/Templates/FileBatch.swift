@@ -84,7 +84,13 @@ struct FileBatch {
         for var installer in judges
         where installer.checksStagedFile || seen.insert(installer.definition.check).inserted {
             installer.redactor = redactor
-            if let reason = await installer.checkInstalledFile() { return reason }
+            guard let reason = await installer.checkInstalledFile() else { continue }
+            let path: String = installer.definition.destination
+            let isOwn: Bool = placed.allSatisfy {
+                $0.definition.check == installer.definition.check
+            }
+            return isOwn
+                ? reason : "\(reason) (the check of \(path), which has the same reload command)"
         }
         return nil
     }

@@ -193,6 +193,7 @@ actor FileDeployer {
             log.notice("the reload command succeeded", metadata: ["command": "\(command)"])
             return nil
         }
+        guard !Task.isCancelled else { return "\(command): the agent is stopping" }
         var redactor = ValueRedactor()
         for other in [redactors.placed.values, redactors.proven.values].joined() {
             redactor.add(other)
