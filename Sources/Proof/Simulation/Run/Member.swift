@@ -101,6 +101,8 @@ final class Member {
     var versionLimit: UInt8?
     /// The highest index that any of the member's processes has applied.
     var highestApplied: LogIndex = 0
+    /// The configuration before the event whose effects are being executed.
+    var configurationBeforeEvent: Configuration?
     let validator = SimulatedValidator()
     /// The highest cluster version that any of the member's processes has allowed.
     var highestVersionEver = ClusterVersionRecord.firstVersion

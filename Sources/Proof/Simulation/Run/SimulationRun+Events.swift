@@ -141,6 +141,7 @@ extension SimulationRun {
         }
         let isTimer = if case .timer = event { true } else { false }
         let lastIndex: LogIndex = process.replica.lastIndex
+        member.configurationBeforeEvent = process.replica.configuration
         process.replica.handle(event, now: member.clock.local(at: now), into: &effects)
         member.highestApplied = max(member.highestApplied, process.replica.appliedIndex)
         if !Exemption.invariantsOfStaleDirectory.applies(if: member.hasStaleDirectory) {

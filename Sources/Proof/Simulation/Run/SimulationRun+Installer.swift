@@ -50,7 +50,9 @@ extension Scenario {
         scenario.settings.log.segmentByteCount = 64 << 10
         scenario.settings.log.maxBatchPayloadBytes = 4 << 10
         scenario.settings.leaseCheckpointMicroseconds = 3 * timeout
-        scenario.settings.memberID = { MemberID($0[0].dropFirst(Installer.urlPrefix.count)) ?? 0 }
+        scenario.settings.memberID = { urls in
+            urls.first.flatMap { MemberID($0.dropFirst(Installer.urlPrefix.count)) } ?? 0
+        }
         scenario.disk.probePermille = 0
         scenario.faultMicroseconds = 30 * timeout
         scenario.work.weights.wills = 4

@@ -31,19 +31,29 @@ extension SimulationRun {
     /// Only a minority can be behind an index that a majority has applied.
     private func checkMajority(hasApplied index: LogIndex, accordingTo leader: Member) {
         guard let voters = leader.process?.replica.configuration else { return }
-        let count: Int = voters.voters.count { members[Int($0) - 1].highestApplied >= index }
         Check.majorityApplied.decided()
-        guard count < voters.quorumSize else { return }
+        guard !hasMajority(of: voters, applied: index, leader) else { return }
+        // One event can make the leader report the index first, and change the voters afterwards.
+        if let earlier = leader.configurationBeforeEvent,
+            hasMajority(of: earlier, applied: index, leader)
+        {
+            return
+        }
+        report("MajorityApplied", "no majority of \(voters.voters) has applied \(index)")
+    }
+
+    private func hasMajority(of voters: Configuration, applied index: LogIndex, _ leader: Member)
+        -> Bool
+    {
+        let count: Int = voters.voters.count { members[Int($0) - 1].highestApplied >= index }
+        guard count < voters.quorumSize else { return true }
         // An older release reports no applied index, so its log stands in for it.
         let assumed: Int = voters.voters.count { id in
             let voter: Member = members[Int(id) - 1]
             return voter.highestApplied < index && leader.process?.olderPeers.contains(id) == true
                 && min(voter.durableState.synced.last.index, leader.highestApplied) >= index
         }
-        if Exemption.lagWithOlderRelease.applies(if: count + assumed >= voters.quorumSize) {
-            return
-        }
-        report("MajorityApplied", "only \(count) of \(voters.voters) have applied \(index)")
+        return Exemption.lagWithOlderRelease.applies(if: count + assumed >= voters.quorumSize)
     }
 
     /// Records that a member is told the index that a majority has applied.
