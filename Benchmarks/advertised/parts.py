@@ -12,6 +12,7 @@ from .verdict import Margin, Run
 from .workspace import ROOT, Workspace
 
 DRILLS: str = "docs/guides/drills.md"
+METHODS: str = "Benchmarks/README.md"
 PERFORMANCE: str = "docs/reference/performance.md"
 #: The drills and crowd.sh exit with 1 if they miss a goal of their own. Their results are still complete.
 MEASURED: tuple[int, ...] = (0, 1)
@@ -117,13 +118,12 @@ COMPARISONS: list[Comparison] = [
 
 
 def advertised_leads() -> dict[str, float]:
-    ours = manual(PERFORMANCE, "Martlet")
-    # The measurement uses the etcd that install-etcd.sh provides; see Benchmarks/README.md.
-    etcd = manual(PERFORMANCE, "etcd 3.7.1")
+    # A lead over one version of etcd says nothing about the lead over another.
+    leads = manual(METHODS, "Lead over etcd 3.5.1")
     try:
-        return {each.row: each.lead(ours[each.row] / etcd[each.row]) for each in COMPARISONS}
+        return {each.row: leads[each.row] for each in COMPARISONS}
     except KeyError as row:
-        raise CannotRun(f"{PERFORMANCE} has no row {row}; update Benchmarks/advertised/parts.py") from None
+        raise CannotRun(f"{METHODS} has no row {row}; update Benchmarks/advertised/parts.py") from None
 
 
 def measure_leads(workspace: Workspace) -> Run:
