@@ -43,6 +43,34 @@ import Testing
         #expect(try FileManager.default.contentsOfDirectory(atPath: directory.path).count == 2)
     }
 
+    @Test(
+        "a rejected file that could not be taken back never counts as checked",
+        arguments: [false, true])
+    func failedRestore(restarts: Bool) async throws {
+        defer { try? FileManager.default.removeItem(at: directory) }
+        #expect(await place("1") == .installed(before: nil))
+        // Within one run, it must also work without a usable state directory.
+        let state = restarts ? directory.path : path
+        let journal = CheckJournal(directory: state)
+        func install(_ text: String, check: String) async -> ReloadGroup.InstallResult? {
+            var definition = TemplateDefinition(.text(""), destination: path)
+            definition.check = .init(words: ["/bin/sh", "-c", check])
+            return await FileBatch.install(
+                [path: (FileInstaller(definition: definition), Array(text.utf8))],
+                journal: restarts ? CheckJournal(directory: state) : journal)[path]
+        }
+        let obstacle = directory.path + "/.a.conf.kvagent"
+        for _ in 1...2 {
+            let result = try #require(await install("2", check: "mkdir '\(obstacle)'; false"))
+            #expect("\(result)".contains("was not restored") && read() == "2")
+        }
+        try #require(rmdir(obstacle) == 0)
+        let retry = try #require(await install("2", check: "false"))
+        #expect("\(retry)".contains("rejected") && read() == "1")
+        #expect(await install("3", check: "true") == .installed(before: [49]))
+        #expect(await install("3", check: "false") == .unchanged)
+    }
+
     @Test("a symlink is preserved, and a pipe is rejected", arguments: [false, true])
     func specialFiles(inPlace: Bool) async throws {
         defer { try? FileManager.default.removeItem(at: directory) }

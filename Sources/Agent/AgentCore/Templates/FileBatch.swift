@@ -8,6 +8,7 @@ struct FileBatch {
     /// The files that have been neither installed nor rejected for a reason of their own.
     private var pending: [String: File]
     private let group: [FileInstaller]
+    private let filesWithCheck: [FileInstaller]
     private let journal: CheckJournal?
     private var results: [String: ReloadGroup.InstallResult] = [:]
 
@@ -19,7 +20,9 @@ struct FileBatch {
         _ files: [String: File], among group: [FileInstaller] = [],
         journal: CheckJournal? = nil
     ) async -> [String: ReloadGroup.InstallResult] {
-        var batch = FileBatch(pending: files, group: group, journal: journal)
+        var batch = FileBatch(
+            pending: files, group: group,
+            filesWithCheck: group.filter { $0.definition.check != nil }, journal: journal)
         await batch.attempt(files.keys.sorted())
         guard batch.pending.count > 1 else { return batch.results }
         for path in batch.pending.keys.sorted() { await batch.attempt([path]) }
@@ -34,26 +37,41 @@ struct FileBatch {
         var placed: [(path: String, file: File, before: [UInt8]?)] = []
         // A check of a staged file may compare it with the others, so those are in place by then.
         let staged: [String] = paths.filter { pending[$0]?.installer.checksStagedFile == true }
-        defer { for path in paths { journal?.end(path) } }
         for path in paths.filter({ !staged.contains($0) }) + staged where !Task.isCancelled {
             guard let file = pending.removeValue(forKey: path) else { continue }
-            let awaitsCheck: Bool = !judges(of: [file.installer]).isEmpty
-            results[path] = await file.installer.place(
-                file.contents, journal: awaitsCheck ? journal : nil)
+            results[path] = await place(file)
             if case .installed(let before) = results[path] { placed.append((path, file, before)) }
         }
         guard let reason = await rejection(of: placed.map(\.file.installer)) else {
+            for (path, _, _) in placed { journal?.end(path) }
             return
         }
         for (path, file, before) in placed {
             do throws(DefinitionError) {
                 try file.installer.restore(before)
+                journal?.end(path)
                 results[path] = .failed(reason)
                 pending[path] = file
             } catch {
                 results[path] = .failed("\(reason); the previous file was not restored: \(error)")
             }
         }
+    }
+
+    /// Leaves a journal entry only if the destination holds contents that still need a check.
+    private func place(_ file: File) async -> ReloadGroup.InstallResult {
+        let definition: TemplateDefinition = file.installer.definition
+        do throws(DefinitionError) {
+            try journal?.recover(definition)
+        } catch {
+            return .failed(
+                "the file has not passed its check, and the previous one was not restored: \(error)"
+            )
+        }
+        let awaitsCheck: Bool = !judges(of: [file.installer]).isEmpty
+        let result = await file.installer.place(file.contents, journal: awaitsCheck ? journal : nil)
+        if case .failed = result { journal?.end(definition.destination) }
+        return result
     }
 
     /// The files whose checks must still pass once these are in place.
@@ -67,10 +85,7 @@ struct FileBatch {
         guard placed.contains(where: { $0.definition.check == nil }) else { return own }
         let paths = Set(placed.map(\.definition.destination))
         return own
-            + group.filter {
-                $0.definition.check != nil && !paths.contains($0.definition.destination)
-                    && $0.exists
-            }
+            + filesWithCheck.filter { !paths.contains($0.definition.destination) && $0.exists }
     }
 
     /// Runs each of the remaining checks once, and returns the first failure.

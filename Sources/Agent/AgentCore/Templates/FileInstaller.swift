@@ -86,7 +86,10 @@ struct FileInstaller {
     /// Restores earlier contents without running the check command. Nil removes the file.
     func restore(_ contents: [UInt8]?) throws(DefinitionError) {
         guard let contents else {
-            unlink(path)
+            let path: String = path
+            guard unlink(path) == 0 || errno == ENOENT else {
+                throw Self.fault("cannot be removed", path)
+            }
             return
         }
         let staged = try stage(contents)
