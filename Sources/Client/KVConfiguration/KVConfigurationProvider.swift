@@ -261,14 +261,14 @@ extension KVConfigurationProvider: ConfigProvider {
                 } else {
                     try await client.state(of: .prefix(prefix)).pairs
                 }
-            _ = configuration.replace(with: pairs)
+            configuration.load(fetched: pairs, mayBeStaged: options.subscriber != nil)
             return try configuration.value(forKey: key, type: type)
         }
         // Read the key and its ancestors, which may hold documents, at one revision.
         let keys = (0...key.components.count)
             .map { configuration.key(of: key.components.prefix($0)) }.filter { !$0.isEmpty }
-        _ = configuration.replace(
-            with: try await client.values(of: keys.map { Array($0.utf8) }, as: options.subscriber))
+        let pairs = try await client.values(of: keys.map { Array($0.utf8) }, as: options.subscriber)
+        configuration.load(fetched: pairs, mayBeStaged: options.subscriber != nil)
         return try configuration.value(forKey: key, type: type)
     }
 

@@ -95,8 +95,16 @@ struct StoredConfiguration: Sendable {
         load(pairs.map { StoredPair(key: $0.key, value: $0.value) })
     }
 
-    mutating func replace(with pairs: [Etcd.KeyValue]) -> UpdateResult {
-        replace(with: pairs.map { (String(untrusted: $0.key), Array($0.value)) })
+    /// Replaces all entries with the result of a single read.
+    ///
+    /// - Parameter mayBeStaged: a staged value has the revisions of the rollout's key, so a new
+    ///   create revision does not show that its key was recreated.
+    mutating func load(fetched pairs: [Etcd.KeyValue], mayBeStaged: Bool) {
+        if mayBeStaged {
+            _ = replace(with: pairs.map { (String(untrusted: $0.key), Array($0.value)) })
+        } else {
+            _ = load(pairs.map { StoredPair($0) })
+        }
     }
 
     private mutating func replace(with pairs: [StoredPair], after past: [[StoredPair]])

@@ -1,5 +1,6 @@
 import ConfigDocuments
 import Configuration
+import EtcdMessages
 import FileAccess
 import Foundation
 import KVRollouts
@@ -119,6 +120,19 @@ import Testing
         _ = restarted.load([pair])
         let port = try? restarted.content("db.port")
         #expect(port == (createRevision == 2 ? .string("1") : nil))
+    }
+
+    @Test("a fetch notices a recreated key, unless it may be staged", arguments: [false, true])
+    func fetchOfRecreated(mayBeStaged: Bool) {
+        var live = stored([:])
+        _ = live.load([StoredPair(key: "/app/db", value: Array("port: 1".utf8), createRevision: 2)])
+        var pair = Etcd.KeyValue()
+        pair.key = .init("/app/db".utf8)
+        pair.value = .init("[a".utf8)
+        pair.createRevision = 9
+        live.load(fetched: [pair], mayBeStaged: mayBeStaged)
+        let port = try? live.content("db.port")
+        #expect(port == (mayBeStaged ? .string("1") : nil))
     }
 
     @Test(
