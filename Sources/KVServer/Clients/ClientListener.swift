@@ -67,16 +67,10 @@ final class ClientListener {
     /// - Throws: The `SocketListener` error for the first address that cannot be bound.
     func listen(on endpoints: [Endpoint]) throws {
         let service = services.service
-        let router = router
-        let limits = limits
-        let logger = logger
-        let connections = connections
-        let rotation = rotation
-        let gateway = gateway
         servers = try SocketListener.all(
             of: endpoints, backlog: 1_024, openFiles: openFiles, security: security, loop: loop,
             logger: logger
-        ) { channel in
+        ) { [connections, gateway, limits, logger, rotation, router] channel in
             let deadline = SetupDeadline(channel, logger: logger)
             try channel.pipeline.syncOperations.addHandler(
                 ProtocolSniffer(

@@ -53,7 +53,9 @@ final class PeerCertificateMonitor {
     func close() { timer?.cancel() }
 
     var problem: String? {
-        guard security.members != nil, !others.isEmpty else { return nil }
+        guard security.members != nil else { return nil }
+        let others: [ClusterMember] = others
+        guard !others.isEmpty else { return nil }
         forgetOutdatedAnswers()
         let isAccepted: Bool = peers.values.contains { $0.answer == .accepted }
         // It has the reason, which a peer's rejection lacks.
