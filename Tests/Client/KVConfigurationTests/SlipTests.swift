@@ -1,8 +1,8 @@
 import ConfigDocuments
 import Configuration
-import EtcdMessages
 import FileAccess
 import Foundation
+import KVClient
 import KVRollouts
 import Testing
 
@@ -127,8 +127,8 @@ import Testing
         var live = stored([:])
         _ = live.load([StoredPair(key: "/app/db", value: Array("port: 1".utf8), createRevision: 2)])
         var pair = Etcd.KeyValue()
-        pair.key = .init("/app/db".utf8)
-        pair.value = .init("[a".utf8)
+        pair.key = Data("/app/db".utf8)
+        pair.value = Data("[a".utf8)
         pair.createRevision = 9
         live.load(fetched: [pair], mayBeStaged: mayBeStaged)
         let port = try? live.content("db.port")
