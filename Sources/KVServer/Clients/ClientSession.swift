@@ -189,6 +189,18 @@ extension ClientSession: RangeStreamingCaller {
     func didRespond(_ tag: UInt64, _ message: [UInt8], _ context: RequestContext) {
         let call = UnaryRequestTag(bits: tag)
         outbox.requestObserver.responded(call, of: self, context)
+        send(message, for: call)
+    }
+
+    /// Responds between the replica's turns. The last one may have begun before the request arrived,
+    /// so its time cannot give the latency.
+    func respondOutsideTurn(_ call: UnaryRequestTag, _ message: [UInt8], _ context: RequestContext)
+    {
+        outbox.requestObserver.ended(call, .ok, of: self, context)
+        send(message, for: call)
+    }
+
+    private func send(_ message: [UInt8], for call: UnaryRequestTag) {
         traffic.sentBytes &+= UInt64(message.count)
         if call.method == .rangeStream {
             for part in RangeStream.messages(of: message) {

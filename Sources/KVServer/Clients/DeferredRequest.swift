@@ -112,7 +112,7 @@ struct DeferredRequest {
         guard session.connection.tag(of: call.stream) != nil else { return }
         let context = RequestContext(request: loggableRequest, principal: principal)
         switch result {
-        case .success(let message): session.didRespond(call.bits, message, context)
+        case .success(let message): session.respondOutsideTurn(call, message, context)
         case .failure(let failure): session.didFail(call.bits, failure, context)
         }
         session.connection.flush()

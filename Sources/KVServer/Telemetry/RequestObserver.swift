@@ -40,7 +40,7 @@ final class RequestObserver {
         report(call, GRPCStatus(.ok), "", of: session, context, isSlow: ticks >= slowTicks)
     }
 
-    /// Records a request that failed, was cancelled, or had its response sent in chunks.
+    /// Records a request that failed, was cancelled, or was answered in chunks or outside a turn.
     func ended(
         _ call: UnaryRequestTag, _ status: GRPCStatus, detail: String = "",
         of session: ClientSession,

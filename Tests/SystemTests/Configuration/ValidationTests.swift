@@ -49,6 +49,20 @@ struct ValidationTests {
         #expect((part["faults"] as? [Any])?.count == checked)
     }
 
+    @Test("the recorded latency of CheckValues is no longer than the client has waited")
+    func latency() async throws {
+        let cluster = try await ProcessCluster.started(size: 1)
+        let waited = try ContinuousClock().measure {
+            for _ in 1...5 { _ = try call("memory/checkvalues", pairs([("a", "1")]), cluster) }
+        }
+        let metrics = try ProcessCluster.probe(cluster.clientPorts[0], "/metrics").body
+        let line = metrics.split(separator: "\n").first {
+            $0.hasPrefix("grpc_server_handling_seconds_sum") && $0.contains("CheckValues")
+        }
+        let seconds = try #require(line?.split(separator: " ").last.flatMap { Double($0) })
+        #expect(.seconds(seconds) <= waited)
+    }
+
     @Test("CheckValues requires write permission on the keys", .needs(.etcdctl)) func rights()
         async throws
     {
