@@ -79,25 +79,41 @@ function evidenceOf({ instances, failure }, proven) {
 }
 
 /**
- * One sentence for each application that has failed with this version of a key.
+ * Whether the failed instance has applied this value or deletion, and it differs from the last good value.
  * @param {Uint8Array} key
- * @param {{value: Uint8Array, mod_revision: string}} kv
+ * @param {{value: Uint8Array, mod_revision: string} | null} kv
+ * @param {{after: number, through: number, ignored: string[]}} evidence
+ * @param {AbortSignal} signal
+ * @returns {Promise<boolean>}
+ */
+async function isSuspect(key, kv, { after, through, ignored }, signal) {
+  const written = kv ? Number(kv.mod_revision) : Infinity;
+  if (written <= after || ignored.includes(toBase64(key))) return false;
+  if (written > through) {
+    // Writing the same value again starts no new attempt.
+    const wasApplied = await readKey(key, String(through), signal).then((applied) => isSame(applied, kv), () => false);
+    if (!wasApplied) return false;
+  }
+  // A key that has its good value back is not the cause. After a compaction, that is unknown.
+  const good = after > 0 ? await readKey(key, String(after), signal).catch(() => null) : null;
+  return !isSame(good, kv);
+}
+
+/**
+ * One sentence for each application that has failed with this value of a key, or with its deletion.
+ * @param {Uint8Array} key
+ * @param {{value: Uint8Array, mod_revision: string} | null} kv
  * @param {AbortSignal} signal
  * @returns {Promise<string[]>}
  */
 export async function readFailuresWith(key, kv, signal) {
-  const written = Number(kv.mod_revision);
+  const subject = kv ? 'A change with this value' : 'A change that deleted this key';
   const sentences = [];
   for (const application of await readApplications(signal)) {
     const stopped = stoppedPrefixes(application).find(({ prefix }) => startsWith(key, prefix));
-    if (!stopped) continue;
-    const { after, through, ignored } = evidenceOf(application, stopped.revision);
-    if (written <= after || written > through || ignored.includes(toBase64(key))) continue;
-    // A key that has its good value back is not the cause. After a compaction, that is unknown.
-    const good = after > 0 ? await readKey(key, String(after), signal).catch(() => null) : null;
-    if (isSame(good, kv)) continue;
+    if (!stopped || !await isSuspect(key, kv, evidenceOf(application, stopped.revision), signal)) continue;
     const { instance, name, reason } = obstacleOf(application);
-    sentences.push(`A change with this value has stopped in the application ${application.name} (${instance ?? name}: ${reason}).`);
+    sentences.push(`${subject} has stopped in the application ${application.name} (${instance ?? name}: ${reason}).`);
   }
   return sentences;
 }

@@ -105,7 +105,10 @@ export class KeyPane {
       });
       const what = change.type === 'DELETE' ? 'deleted' : 'changed';
       show(this.#news, `This key was ${what} at revision ${change.kv.mod_revision}. `,
-        !this.#editor && button('Reload', () => this.read()));
+        !this.#editor && button('Reload', () => {
+          this.changed(null);
+          this.read();
+        }));
     } catch {
       // Whoever saves is told in any case, and the page says when the member is unreachable.
     }

@@ -86,7 +86,7 @@ export class KeyStatus {
     try {
       const [wills, rollout, lock, failures] = await Promise.all([
         willsOf([this.key], this.signal), readRolloutOf(this.key, this.signal), readLockOf(this.key, this.signal),
-        this.kv ? readFailuresWith(this.key, this.kv, this.signal) : [],
+        readFailuresWith(this.key, this.kv, this.signal),
       ]);
       if (round !== this.round) return;
       show(this.lock, lock && describeLock(lock));

@@ -18,6 +18,8 @@ export const open = (place, address, page) => new LiveView(place, address, page)
 class LiveView {
   #ending = null;
   #isPaused = false;
+  /** The user's own choice, which outlasts a change of the prefix. */
+  #wantsReserved = false;
   #held = [];
 
   constructor(place, address, page) {
@@ -27,6 +29,7 @@ class LiveView {
       placeholder: 'all keys',
     });
     this.reserved = el('input', { type: 'checkbox', id: 'reserved' });
+    this.reserved.addEventListener('change', () => { this.#wantsReserved = this.reserved.checked; });
     this.pause = button('Pause', () => this.togglePause());
     this.state = el('span', { role: 'status', class: 'quiet' });
     this.rows = el('tbody');
@@ -53,7 +56,7 @@ class LiveView {
   update(address) {
     const prefix = address.in ?? new Uint8Array();
     this.prefix.value = keyText(prefix);
-    this.reserved.checked = keyText(prefix).startsWith('martlet');
+    this.reserved.checked = this.#wantsReserved || keyText(prefix).startsWith('martlet');
     this.#ending?.abort();
     this.#ending = new AbortController();
     this.#held = [];

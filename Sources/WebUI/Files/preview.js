@@ -10,8 +10,8 @@ const maxLines = 3;
 const leadCharacters = 20;
 const secretWords = 'passw(or)?d|passphrase|secret|token|credential|(api|access|private)key|[_.-]key(?![a-z])|' +
   '(?<![a-z])(pass|pwd|dsn)(?![a-z])';
-/** Names such as `max_tokens` hold a quantity. `api_tokens` is still a secret. */
-const tokenCounts = /(?<![a-z])(max|min|num)[_.-]?((new|input|output|completion|total)[_.-]?)?tokens/gi;
+/** Names such as `max_tokens` hold a quantity. `api_tokens` and `maxTokenSecret` are still secrets. */
+const tokenCounts = /(?<![a-z])(max|min|num)[_.-]?((new|input|output|completion|total)[_.-]?)?tokens(?!ecret)/gi;
 const secretName = new RegExp(secretWords, 'i');
 /** A setting with such a name, a URL with a password, or a PEM key. */
 const secretContent = new RegExp(`(${secretWords})[\\w"' ]{0,40}[:=]|://[^\\s/:@]*:[^\\s/@]+@|PRIVATE KEY-`, 'i');

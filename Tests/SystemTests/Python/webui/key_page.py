@@ -130,6 +130,16 @@ def shows_author_rule_and_history(page: Page) -> None:
     page.shows(".last-change", "Deleted by bob, ")
 
 
+def reloads_the_list_with_the_key(page: Page) -> None:
+    put("/reload/key", "before")
+    open_as(page, "root", "#/keys?in=/reload/&key=/reload/key")
+    for place in ".entries", ".current > .value":
+        page.shows(place, "before")
+    put("/reload/key", "after")
+    page.click("Reload")
+    page.shows(".entries", "after")
+
+
 def pages_through_a_compacted_history(page: Page) -> None:
     for number in range(45):
         bob_writes("/versions/key", str(number), f"change {number}")
@@ -459,6 +469,16 @@ def shows_a_stopped_rolling_change(page: Page) -> None:
     assert page.texts(".applications button") == []
 
 
+def count_failures(page: Page, prefix: str, names: list[str]) -> list[int]:
+    return page.evaluate("""async (prefix, names) => {
+        const { readFailuresWith } = await import('./applications.js');
+        const { readKey } = await import('./listing.js');
+        const { signal } = new AbortController();
+        return Promise.all(names.map((name) => new TextEncoder().encode(prefix + name)).map(async (key) =>
+            (await readFailuresWith(key, await readKey(key, '0', signal), signal)).length));
+    }""", prefix, names)
+
+
 def repairs_a_stopped_rolling_change(page: Page) -> None:
     revision = int(call("kv/txn", writes(**{"/cart/port": "80"}))["header"]["revision"])
     bob_writes("/cart/port", "none", "a slip")
@@ -470,13 +490,7 @@ def repairs_a_stopped_rolling_change(page: Page) -> None:
     put("martlet/apps/cart/failure", json.dumps(failure))
     open_as(page, "dave", "#/keys")
     page.until("a badge", lambda: page.all('nav a[title*="stopped change"]'))
-    blamed = page.evaluate("""async (names) => {
-        const { readFailuresWith } = await import('./applications.js');
-        const { readKey } = await import('./listing.js');
-        const { signal } = new AbortController();
-        return Promise.all(names.map((name) => new TextEncoder().encode(`/cart/${name}`)).map(async (key) =>
-            (await readFailuresWith(key, await readKey(key, '0', signal), signal)).length));
-    }""", ["port", "mode", "prod", "later"])
+    blamed = count_failures(page, "/cart/", ["port", "mode", "prod", "later"])
     assert blamed == [1, 1, 0, 0], blamed
     page.open("#/keys?in=/cart/&key=/cart/port")
     page.shows(".stopped-change", "has stopped in the application cart (web2: exit code 3)")
@@ -496,6 +510,23 @@ def repairs_a_stopped_rolling_change(page: Page) -> None:
     assert get("/cart/prod") == get("/cart/later") == b"kept"
     page.click("Retry", ".applications")
     page.until("the retry", lambda: get("martlet/apps/cart/failure") is None)
+
+
+def blames_a_deletion_and_a_repeated_value(page: Page) -> None:
+    def write(**values: str | None) -> int:
+        keys = {f"/till/{name}": value for name, value in values.items()}
+        return int(call("kv/txn", writes(**keys))["header"]["revision"])
+
+    good = write(deleted="1", repeated="1", repaired="1", unchanged="1", deleted_later="1")
+    failed = write(deleted=None, repeated="bad", repaired="bad")
+    write(repeated="bad", repaired="2", unchanged="1", deleted_later=None)
+    put("martlet/apps/till/proven//till/", json.dumps({"revision": good, "isOpen": True}))
+    put("martlet/apps/till/failure", json.dumps({"instance": "web2", "reason": "exit code 3", "revision": failed}))
+    open_as(page, "root", "#/keys?key=/till/deleted")
+    page.shows(".stopped-change", "A change that deleted this key has stopped in the application till")
+    blamed = count_failures(page, "/till/", ["repeated", "repaired", "unchanged", "deleted_later", "absent"])
+    assert blamed == [1, 0, 0, 0, 0], blamed
+    call("kv/deleterange", {"key": b64("martlet/apps/till/"), "range_end": b64("martlet/apps/till0")})
 
 
 def undoes_an_import(page: Page) -> None:
@@ -529,6 +560,7 @@ def masks_secrets(page: Page) -> None:
         put(f"/masked/{key}", value)
     for key, value in {"max_tokens": "4096", "model": '{"maxTokens": 512}', "site_admin_tokens": "hunter"}.items():
         put(f"/masked/{key}", value)
+    put("/masked/oauth", "maxTokenSecret: hunter")
     open_as(page, "root", "#/keys?in=/masked/")
     page.shows(".entries", "4096")
     page.shows(".entries", "512")
@@ -553,6 +585,9 @@ def hides_reserved_keys_in_live(page: Page) -> None:
     page.all("#reserved")[0].click()
     put("martlet/apps/live/probe", "included")
     page.shows(".changes", "included")
+    page.all("#prefix")[0].send_keys("m", Keys.ENTER)
+    page.until("a new watch", lambda: "included" not in page.text(".changes"))
+    assert page.all("#reserved")[0].is_selected()
     page.open("#/live?in=martlet/apps/")
     page.shows("main", "Watching")
     put("martlet/apps/live/probe", "requested")
@@ -580,5 +615,6 @@ run([
     warns_of_broken_documents, checks_syntax_only_for_writable_keys, lists_and_searches_values,
     bounds_the_values_that_it_reads, offers_only_permitted_actions, isolates_right_to_left_text,
     shows_a_stopped_rolling_change, repairs_a_stopped_rolling_change, undoes_an_import, masks_secrets,
-    hides_reserved_keys_in_live, finds_leases_and_critical_instances,
+    hides_reserved_keys_in_live, finds_leases_and_critical_instances, blames_a_deletion_and_a_repeated_value,
+    reloads_the_list_with_the_key,
 ], globals())
