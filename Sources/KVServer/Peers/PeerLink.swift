@@ -61,6 +61,8 @@ final class PeerLink {
 
     @exclusivity(unchecked) private var channel: SocketChannel?
     @exclusivity(unchecked) private var isEstablished = false
+    /// The incarnation of the process that accepted the current connection.
+    private(set) var incarnation: UInt64?
     private var isKnownToBeGone = false
     private var attempts = 0
     @exclusivity(unchecked) private var unsent = ByteBuffer()
@@ -223,7 +225,8 @@ final class PeerLink {
         }
         if isEstablished, PeerCodec.isLagReport(frame) { return report(.lagReport(frame)) }
         switch PeerWelcome(frame) {
-        case .welcome(_, _, let profile, let record):
+        case .welcome(_, let incarnation, let profile, let record):
+            self.incarnation = incarnation
             isEstablished = true
             meter.isActive = true
             lastWorking = endpoint
@@ -265,6 +268,7 @@ final class PeerLink {
     private func connectionClosed(_ channel: Channel) {
         guard self.channel === channel else { return }
         self.channel = nil
+        incarnation = nil
         meter.recentMicroseconds = []
         meter.heardMembers = nil
         meter.failures += 1

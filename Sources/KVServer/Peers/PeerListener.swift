@@ -13,6 +13,8 @@ final class PeerListener {
         var rejectionReason: (PeerHello) -> String?
         /// Returns the cluster's record of a member's data directory.
         var record: (MemberID) -> DirectoryRecord?
+        /// Returns the incarnation that responds at a member's peer URL.
+        var incarnationAtPeerURL: (MemberID) -> UInt64?
         /// Called with an accepted hello, before any other frame from its sender.
         var helloAccepted: (PeerHello) -> Void
         /// Returns whether a member was permanently removed.
@@ -41,30 +43,7 @@ final class PeerListener {
     private var connections: [ObjectIdentifier: Connection] = [:]
     private var mainConnections: [MemberID: ObjectIdentifier] = [:]
     private var servers: [SocketListener] = []
-    private var incarnations: [MemberID: Incarnations] = [:]
-
-    /// The incarnations that have connected as one member.
-    ///
-    /// A replaced process is normally dead. If a copy of its data directory is running, however,
-    /// the two processes would replace each other's connection forever. The incarnation on record
-    /// therefore wins, and the older copy exits once it learns of that record.
-    private struct Incarnations {
-        /// The number of former incarnations to retain.
-        static let maxFormer = 64
-
-        var incarnation: UInt64
-        var former: [UInt64] = []
-
-        /// Admits an incarnation, unless it has been replaced and is not the one on record.
-        mutating func admits(_ newer: UInt64, onRecord: UInt64?) -> Bool {
-            guard newer != incarnation else { return true }
-            guard newer == onRecord || !former.contains(newer) else { return false }
-            former.removeAll { $0 == newer }
-            former = former.suffix(Self.maxFormer - 1) + [incarnation]
-            incarnation = newer
-            return true
-        }
-    }
+    private var incarnations: [MemberID: PeerIncarnations] = [:]
 
     private struct Connection {
         var channel: Channel
@@ -245,11 +224,15 @@ final class PeerListener {
     }
 
     private func duplicateProcessRejection(_ hello: PeerHello) -> String? {
-        let admits = incarnations[
-            hello.sender, default: Incarnations(incarnation: hello.incarnation)
+        let evidence = PeerIncarnations.Evidence(
+            onRecord: callbacks.record(hello.sender)?.start,
+            atPeerURL: callbacks.incarnationAtPeerURL(hello.sender),
+            isConnected: mainConnections[hello.sender] != nil)
+        let isAdmitted: Bool = incarnations[
+            hello.sender, default: PeerIncarnations(first: hello.incarnation)
         ]
-        .admits(hello.incarnation, onRecord: callbacks.record(hello.sender)?.start)
-        guard !admits else { return nil }
+        .admit(hello.incarnation, given: evidence)
+        guard !isAdmitted else { return nil }
         return """
             another process has since connected as member \(String(hello.sender, radix: 16)), so \
             a copy of its data directory is running; stop one of the two

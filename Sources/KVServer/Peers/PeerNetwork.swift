@@ -87,6 +87,7 @@ final class PeerNetwork {
             callbacks: PeerListener.Callbacks(
                 rejectionReason: { [weak self] hello in self?.rejectionReason(of: hello) },
                 record: { [weak self] member in self?.directoryRecord(member) },
+                incarnationAtPeerURL: { [weak self] member in self?.link(to: member)?.incarnation },
                 helloAccepted: { [weak self] hello in
                     if let record = hello.record { self?.deliver(.directoryRecord(record)) }
                     if let url = try? Endpoint(hello.url, flag: "a peer URL") {

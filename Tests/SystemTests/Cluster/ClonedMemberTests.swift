@@ -2,6 +2,7 @@ import ProcessSupport
 import DataDirectory
 import DurableLog
 import Foundation
+import KVCore
 import Testing
 
 @Suite("A cloned data directory", .serialized)
@@ -39,7 +40,7 @@ struct ClonedMemberTests {
         await client.connection.close()
     }
 
-    /// Waits until every member has applied the entry with the original member's start ID.
+    /// Waits until every member has applied the report with the original member's start ID.
     private func waitUntilStartIsRecorded(_ cluster: ProcessCluster) async throws {
         var disk = PosixDisk(directory: cluster.dataDirectory(2))
         let starts: [UInt64] = try StartRecord.load(from: &disk).startIDs
@@ -48,8 +49,19 @@ struct ClonedMemberTests {
         let segments: [URL] = try FileManager.default.contentsOfDirectory(
             at: URL(fileURLWithPath: cluster.dataDirectory(0)), includingPropertiesForKeys: nil
         ).filter { $0.lastPathComponent.hasPrefix("log-") }
-        try await eventually("the start ID is in the log of n0") {
-            try segments.contains { try Data(contentsOf: $0).range(of: encoded) != nil }
+        // Every entry that the process proposes has the ID, in the origin of its `Envelope`.
+        let bytesFromKindToStartID = 11
+        try await eventually("the report is in the log of n0") {
+            try segments.contains { segment in
+                let log = try Data(contentsOf: segment)
+                var position = log.startIndex
+                while let match = log.range(of: encoded, in: position..<log.endIndex) {
+                    let kind = log[match.lowerBound - bytesFromKindToStartID]
+                    if kind == EntryKind.memberReport.rawValue { return true }
+                    position = match.upperBound
+                }
+                return false
+            }
         }
         // A later write commits the entry, and a linearizable read waits until it is applied.
         try #require(try cluster.control("put", "key", "later").code == 0)
@@ -70,6 +82,20 @@ struct ClonedMemberTests {
         try await eventually("the copy ends") { !clone.isRunning }
         try await checkServing(cluster)
         #expect(cluster.isRunning(2))
+    }
+
+    @Test("a clone does not lock out a member whose start is not recorded yet")
+    func unrecordedStart() async throws {
+        // Cluster version 1 has no reports, so the moment after a start lasts for the whole test.
+        let cluster = try await ProcessCluster.started(
+            size: 3, extraArguments: ["--max-cluster-version", "1"])
+        try await checkServing(cluster)
+        let clone = try startClone(try copyDirectory(of: cluster), of: cluster)
+        try await eventually("both peers reject the clone") {
+            clone.errors.ranges(of: "a copy of its data directory is running").count >= 2
+        }
+        try await checkServing(cluster)
+        #expect(clone.isRunning, "\(clone.errors)")
     }
 
     @Test(
