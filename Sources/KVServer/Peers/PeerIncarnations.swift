@@ -4,39 +4,47 @@
 /// data directory, they would replace each other forever. A replaced process therefore returns
 /// only with evidence that it is the member.
 struct PeerIncarnations {
-    /// What is known about the member when a hello arrives.
-    struct Evidence {
-        /// The incarnation in the cluster's record, which lags behind a start.
-        var onRecord: UInt64?
-        /// The incarnation that responds at the member's peer URL.
-        var atPeerURL: UInt64?
-        /// Whether the admitted process still has its connection.
-        var isConnected: Bool
+    /// The number of incarnations that each list retains.
+    private static let maxCount: Int = 64
+
+    private var admitted: UInt64?
+    private var replaced: [UInt64] = []
+    /// The processes that have responded at the member's peer URL, in order of first appearance.
+    private var responders: [UInt64] = []
+    private var currentResponder: UInt64?
+
+    /// Records which process responds at the member's peer URL, or nil if none does.
+    mutating func setResponder(_ incarnation: UInt64?) {
+        currentResponder = incarnation
+        guard let incarnation, !responders.contains(incarnation) else { return }
+        responders = responders.suffix(Self.maxCount - 1) + [incarnation]
     }
 
-    /// The number of replaced incarnations to retain.
-    private static let maxReplaced: Int = 64
-
-    private var admitted: UInt64
-    private var replaced: [UInt64] = []
-
-    init(first: UInt64) { admitted = first }
-
-    /// Admits the sender of a hello, or returns false if another process has precedence.
-    mutating func admit(_ sender: UInt64, given evidence: Evidence) -> Bool {
-        guard sender != admitted else { return true }
-        guard !replaced.contains(sender) || mayReturn(sender, given: evidence) else { return false }
-        replaced.removeAll { $0 == sender }
-        replaced = replaced.suffix(Self.maxReplaced - 1) + [admitted]
+    /// Admits the sender of a hello, unless another process has precedence.
+    ///
+    /// - Parameters:
+    ///   - sender: The incarnation in the hello.
+    ///   - onRecord: The incarnation in the cluster's record, which lags behind a start.
+    ///   - isConnected: Whether the admitted process still has its connection.
+    /// - Returns: Whether the sender is now the admitted process.
+    mutating func admit(_ sender: UInt64, onRecord: UInt64?, isConnected: Bool) -> Bool {
+        if replaced.contains(sender), sender != onRecord {
+            // The record has precedence, because it is the same for all peers. It cannot decide
+            // alone: a process that is rejected can never get its start recorded.
+            let isRecordedProcessConnected: Bool = admitted == onRecord && isConnected
+            guard !isRecordedProcessConnected, hasKeptPeerURL(sender) else { return false }
+        }
+        if let admitted, admitted != sender {
+            replaced.removeAll { $0 == sender }
+            replaced = replaced.suffix(Self.maxCount - 1) + [admitted]
+        }
         admitted = sender
         return true
     }
 
-    /// The record has precedence, because it is the same for all peers. It cannot decide alone: a
-    /// process that is rejected can never get its start recorded.
-    private func mayReturn(_ sender: UInt64, given evidence: Evidence) -> Bool {
-        if sender == evidence.onRecord { return true }
-        if admitted == evidence.onRecord, evidence.isConnected { return false }
-        return sender == evidence.atPeerURL
+    /// Entries and vote requests go to the peer URL. A process that has lost the URL to another,
+    /// even briefly, may lack what that one has acknowledged.
+    private func hasKeptPeerURL(_ incarnation: UInt64) -> Bool {
+        incarnation == currentResponder && incarnation == responders.last
     }
 }

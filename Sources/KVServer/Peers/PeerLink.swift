@@ -15,9 +15,9 @@ import SocketTransport
 final class PeerLink {
     /// An event that the link reports to its owner.
     enum Report {
-        /// The peer accepted the hello, and sent its profile and its record of this member's
-        /// directory.
-        case connected(PeerProfile, record: DirectoryRecord?)
+        /// The peer accepted the hello, and sent its profile, its incarnation and its record of
+        /// this member's directory.
+        case connected(PeerProfile, incarnation: UInt64, record: DirectoryRecord?)
         case disconnected
         /// The peer's port refused a connection, either at the first attempt or after the link
         /// broke.
@@ -61,8 +61,6 @@ final class PeerLink {
 
     @exclusivity(unchecked) private var channel: SocketChannel?
     @exclusivity(unchecked) private var isEstablished = false
-    /// The incarnation of the process that accepted the current connection.
-    private(set) var incarnation: UInt64?
     private var isKnownToBeGone = false
     private var attempts = 0
     @exclusivity(unchecked) private var unsent = ByteBuffer()
@@ -226,7 +224,6 @@ final class PeerLink {
         if isEstablished, PeerCodec.isLagReport(frame) { return report(.lagReport(frame)) }
         switch PeerWelcome(frame) {
         case .welcome(_, let incarnation, let profile, let record):
-            self.incarnation = incarnation
             isEstablished = true
             meter.isActive = true
             lastWorking = endpoint
@@ -234,7 +231,7 @@ final class PeerLink {
             attempts = 0
             unsent.clear()
             logger.info("connected to peer")
-            report(.connected(profile, record: record))
+            report(.connected(profile, incarnation: incarnation, record: record))
             echoSentAt = nil
             if profile.features.contains(.echoes), let channel = self.channel {
                 sendEcho(on: channel)
@@ -268,7 +265,6 @@ final class PeerLink {
     private func connectionClosed(_ channel: Channel) {
         guard self.channel === channel else { return }
         self.channel = nil
-        incarnation = nil
         meter.recentMicroseconds = []
         meter.heardMembers = nil
         meter.failures += 1

@@ -13,8 +13,6 @@ final class PeerListener {
         var rejectionReason: (PeerHello) -> String?
         /// Returns the cluster's record of a member's data directory.
         var record: (MemberID) -> DirectoryRecord?
-        /// Returns the incarnation that responds at a member's peer URL.
-        var incarnationAtPeerURL: (MemberID) -> UInt64?
         /// Called with an accepted hello, before any other frame from its sender.
         var helloAccepted: (PeerHello) -> Void
         /// Returns whether a member was permanently removed.
@@ -93,6 +91,11 @@ final class PeerListener {
     func closeMain(of member: MemberID) {
         guard let key = mainConnections[member] else { return }
         connections[key]?.channel.close(promise: nil)
+    }
+
+    /// Records which process responds at a member's peer URL, or nil if none does.
+    func setResponder(_ incarnation: UInt64?, of member: MemberID) {
+        incarnations[member, default: PeerIncarnations()].setResponder(incarnation)
     }
 
     /// Sends a frame on a member's own connection, where no entries queue in this direction.
@@ -224,18 +227,15 @@ final class PeerListener {
     }
 
     private func duplicateProcessRejection(_ hello: PeerHello) -> String? {
-        let evidence = PeerIncarnations.Evidence(
-            onRecord: callbacks.record(hello.sender)?.start,
-            atPeerURL: callbacks.incarnationAtPeerURL(hello.sender),
-            isConnected: mainConnections[hello.sender] != nil)
-        let isAdmitted: Bool = incarnations[
-            hello.sender, default: PeerIncarnations(first: hello.incarnation)
-        ]
-        .admit(hello.incarnation, given: evidence)
+        let onRecord: UInt64? = callbacks.record(hello.sender)?.start
+        let isConnected: Bool = mainConnections[hello.sender] != nil
+        let isAdmitted: Bool = incarnations[hello.sender, default: PeerIncarnations()]
+            .admit(hello.incarnation, onRecord: onRecord, isConnected: isConnected)
         guard !isAdmitted else { return nil }
         return """
             another process has since connected as member \(String(hello.sender, radix: 16)), so \
-            a copy of its data directory is running; stop one of the two
+            a copy of its data directory is running; stop the process that the member's peer URL \
+            does not lead to
             """
     }
 

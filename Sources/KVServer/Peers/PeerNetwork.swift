@@ -87,7 +87,6 @@ final class PeerNetwork {
             callbacks: PeerListener.Callbacks(
                 rejectionReason: { [weak self] hello in self?.rejectionReason(of: hello) },
                 record: { [weak self] member in self?.directoryRecord(member) },
-                incarnationAtPeerURL: { [weak self] member in self?.link(to: member)?.incarnation },
                 helloAccepted: { [weak self] hello in
                     if let record = hello.record { self?.deliver(.directoryRecord(record)) }
                     if let url = try? Endpoint(hello.url, flag: "a peer URL") {
@@ -210,11 +209,14 @@ final class PeerNetwork {
                 hello: { [unowned self] in hello(.main, to: peer) }, logger: logger
             ) { [weak self] report in
                 switch report {
-                case .connected(let profile, let record):
+                case .connected(let profile, let incarnation, let record):
+                    self?.listener?.setResponder(incarnation, of: peer)
                     if let record { self?.deliver(.directoryRecord(record)) }
                     self?.deliver(.peerProfile(peer, profile))
                     self?.deliver(.peerConnected(peer))
-                case .disconnected: self?.deliver(.peerDisconnected(peer))
+                case .disconnected:
+                    self?.listener?.setResponder(nil, of: peer)
+                    self?.deliver(.peerDisconnected(peer))
                 case .processGone: self?.deliver(.peerProcessGone(peer))
                 case .rejected: self?.wasRejected(self?.link(to: peer)?.endpoint ?? endpoint, nil)
                 case .removed: self?.reportRemoval()

@@ -4,14 +4,15 @@ import Testing
 
 @Suite("Several processes of one member")
 struct PeerIncarnationsTests {
-    /// Process 1 has connected first. Returns whether each later hello is admitted.
+    /// Returns whether each hello is admitted, after process 1 has connected. `atPeerURL` lists
+    /// the processes that have responded there, in order.
     private func verdicts(
-        _ senders: [UInt64], onRecord: UInt64?, atPeerURL: UInt64?, isConnected: Bool = true
+        _ senders: [UInt64], onRecord: UInt64?, atPeerURL: UInt64?..., isConnected: Bool = true
     ) -> [Bool] {
-        var incarnations = PeerIncarnations(first: 1)
-        let evidence = PeerIncarnations.Evidence(
-            onRecord: onRecord, atPeerURL: atPeerURL, isConnected: isConnected)
-        return senders.map { incarnations.admit($0, given: evidence) }
+        var incarnations = PeerIncarnations()
+        _ = incarnations.admit(1, onRecord: nil, isConnected: false)
+        for responder in atPeerURL { incarnations.setResponder(responder) }
+        return senders.map { incarnations.admit($0, onRecord: onRecord, isConnected: isConnected) }
     }
 
     @Test("the process on record returns and stays", arguments: [nil, 1, 2] as [UInt64?])
@@ -25,6 +26,13 @@ struct PeerIncarnationsTests {
         #expect(verdicts([2, 1, 2], onRecord: onRecord, atPeerURL: 1) == [true, true, false])
         #expect(verdicts([2, 1, 2], onRecord: onRecord, atPeerURL: 2) == [true, false, true])
         #expect(verdicts([2, 1, 2], onRecord: onRecord, atPeerURL: nil) == [true, false, true])
+    }
+
+    @Test("a process does not return once its clone has responded at the peer URL")
+    func movedURL() {
+        #expect(verdicts([2, 1], onRecord: 9, atPeerURL: 1, nil, 2, nil, 1) == [true, false])
+        #expect(verdicts([2, 1], onRecord: 9, atPeerURL: 1, nil) == [true, false])
+        #expect(verdicts([2, 1], onRecord: 9, atPeerURL: 9, nil, 1, nil, 1) == [true, true])
     }
 
     @Test("a dead process's delayed hello does not lock out its successor")
