@@ -178,6 +178,7 @@ let package = Package(
         library("Sources/Client/ConsulRecords", ["JSONCoding", "KVClient", "TextDecoding"]),
         library(
             "Sources/Client/KVRollouts", ["EtcdWire", "JSONCoding", "KVClient", "TextDecoding"]),
+        library("Sources/Client/RollingCore"),
         library(
             "Sources/Client/ClientCommand",
             ["ArgumentParser", "FileAccess", "KVClient", "NIOPosix", "Settings", "TextDecoding"]),
@@ -189,8 +190,8 @@ let package = Package(
                 "Crypto", "DataDirectory", "DurableLog", "EtcdBackup", "EtcdMessages", "EtcdWire",
                 "FileAccess", "HTTP1Client", "IPAddresses", "JSONCoding", "KVClient", "KVCore",
                 "KVDiscovery", "KVRollouts",
-                "LineDiff", "NIOCore", "NIOPosix", "Release", "Replica", "SecureTransport",
-                "ServiceProcess",
+                "LineDiff", "NIOCore", "NIOPosix", "Release", "Replica", "RollingCore",
+                "SecureTransport", "ServiceProcess",
                 "Settings", "SocketTransport", "TextDecoding", "Validation",
             ]),
 
@@ -295,6 +296,7 @@ let package = Package(
             ]),
         tests("Tests/Client/KVDiscoveryTests", ["JSONCoding", "KVClient", "KVDiscovery"]),
         tests("Tests/Client/KVRolloutsTests", ["KVClient", "KVRollouts"]),
+        tests("Tests/Client/RollingCoreTests", ["RollingCore", "TestSupport"]),
         tests(
             "Tests/Etcd/EtcdBackupTests",
             ["EtcdBackup", "EtcdWire", "KVCore", "ProcessSupport", "TestSupport"],

@@ -3,6 +3,7 @@ import ClientCommand
 import FoundationEssentials
 import JSONCoding
 import KVClient
+import RollingCore
 
 /// The operator's side of rolling changes.
 extension ApplicationKeys {
@@ -56,7 +57,7 @@ extension ApplicationKeys {
         return try await waiting.poll {
             if written == 0 { written = try await client.put(probe, []).header.revision }
             state = try await read(client)
-            var outcome: RolloutOutcome? = state.outcome(ofProbe: written)
+            var outcome: RolloutOutcome? = state.outcome(ofProbe: written).map(RolloutOutcome.init)
             if outcome == .applied,
                 try await RevertCheck(state, client).isLatestChangeReverted(
                     before: written, since: previous)
@@ -67,6 +68,16 @@ extension ApplicationKeys {
             return (
                 outcome, "\(count) of \(Words.count(state.instances.count, "instance")) up to date"
             )
+        }
+    }
+}
+
+extension RolloutOutcome {
+    fileprivate init(_ outcome: Application.Outcome) {
+        switch outcome {
+        case .applied: self = .applied
+        case .failed: self = .failed
+        case .aborted: self = .aborted
         }
     }
 }

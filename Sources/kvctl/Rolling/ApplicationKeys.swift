@@ -2,6 +2,7 @@ import ArgumentParser
 import EtcdWire
 import FoundationEssentials
 import KVClient
+import RollingCore
 import TextDecoding
 
 /// The argument of `--app`, and the stored form of its `Application`.

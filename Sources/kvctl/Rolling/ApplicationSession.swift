@@ -1,5 +1,6 @@
 import ClientCommand
 import KVClient
+import RollingCore
 import Settings
 
 /// One instance's lease and writes under its application's keys.

@@ -1,4 +1,5 @@
 import KVClient
+import RollingCore
 
 /// After the cluster has reverted an unconfirmed change, all instances run the stored values, but
 /// not those that a pipeline waits for.

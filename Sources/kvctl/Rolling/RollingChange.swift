@@ -2,6 +2,7 @@ import ClientCommand
 import FoundationEssentials
 import JSONCoding
 import KVClient
+import RollingCore
 import Settings
 
 /// An application's rolling change, as `kvctl rollout` shows it.

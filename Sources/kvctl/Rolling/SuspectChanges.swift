@@ -1,5 +1,6 @@
 import FoundationEssentials
 import KVClient
+import RollingCore
 
 /// Selects the changes under one prefix that a failed instance has applied.
 struct SuspectChanges {

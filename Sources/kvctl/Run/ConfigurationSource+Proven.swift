@@ -2,6 +2,7 @@ import EtcdWire
 import FoundationEssentials
 import KVClient
 import KVRollouts
+import RollingCore
 
 /// Reads an application's proven version.
 extension ConfigurationSource {

@@ -3,6 +3,7 @@ import FileAccess
 import FoundationEssentials
 import KVClient
 import KVRollouts
+import RollingCore
 import Settings
 
 /// The values of all prefixes at one revision.

@@ -1,5 +1,6 @@
 import ClientCommand
 import FoundationEssentials
+import RollingCore
 
 /// Renders, validates and writes the values of `kvctl run`.
 struct ProgramDelivery {

@@ -1,4 +1,5 @@
 import KVClient
+import RollingCore
 import Synchronization
 
 /// What `kvctl run` reacts to, in order. Of several pending states, only the latest is kept.

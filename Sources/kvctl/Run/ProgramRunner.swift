@@ -1,6 +1,7 @@
 import ClientCommand
 import Glibc
 import KVClient
+import RollingCore
 import ServiceProcess
 import Settings
 
@@ -210,8 +211,12 @@ struct ProgramRunner {
         let send: @Sendable (State.Event) -> Void = { [events] in events.send(.other($0)) }
         switch effect {
         case .validate, .start, .reload:
-            var failure: CommandFailure?
-            do { try await deliver(effect) } catch let error as CommandFailure { failure = error }
+            var failure: ProgramExit?
+            do {
+                try await deliver(effect)
+            } catch let error as CommandFailure {
+                failure = ProgramExit(lines: error.lines, status: error.status)
+            }
             answers.insert(.done(failure), at: 0)
             if let signal = await supervisor.endSignal {
                 answers.insert(.terminating(signal: signal), at: 0)
@@ -248,8 +253,8 @@ struct ProgramRunner {
         case .note(let text, let isRoutine):
             Output.printError(lines: [text], as: isRoutine ? .notice : .warning)
         case .exit(let result):
-            guard result.text.isEmpty else { throw result }
-            return result.status
+            if result.text.isEmpty { return result.status }
+            throw CommandFailure(lines: result.lines, status: result.status)
         }
         return nil
     }

@@ -1,3 +1,5 @@
+import RollingCore
+
 /// Finds the values that `kvctl run` starts with, and those to try if the program fails with them.
 struct ProgramStartup {
     typealias Version = ProgramRunner.State.Version

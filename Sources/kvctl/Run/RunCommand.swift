@@ -2,6 +2,7 @@ import ArgumentParser
 import ClientCommand
 import Glibc
 import KVClient
+import RollingCore
 import Settings
 
 /// `kvctl run`.

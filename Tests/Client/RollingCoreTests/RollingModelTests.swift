@@ -2,7 +2,7 @@ import Foundation
 import TestSupport
 import Testing
 
-@testable import kvctl
+@testable import RollingCore
 
 @Suite("A model of restarts and rolling changes") struct RollingModelTests {
     private static let seeds = FleetModel.seeds

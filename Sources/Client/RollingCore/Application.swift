@@ -1,69 +1,85 @@
 import FoundationEssentials
 
 /// What the instances of one application share in the store for their rolling changes.
-struct Application: Sendable {
-    typealias Prefix = Data
+package struct Application: Sendable {
+    package typealias Prefix = Data
 
     /// An instance's status, on its lease. Release 0.5.0 writes the fields up to `reason`.
-    struct Instance: Codable, Equatable, Sendable {
+    package struct Instance: Codable, Equatable, Sendable {
         /// An instance is `updating` while it has a turn.
-        enum State: String, Codable, Sendable {
+        package enum State: String, Codable, Sendable {
             case starting, ready, unready, waiting, updating, stopped
         }
 
-        var name: String
-        var state: State
+        package var name: String
+        package var state: State
         /// Whether it is ready and registered.
-        var available: Bool = false
+        package var available: Bool = false
         /// The revision at which the running values last changed.
-        var revision: Int64 = 0
+        package var revision: Int64 = 0
         /// The revision of the probe that this status answers.
-        var probe: Int64 = 0
+        package var probe: Int64 = 0
         /// The failure that applies to its newest values.
-        var reason: String?
-        var prefixes: [Prefix]?
+        package var reason: String?
+        package var prefixes: [Prefix]?
         /// The revision at which it last read them.
-        var seen: Int64?
+        package var seen: Int64?
         /// Its place in the queue for a turn.
         var waitingSince: Int64?
         /// Some of the variables that reloads have left with an old value.
-        var outdated: [String]?
+        package var outdated: [String]?
         /// True while it cannot judge a change; see `ProgramState.isHealthy`.
         var unhealthy: Bool?
         /// True while the newest values cannot be read.
-        var invalid: Bool?
+        package var invalid: Bool?
         /// As in `Failure`, while it objects to the newest values.
-        var ignored: [Data]?
+        package var ignored: [Data]?
 
-        var isHealthy: Bool { unhealthy != true }
+        package init(name: String, state: State, prefixes: [Prefix]? = nil) {
+            self.name = name
+            self.state = state
+            self.prefixes = prefixes
+        }
+
+        package var isHealthy: Bool { unhealthy != true }
         /// Whether its program is trying a change, and would stop it by failing.
         var isJudging: Bool { state == .updating && waitingSince == nil && isHealthy }
-        var isInChange: Bool { [.waiting, .updating, .stopped].contains(state) }
+        package var isInChange: Bool { [.waiting, .updating, .stopped].contains(state) }
 
-        func reads(_ prefix: Prefix) -> Bool { prefixes?.contains(prefix) ?? true }
+        package func reads(_ prefix: Prefix) -> Bool { prefixes?.contains(prefix) ?? true }
     }
 
     /// The record that stops a change. It has no lease.
-    struct Failure: Codable, Equatable, Sendable {
-        var instance: String
-        var reason: String
+    package struct Failure: Codable, Equatable, Sendable {
+        package var instance: String
+        package var reason: String
         /// A revision that had the failed values.
-        var revision: Int64
+        package var revision: Int64
         /// A revision that had the last good values, or 0.
-        var goodRevision: Int64
+        package var goodRevision: Int64
         /// Those that differ between the two.
-        var prefixes: [Prefix]?
+        package var prefixes: [Prefix]?
         /// The keys that the instance does not read: the files of inactive profiles.
-        var ignored: [Data]?
+        package var ignored: [Data]?
 
         var summary: String { "\(instance): \(reason)" }
     }
 
     /// The last revision of a prefix that has reached all of its readers. It has no lease.
-    struct Proven: Codable, Equatable, Sendable {
-        var revision: Int64
+    package struct Proven: Codable, Equatable, Sendable {
+        package var revision: Int64
         /// Whether a later change has begun, and not finished.
-        var isOpen: Bool = false
+        package var isOpen: Bool
+
+        package init(revision: Int64, isOpen: Bool = false) {
+            self.revision = revision
+            self.isOpen = isOpen
+        }
+    }
+
+    /// How a wait for a change ends.
+    package enum Outcome: Sendable {
+        case applied, failed, aborted
     }
 
     /// A value can kill kvctl together with its program, so that nobody reports the failure.
@@ -76,26 +92,28 @@ struct Application: Sendable {
         return Array(keys.sorted { $0.lexicographicallyPrecedes($1) }.prefix(maxIgnoredKeys))
     }
 
-    var revision: Int64 = 0
+    package var revision: Int64
     /// By the random ID of the instance's process, with the revision of the last write.
-    var instances: [String: (status: Instance, written: Int64)] = [:]
+    package var instances: [String: (status: Instance, written: Int64)] = [:]
     /// A permanent key for each turn. One without its instance shows that the turn was lost.
-    var turns: [String: Int64] = [:]
-    var proven: [Prefix: (record: Proven, written: Int64)] = [:]
-    var failure: Failure?
-    var failureWritten: Int64 = 0
+    package var turns: [String: Int64] = [:]
+    package var proven: [Prefix: (record: Proven, written: Int64)] = [:]
+    package var failure: Failure?
+    package var failureWritten: Int64 = 0
     /// Writing the probe makes every instance read its values again, and confirm that.
-    var probe: Int64 = 0
-    var retry: Int64 = 0
+    package var probe: Int64 = 0
+    package var retry: Int64 = 0
 
-    var statuses: [Instance] { instances.values.map(\.status).sorted { $0.name < $1.name } }
+    package init(revision: Int64 = 0) { self.revision = revision }
 
-    func statuses(except id: String) -> [Instance] {
+    package var statuses: [Instance] { instances.values.map(\.status).sorted { $0.name < $1.name } }
+
+    package func statuses(except id: String) -> [Instance] {
         instances.compactMap { $0.key == id ? nil : $0.value.status }
     }
 
     /// The proven version that a new instance starts with; nil for the newest values.
-    func startingPoint(of prefix: Prefix) -> Proven? {
+    package func startingPoint(of prefix: Prefix) -> Proven? {
         // Instances of 0.5.0 record only their failures.
         if let failure, failure.prefixes == nil,
             failure.goodRevision >= proven[prefix]?.record.revision ?? 0, obstacle != nil
@@ -118,7 +136,7 @@ struct Application: Sendable {
 
     // MARK: - Turns
 
-    var lostTurns: [String: Int64] { turns.filter { instances[$0.key] == nil } }
+    package var lostTurns: [String: Int64] { turns.filter { instances[$0.key] == nil } }
 
     /// If so many turns were lost since a change that it must stop, the revision of the first.
     func lossOfTurns(since changedAt: Int64) -> Int64? {
@@ -128,7 +146,7 @@ struct Application: Sendable {
 
     /// Whether the latest change has cost a turn and is still open, as when a prefix has lost its
     /// only reader.
-    var hasAbandonedChange: Bool {
+    package var hasAbandonedChange: Bool {
         let latest: Int64 = instances.values.map(\.status.revision).max() ?? 0
         return lostTurns.values.contains { $0 > latest }
             && proven.values.contains { $0.record.isOpen && $0.written > latest }
@@ -156,7 +174,7 @@ struct Application: Sendable {
     // MARK: - Outcomes
 
     /// Why the change has stopped.
-    var obstacle: String? {
+    package var obstacle: String? {
         // The failure stays in the store while its fix is spreading.
         guard instances.isEmpty || statuses.contains(where: { $0.reason != nil }) else {
             return nil
@@ -166,7 +184,7 @@ struct Application: Sendable {
     }
 
     /// The outcome of the changes before a probe; nil while it is open.
-    func outcome(ofProbe written: Int64) -> RolloutOutcome? {
+    package func outcome(ofProbe written: Int64) -> Outcome? {
         // A restore has taken the probe back, and perhaps the change.
         guard probe >= written else { return .aborted }
         let answers: [Instance] = statuses.filter { $0.probe >= written }

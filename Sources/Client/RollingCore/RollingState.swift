@@ -5,12 +5,12 @@
 /// - At most one write is in flight, and it is based on a state that the last one was not.
 /// - A ready program gets a turn only through a committed claim.
 /// - A program that has a turn for new values is not registered.
-struct RollingState<Values: ProgramValues> {
+package struct RollingState<Values: ProgramValues> {
     typealias Version = ProgramVersion<Values>
     typealias Target = ProgramTarget<Values>
     typealias Effect = ProgramState<Values>.Effect
 
-    enum Event: Sendable {
+    package enum Event: Sendable {
         case application(Application)
         /// This instance's values at the revision of a failure; nil if it is compacted.
         case recalled(Values?, revision: Int64)
@@ -71,7 +71,7 @@ struct RollingState<Values: ProgramValues> {
     private let maxUnavailable: Int
     private(set) var application = Application()
     /// A failure of this instance that the store does not show yet.
-    private(set) var unreported: Application.Failure?
+    package private(set) var unreported: Application.Failure?
     private var status: Application.Instance
     /// The answer to the last `recall`.
     private var recollection: (revision: Int64, failed: Values?)?
@@ -81,7 +81,7 @@ struct RollingState<Values: ProgramValues> {
     private var writer: Writer = .idle(basis: 0)
     private var registration = Registration()
 
-    init(id: String, name: String, prefixes: [Application.Prefix], maxUnavailable: Int) {
+    package init(id: String, name: String, prefixes: [Application.Prefix], maxUnavailable: Int) {
         precondition(maxUnavailable > 0, "a limit of 0 would allow no change")
         self.id = id
         self.maxUnavailable = maxUnavailable

@@ -1,21 +1,21 @@
 extension Application {
     /// One transaction of an instance. It requires that the failure and the records that it
     /// replaces are still as in `basis`, so a delayed copy cannot undo a later one.
-    struct Write: Sendable {
+    package struct Write: Sendable {
         /// Of each kind of key. Keeps a transaction below the limit on its operations.
         private static let maxChanges: Int = 32
         /// Records of prefixes without a reader stay for its return, but not without bound.
         private static let maxUnreadPrefixes: Int = 64
 
-        let id: String
-        let basis: Application
-        private(set) var status: Instance
+        package let id: String
+        package let basis: Application
+        package private(set) var status: Instance
         /// Takes a turn, which requires that no key was written since `basis`.
-        let isClaim: Bool
+        package let isClaim: Bool
         /// The failure to leave in the store.
-        var failure: Failure?
-        private(set) var removedTurns: [String] = []
-        private(set) var proven: [(prefix: Prefix, record: Proven?)] = []
+        package var failure: Failure?
+        package private(set) var removedTurns: [String] = []
+        package private(set) var proven: [(prefix: Prefix, record: Proven?)] = []
 
         init(of id: String, _ status: Instance, on basis: Application, isClaim: Bool) {
             self.id = id

@@ -2,7 +2,7 @@ import Foundation
 import TestSupport
 import Testing
 
-@testable import kvctl
+@testable import RollingCore
 
 @Suite("Rolling changes with instances that are sick whatever the values are")
 struct FleetHealthTests {

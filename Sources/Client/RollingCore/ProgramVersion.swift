@@ -1,7 +1,7 @@
 import FoundationEssentials
 
 /// What a program sees of its configuration. Values are equal if it cannot tell them apart.
-protocol ProgramValues: Equatable, Sendable {
+package protocol ProgramValues: Equatable, Sendable {
     /// The keys under the prefixes that are never read.
     var ignoredKeys: Set<Data> { get }
 
@@ -9,12 +9,18 @@ protocol ProgramValues: Equatable, Sendable {
 }
 
 /// Values for a program, and where they stand in the store's history.
-struct ProgramVersion<Values: ProgramValues>: Sendable {
-    let values: Values
+package struct ProgramVersion<Values: ProgramValues>: Sendable {
+    package let values: Values
     /// The last revision that is known to have them; 0 for the cache file.
-    let revision: Int64
+    package let revision: Int64
     /// The revision at which they last changed.
     var changedAt: Int64
+
+    package init(values: Values, revision: Int64, changedAt: Int64) {
+        self.values = values
+        self.revision = revision
+        self.changedAt = changedAt
+    }
 }
 
 /// The newest valid values, and what speaks against them.

@@ -1,5 +1,3 @@
-import ClientCommand
-
 /// Decides how `kvctl run` keeps a program running with the latest values that work. It is pure:
 /// `ProgramRunner` supplies the events and the time, and executes the effects.
 ///
@@ -7,16 +5,16 @@ import ClientCommand
 /// - A program that runs a change has values to fall back to.
 /// - In an application, it takes a change only in its turn, or as a last resort.
 /// - Only a program that was healthy before a change reports a failure of that change.
-struct ProgramState<Values: ProgramValues> {
-    typealias Version = ProgramVersion<Values>
+package struct ProgramState<Values: ProgramValues> {
+    package typealias Version = ProgramVersion<Values>
     private typealias Run = ProgramRun
 
-    enum Event: Sendable {
+    package enum Event: Sendable {
         /// `changedAt` is the revision of the newest key.
         case values(Version)
         case invalid(String, revision: Int64)
         /// Answers `validate`, `start` and `reload`, before any other event.
-        case done(CommandFailure?)
+        case done(ProgramExit?)
         case exited(Int32, isCausedByUser: Bool)
         /// Follows `done` if the reload signal cannot reach the program.
         case signalIgnored
@@ -28,7 +26,7 @@ struct ProgramState<Values: ProgramValues> {
         case rolling(RollingState<Values>.Event)
     }
 
-    enum Effect {
+    package enum Effect {
         case validate(Values)
         case start(Values, validates: Bool)
         case reload(Values)
@@ -45,7 +43,7 @@ struct ProgramState<Values: ProgramValues> {
         case failed(String, revision: Int64)
         case cache(Values)
         case note(String, isRoutine: Bool = false)
-        case exit(CommandFailure)
+        case exit(ProgramExit)
     }
 
     private enum Phase {
@@ -84,9 +82,9 @@ struct ProgramState<Values: ProgramValues> {
     }
 
     private let policy: ProgramPolicy
-    private(set) var rolling: RollingState<Values>?
+    package private(set) var rolling: RollingState<Values>?
     /// Whether the program has a change and is not ready with it, so that leaving loses the turn.
-    private(set) var losesTurn: Bool = false
+    package private(set) var losesTurn: Bool = false
     private var now: Duration = .zero
     private var effects: [Effect] = []
 
@@ -105,7 +103,7 @@ struct ProgramState<Values: ProgramValues> {
     private var hasAdvisedExec: Bool = false
 
     /// - Parameter versions: the values to start with, and their fallbacks.
-    init(
+    package init(
         _ policy: ProgramPolicy, versions: [Version], newest: Version?,
         rolling: RollingState<Values>?
     ) {
@@ -118,7 +116,7 @@ struct ProgramState<Values: ProgramValues> {
         if !isBehind { current = target.version }
     }
 
-    mutating func step(_ event: Event, at time: Duration) -> [Effect] {
+    package mutating func step(_ event: Event, at time: Duration) -> [Effect] {
         now = time
         effects = []
         handle(event)
@@ -155,7 +153,7 @@ struct ProgramState<Values: ProgramValues> {
     // MARK: - Deadlines
 
     /// When to send `tick`.
-    var wakeAt: Duration? {
+    package var wakeAt: Duration? {
         guard case .running(let run) = phase else { return nil }
         let deadlines: [Duration?] = [
             endOfMinimumUptime(run), timeToCache(run), endOfPatience(run), endOfStartup(run),
@@ -205,7 +203,7 @@ struct ProgramState<Values: ProgramValues> {
             if endSignal == nil { rejectUndelivered(error.text) }
         case (.treeGone(let status), .stopping):
             phase = .idle
-            if endSignal != nil { enter(.ended, .exit(CommandFailure("", status: status))) }
+            if endSignal != nil { enter(.ended, .exit(ProgramExit(status: status))) }
         case (.done, _), (.treeGone, _), (_, .launching), (_, .validating), (_, .reloading):
             preconditionFailure("an effect and its answer are out of order")
         case (.values(let version), _): receive(version)
@@ -269,10 +267,10 @@ struct ProgramState<Values: ProgramValues> {
         if !isCausedByUser, run.wasReloaded, policy.reloadSignal == status - 128 {
             return restartAfterReload("has terminated")
         }
-        let result = CommandFailure("", status: status)
+        let result = ProgramExit(status: status)
         // A program that ends successfully has done its work, unless a change has made it end.
-        guard isCausedByUser || status == ExitStatus.success && !isChange else {
-            let verb: String = status == ExitStatus.success ? "ended" : "failed"
+        guard isCausedByUser || status == 0 && !isChange else {
+            let verb: String = status == 0 ? "ended" : "failed"
             return fail("\(policy.name) \(verb) with exit code \(status)", orExit: result)
         }
         if !isCausedByUser { prove() }
@@ -316,7 +314,7 @@ struct ProgramState<Values: ProgramValues> {
     /// Tries the next values.
     ///
     /// - Parameter result: ends kvctl if nothing is left to try; nil if the program still runs.
-    private mutating func fail(_ reason: String, orExit result: CommandFailure? = nil) {
+    private mutating func fail(_ reason: String, orExit result: ProgramExit? = nil) {
         rejectCurrent(reason)
         if !isJudging { becomeUnhealthy() }
         let others: [Version] = fallbacks.filter { $0.values != current.values }

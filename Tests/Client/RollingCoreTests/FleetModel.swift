@@ -1,8 +1,7 @@
-import ClientCommand
 import Foundation
 import TestSupport
 
-@testable import kvctl
+@testable import RollingCore
 
 /// Instances of `ProgramState` with simulated programs and a simulated store. Messages are delayed,
 /// and writes lose their responses, fail or arrive late.
@@ -184,7 +183,7 @@ final class FleetModel {
         reread()
     }
 
-    func outcome(seconds: Int = 300) -> RolloutOutcome? {
+    func outcome(seconds: Int = 300) -> Application.Outcome? {
         watchOutcome()
         run(milliseconds: seconds * 1_000) { self.watched == nil }
         return store.keys.outcome(ofProbe: store.keys.probe)
@@ -317,9 +316,10 @@ final class FleetModel {
     private func execute(_ effect: State.Effect, _ instance: Instance) -> State.Event? {
         switch effect {
         case .validate(let values):
-            return .done(values.behavior == .failsCheck ? CommandFailure("rejected") : nil)
+            return .done(
+                values.behavior == .failsCheck ? ProgramExit(lines: ["rejected"], status: 1) : nil)
         case .start(let values, validates: true) where values.behavior == .failsCheck:
-            return .done(CommandFailure("rejected"))
+            return .done(ProgramExit(lines: ["rejected"], status: 1))
         case .start(let value, _):
             if instance.program != nil { violations.append("two trees at once") }
             return load(value, instance)

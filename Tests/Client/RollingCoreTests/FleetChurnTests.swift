@@ -2,7 +2,7 @@ import Foundation
 import TestSupport
 import Testing
 
-@testable import kvctl
+@testable import RollingCore
 
 @Suite("Rolling changes in a fleet that does not stand still") struct FleetChurnTests {
     private static let prefixes = [FleetStore.shared] + FleetStore.regions

@@ -1,6 +1,6 @@
 import Foundation
 
-@testable import kvctl
+@testable import RollingCore
 
 /// The store of `FleetModel`: one value for each prefix, and the application's keys.
 struct FleetStore {

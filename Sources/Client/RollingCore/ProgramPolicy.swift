@@ -1,0 +1,34 @@
+/// The options of `kvctl run` that affect its decisions.
+package struct ProgramPolicy: Sendable {
+    /// Without a minimum uptime, values are cached after this time.
+    static let cacheUptime: Duration = .seconds(2)
+    /// The grace period of a program that is stuck with a change, once newer values have arrived.
+    package static let stuckGrace: Duration = .seconds(2)
+    /// A program that is not ready after this long may have the wrong check, or need newer values.
+    package static let startupPatience: Duration = .seconds(10)
+    /// A ready program becomes unready after this many failed checks in a row.
+    static let failedCheckLimit: Int = 3
+
+    var name: String
+    package var reloadSignal: Int32?
+    package var minimumUptime: Duration
+    package var checksReadiness: Bool
+    /// Whether the registration follows the program's readiness.
+    package var registers: Bool
+    package var drain: Duration
+    package var readyTimeout: Duration
+
+    package init(
+        name: String, reloadSignal: Int32? = nil, minimumUptime: Duration = .zero,
+        checksReadiness: Bool = false, registers: Bool = false, drain: Duration = .zero,
+        readyTimeout: Duration = .zero
+    ) {
+        self.name = name
+        self.reloadSignal = reloadSignal
+        self.minimumUptime = minimumUptime
+        self.checksReadiness = checksReadiness
+        self.registers = registers
+        self.drain = drain
+        self.readyTimeout = readyTimeout
+    }
+}
