@@ -226,8 +226,11 @@ let package = Package(
                 "ByteCoding", "DurableLog", "EtcdMessages", "EtcdWire", "KVCore", "Locks",
                 "RaftCore", "Replica", "SwiftProtobuf",
             ]),
+        library("Sources/Proof/FleetSimulation", ["RollingCore", "TestSupport"]),
         library("Sources/Proof/Watchdog"),
-        program("Sources/Proof/kvsim", ["ArgumentParser", "Bounds", "Simulation", "Watchdog"]),
+        program(
+            "Sources/Proof/kvsim",
+            ["ArgumentParser", "Bounds", "FleetSimulation", "Simulation", "Watchdog"]),
         library(
             "Sources/Proof/Fuzzing",
             [
@@ -296,7 +299,7 @@ let package = Package(
             ]),
         tests("Tests/Client/KVDiscoveryTests", ["JSONCoding", "KVClient", "KVDiscovery"]),
         tests("Tests/Client/KVRolloutsTests", ["KVClient", "KVRollouts"]),
-        tests("Tests/Client/RollingCoreTests", ["RollingCore", "TestSupport"]),
+        tests("Tests/Client/RollingCoreTests", ["FleetSimulation", "RollingCore", "TestSupport"]),
         tests(
             "Tests/Etcd/EtcdBackupTests",
             ["EtcdBackup", "EtcdWire", "KVCore", "ProcessSupport", "TestSupport"],

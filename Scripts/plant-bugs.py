@@ -13,7 +13,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 MODULES = ["RaftCore", "Etcd/EtcdWire", "Store/KVCore", "Store/DurableLog", "Store/Replica", "Store/Locks",
-           "Proof/Simulation", "Proof/kvsim"]
+           "Client/RollingCore", "Proof/Simulation", "Proof/kvsim"]
 SWITCH = "isPlanted({})"
 
 
@@ -59,12 +59,12 @@ for target in package.targets where [{names}].contains(target.name) {{
 
 
 def swift_list(all_bugs):
-    rows = "\n".join(f'    ({number}, "{title}", {str("/Restore/Restore" in places[0][0]).lower()}),'
+    rows = "\n".join(f'    ({number}, "{title}", "{places[0][0]}"),'
                      for number, (title, places) in all_bugs.items())
     return f"""import Foundation
 
-/// Every planted bug, and whether restore runs look for it.
-public let plantedBugs: [(number: Int, title: String, restores: Bool)] = [
+/// Every planted bug, and its first file.
+public let plantedBugs: [(number: Int, title: String, file: String)] = [
 {rows}
 ]
 

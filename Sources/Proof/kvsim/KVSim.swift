@@ -14,6 +14,7 @@ struct KVSim: ParsableCommand {
               kvsim replay 712 --trace           print the events of one run
               kvsim shrink 712                   minimize a failing seed's faults and duration
               kvsim crash-points                 cut power at every disk call of scripted scenarios
+              kvsim fleet                        check rolling changes in every small case
 
             Exit codes: 0 no violation, 1 a violation, 64 invalid usage.
             """,
@@ -22,7 +23,7 @@ struct KVSim: ParsableCommand {
     private static var commands: [ParsableCommand.Type] {
         var commands: [ParsableCommand.Type] = [
             RunCommand.self, ReplayCommand.self, ShrinkCommand.self, CrashPointsCommand.self,
-            WorkerCommand.self,
+            FleetCommand.self, WorkerCommand.self,
         ]
         #if MUTATIONS
             commands.append(MutantsCommand.self)

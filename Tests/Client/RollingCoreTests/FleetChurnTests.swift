@@ -2,6 +2,7 @@ import Foundation
 import TestSupport
 import Testing
 
+@testable import FleetSimulation
 @testable import RollingCore
 
 @Suite("Rolling changes in a fleet that does not stand still") struct FleetChurnTests {
@@ -15,7 +16,7 @@ import Testing
         let model = FleetModel(seed: seed, limit: 1 + Int(seed % 3), policy: Self.policy)
         model.restartsInstances = true
         model.livenessLimit = seed % 2 == 0 ? 6_000 : nil
-        for number in 0..<size { model.addInstance(region: number % 2) }
+        for number in 0..<size { model.addInstance(on: FleetMachine(region: number % 2)) }
         model.run(milliseconds: 15_000)
         try #require(model.outcome() == .applied)
         model.run(milliseconds: 5_000)
@@ -27,7 +28,7 @@ import Testing
         for _ in 0..<model.random.below(8) {
             model.run(milliseconds: model.random.below(model.random.chance(30) ? 50 : 6_000))
             let spare = (0..<2).flatMap { region in
-                model.living.filter { $0.region == region }.dropFirst()
+                model.living.filter { $0.machine.region == region }.dropFirst()
             }
             let victim = spare.isEmpty ? nil : spare[model.random.below(spare.count)]
             switch (model.random.below(7), victim) {
@@ -38,7 +39,10 @@ import Testing
                 victim.isRetired = true
                 model.terminate(victim)
             case (4, _): model.compact()
-            default: if model.living.count < 7 { model.addInstance(region: model.random.below(2)) }
+            default:
+                if model.living.count < 7 {
+                    model.addInstance(on: FleetMachine(region: model.random.below(2)))
+                }
             }
         }
     }
@@ -59,7 +63,7 @@ import Testing
         let model = try fleet(seed)
         for round in 1...3 {
             let prefix = Self.prefixes[model.random.below(3)]
-            let kinds: [FleetStore.Value] = [
+            let kinds: [FleetValue] = [
                 .crashes, .hangs, .hangs, .killsKvctl, .malformed, .failsCheck,
             ]
             let (bad, good) = (
@@ -76,7 +80,7 @@ import Testing
             let bound =
                 [.malformed, .failsCheck].contains(bad) ? 0 : model.lostTurns.isEmpty ? 1 : 2
             try #require(model.starts(with: bad) - before <= bound, "\(model.trace)")
-            let proven = { (each: FleetModel.Instance) in
+            let proven = { (each: FleetInstance) in
                 each.prefixes.map {
                     $0 == prefix ? good : model.store.version([$0]).values.behavior
                 }
@@ -103,7 +107,7 @@ import Testing
         let model = try fleet(seed)
         var backup = model.store
         for round in 1...5 {
-            let kinds: [FleetStore.Value] = [
+            let kinds: [FleetValue] = [
                 .good(round), .good(round), .good(0), .crashes, .hangs,
             ]
             model.change(Self.prefixes[model.random.below(3)], to: kinds[model.random.below(5)])

@@ -2,6 +2,7 @@ import Foundation
 import TestSupport
 import Testing
 
+@testable import FleetSimulation
 @testable import RollingCore
 
 @Suite("Rolling changes with instances that are sick whatever the values are")
@@ -13,16 +14,16 @@ struct FleetHealthTests {
             checksReadiness: true, registers: true, drain: .seconds(2), readyTimeout: .seconds(30))
         let model = FleetModel(seed: seed, limit: limit, policy: policy)
         for _ in 0...healthy { model.addInstance() }
-        model.instances[healthy].isSick = seed % 2 == 0 && healthy > 0
+        model.instances[healthy].machine.isSick = seed % 2 == 0 && healthy > 0
         model.run(milliseconds: 15_000)
-        model.instances[healthy].isSick = true
+        model.instances[healthy].machine.isSick = true
         model.run(milliseconds: 12_000 + model.random.below(10_000))
         model.mostUnavailable = 0
         return model
     }
 
-    private func recover(_ model: FleetModel, with value: FleetModel.Value) {
-        for instance in model.instances { instance.isSick = false }
+    private func recover(_ model: FleetModel, with value: FleetValue) {
+        for instance in model.instances { instance.machine.isSick = false }
         #expect(model.outcome() == .applied, "\(model.trace)")
         #expect(model.living.allSatisfy { $0.program == value })
         #expect(model.violations == [], "\(model.trace)")
@@ -38,7 +39,7 @@ struct FleetHealthTests {
             model.kill(model.instances[model.instances.count - 1])
             model.run(milliseconds: 11_000)
             model.addInstance()
-            model.instances[model.instances.count - 1].isSick = true
+            model.instances[model.instances.count - 1].machine.isSick = true
         }
         // A wait covers only the instances that have announced themselves.
         model.run(milliseconds: 60_000) {
@@ -55,7 +56,7 @@ struct FleetHealthTests {
     func deletion(seed: UInt64) {
         let model = fleet(seed, limit: 2)
         // It hears of the deletion late, and so dates it later than the others.
-        model.instances[3].channels["values"] = model.now + 1_000
+        model.instances[3].channels[.values] = model.now + 1_000
         model.change(to: .good(1), isDeletion: true)
         model.run(milliseconds: 200_000)
         #expect(model.instances[3].history == [.good(0), .good(1)], "\(model.trace)")
@@ -65,11 +66,11 @@ struct FleetHealthTests {
         "a new one returns from the newest values to the proven ones", arguments: FleetModel.seeds)
     func lastResort(seed: UInt64) {
         let model = fleet(seed, limit: 3)
-        let bad: FleetModel.Value = model.random.chance(50) ? .crashes : .hangs
+        let bad: FleetValue = model.random.chance(50) ? .crashes : .hangs
         model.change(to: bad)
         #expect(model.outcome() == .failed, "\(model.trace)")
         model.addInstance()
-        model.instances[4].isSick = true
+        model.instances[4].machine.isSick = true
         model.run(milliseconds: 200_000)
         #expect(model.instances[4].history == [.good(0), bad, .good(0)], "\(model.trace)")
     }
@@ -79,7 +80,7 @@ struct FleetHealthTests {
         let model = fleet(seed, healthy: seed % 3 == 0 ? 0 : 2, limit: 1)
         model.change(to: .good(1))
         #expect(model.outcome(seconds: 40 + model.random.below(60)) == nil, "\(model.trace)")
-        #expect(model.living.allSatisfy { $0.history.contains(.good(1)) == $0.isSick })
+        #expect(model.living.allSatisfy { $0.history.contains(.good(1)) == $0.machine.isSick })
         #expect(model.provenValue == .good(0) && model.mostUnavailable == 1)
         recover(model, with: .good(1))
     }
@@ -87,11 +88,11 @@ struct FleetHealthTests {
     @Test("one healthy instance judges a bad value", arguments: FleetModel.seeds)
     func badChange(seed: UInt64) {
         let model = fleet(seed, limit: 3)
-        let bad: FleetModel.Value = model.random.chance(50) ? .crashes : .hangs
+        let bad: FleetValue = model.random.chance(50) ? .crashes : .hangs
         model.change(to: bad)
         #expect(model.outcome() == .failed, "\(model.trace)")
         model.run(milliseconds: 90_000)
-        #expect(model.living.count { !$0.isSick && $0.history.contains(bad) } == 1)
+        #expect(model.living.count { !$0.machine.isSick && $0.history.contains(bad) } == 1)
         #expect(model.living.map(\.program) == Array(repeating: .good(0), count: 4))
         model.change(to: .good(2))
         model.run(milliseconds: 60_000)
@@ -111,7 +112,7 @@ struct FleetHealthTests {
         let model = fleet(seed, healthy: 0, limit: 1)
         model.change(to: seed % 2 == 0 ? .crashes : .hangs)
         model.run(milliseconds: 5_000 + model.random.below(100_000))
-        model.instances[0].isSick = false
+        model.instances[0].machine.isSick = false
         #expect(model.outcome() == .failed, "\(model.trace)")
         model.run(milliseconds: 60_000)
         #expect(model.living.map(\.isServing) == [true] && model.violations == [])

@@ -2,7 +2,14 @@ import Foundation
 import TestSupport
 import Testing
 
+@testable import FleetSimulation
 @testable import RollingCore
+
+extension FleetModel {
+    /// `MARTLET_TEST_SEEDS` sets their number.
+    static let seeds: Range<UInt64> =
+        0..<(ProcessInfo.processInfo.environment["MARTLET_TEST_SEEDS"].flatMap(UInt64.init) ?? 24)
+}
 
 @Suite("A model of restarts and rolling changes") struct RollingModelTests {
     private static let seeds = FleetModel.seeds
@@ -40,7 +47,7 @@ import Testing
     func series(seed: UInt64) throws {
         try fleet(seed) { model, _ in
             for number in 1...8 {
-                let values: [FleetModel.Value] = [
+                let values: [FleetValue] = [
                     .good(0), .good(number), .good(number), .crashes, .hangs,
                 ]
                 model.change(to: values[model.random.below(5)], isDeletion: model.random.chance(30))
@@ -113,6 +120,35 @@ import Testing
         }
     }
 
+    @Test("a fix reaches a stuck instance at once, whatever the limit is", arguments: seeds)
+    func stuckHolder(seed: UInt64) throws {
+        try fleet(seed * 3, isBounded: false) { model, _ in
+            model.change(to: .hangs)
+            model.run(milliseconds: 15_000)
+            let stuck = try #require(model.living.first { $0.program == .hangs })
+            model.addInstance().machine.isSick = true
+            model.run(milliseconds: 5_000)
+            model.change(to: .good(1))
+            model.run(milliseconds: 15_000)
+            #expect(stuck.program == .good(1), "\(model.trace)")
+        }
+    }
+
+    @Test("an instance that has lost its lease has lost its turn", arguments: seeds)
+    func lostLease(seed: UInt64) throws {
+        try fleet(seed, isBounded: false) { model, _ in
+            model.hasNetworkFaults = false
+            model.run(milliseconds: 5_000)
+            model.change(to: .hangs)
+            model.run(milliseconds: 500)
+            let holder = try #require(model.living.first { !$0.isRegistered })
+            model.endLease(holder)
+            model.run(milliseconds: 5_000)
+            holder.hasLease = true
+            #expect(model.outcome() == .failed && model.starts(with: .hangs) == 1, "\(model.trace)")
+        }
+    }
+
     @Test("a signalled instance stays registered", arguments: seeds)
     func signal(seed: UInt64) throws {
         try fleet(seed, signals: true) { model, _ in
@@ -132,7 +168,7 @@ import Testing
         let model: FleetModel = FleetModel(
             seed: seed, limit: nil, policy: ProgramPolicy(name: "shop", minimumUptime: uptime))
         for _ in 0..<3 { model.addInstance() }
-        for value: FleetModel.Value in [.good(1), .crashes, .crashes] {
+        for value: FleetValue in [.good(1), .crashes, .crashes] {
             model.change(to: value)
             model.run(milliseconds: 6_000 + model.random.below(3_000))
         }
@@ -151,6 +187,6 @@ import Testing
             seed: 1, limit: 1, policy: ProgramPolicy(name: "shop", registers: true))
         model.addInstance()
         model.run(milliseconds: 5_000)
-        #expect(model.violations == ["registered while unready"])
+        #expect(model.violations.map(\.detail) == ["while unready"])
     }
 }

@@ -27,7 +27,7 @@
             var times: [Double] = []
             for bug in plantedBugs where only.isEmpty || only.contains(bug.number) {
                 let hunt = Hunt(
-                    bug: bug.number, restores: bug.restores, seeds: seeds, wanted: wanted,
+                    bug: bug.number, file: bug.file, seeds: seeds, wanted: wanted,
                     jobs: jobs)
                 let result = hunt.run()
                 if result.caught.count < wanted { missed.append(bug.number) }
@@ -49,7 +49,8 @@
     /// The search for seeds that catch a bug.
     struct Hunt {
         var bug: Int
-        var restores: Bool
+        /// The source file of the bug, which decides the kind of simulation.
+        var file: String
         var seeds: UInt64
         var wanted: Int
         var jobs: Int
@@ -77,7 +78,8 @@
             let enough = wanted
             var workers = Workers()
             workers.environment = ["MARTLET_BUG": "\(bug)"]
-            workers.arguments = restores ? ["--restores"] : []
+            workers.mode = file.contains("/RollingCore/") ? .fleet : .seeds
+            workers.arguments = file.contains("/Restore/Restore") ? ["--restores"] : []
             workers.jobs = jobs
             workers.seedsPerProcess = 10
             workers.explainsTraps = false

@@ -1,4 +1,5 @@
 import ArgumentParser
+import FleetSimulation
 import Foundation
 import Simulation
 import Watchdog
@@ -19,10 +20,13 @@ struct WorkerCommand: ParsableCommand {
         for seed in from..<from + seeds {
             Watchdog.allow(cpuSeconds: Workers.cpuSecondsPerSeed)
             let start = clock()
-            let result = points?.run(Int(seed)) ?? options.run(seed: seed)
+            var report: SeedReport =
+                mode == .fleet
+                ? SeedReport(fleetCase: seed, violation: FleetCase(number: Int(seed)).run())
+                : SeedReport(points?.run(Int(seed)) ?? options.run(seed: seed))
+            report.processorMicroseconds =
+                UInt64(clock() - start) * 1_000_000 / UInt64(CLOCKS_PER_SEC)
             // Write unbuffered, because the next seed may crash this process.
-            let microseconds = UInt64(clock() - start) * 1_000_000 / UInt64(CLOCKS_PER_SEC)
-            let report = SeedReport(result, processorMicroseconds: microseconds)
             FileHandle.standardOutput.write(Data((report.line + "\n").utf8))
         }
     }

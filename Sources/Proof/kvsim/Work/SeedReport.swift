@@ -1,4 +1,5 @@
 import Bounds
+import FleetSimulation
 import Simulation
 
 /// The result of one seed, in a form that a worker process prints and its parent parses.
@@ -18,8 +19,7 @@ struct SeedReport {
     /// See `Tally.take`.
     var tally: [UInt64] = []
 
-    init(_ result: RunResult, processorMicroseconds: UInt64) {
-        self.processorMicroseconds = processorMicroseconds
+    init(_ result: RunResult) {
         boundBits = Bound.reachedBits
         tally = Tally.take()
         seed = result.seed
@@ -29,6 +29,11 @@ struct SeedReport {
         simulatedMicroseconds = result.simulatedMicroseconds
         writes = result.counts.writes
         reads = result.counts.reads
+    }
+
+    init(fleetCase number: UInt64, violation: FleetViolation?) {
+        seed = number
+        self.violation = violation.map { ($0.check, $0.detail) }
     }
 
     /// Creates the report of a seed that crashed or hung its process.

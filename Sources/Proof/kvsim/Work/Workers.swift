@@ -6,10 +6,11 @@ import Watchdog
 /// Runs seeds in child processes, so that a failed precondition is reported like any other
 /// violation.
 struct Workers: Sendable {
-    /// Whether the numbers to run are seeds or crash points.
+    /// Whether the numbers to run are seeds, crash points or cases of rolling changes.
     enum Mode: String, Sendable, CaseIterable {
         case seeds
         case crashPoints
+        case fleet
     }
     /// Why a child ended in the middle of a seed.
     enum EndCause: Sendable {

@@ -1,0 +1,52 @@
+import ArgumentParser
+import FleetSimulation
+import Foundation
+import Synchronization
+
+struct FleetCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "fleet",
+        abstract: "Check the promises of rolling changes in every small case.")
+
+    @Option(help: "The number of cases. The first ones are a sample of all.")
+    var cases: Int = FleetCase.count
+
+    @Option(help: "The number of parallel processes.")
+    var jobs: Int = ProcessInfo.processInfo.activeProcessorCount
+
+    @Option(help: "Run only the case with this number.")
+    var only: Int?
+
+    @Flag(help: "With --only, print every event.")
+    var trace: Bool = false
+
+    func validate() throws {
+        guard 1...FleetCase.count ~= cases, 0..<FleetCase.count ~= (only ?? 0) else {
+            throw ValidationError("There are \(FleetCase.count) cases, numbered from 0.")
+        }
+    }
+
+    func run() throws {
+        if let only { return try replay(FleetCase(number: only)) }
+        let broken = Mutex<[String: Int]>([:])
+        Workers(mode: .fleet, jobs: jobs, seedsPerProcess: 200).run(0..<UInt64(cases)) { report in
+            guard let violation = report.violation else { return }
+            broken.withLock { $0[violation.check, default: 0] += 1 }
+            print("case \(report.seed): \(violation.check): \(violation.detail)")
+            print("  kvsim fleet --only \(report.seed) --trace")
+        }
+        let counts: [String: Int] = broken.withLock { $0 }
+        for (check, count) in counts.sorted(by: <) { print("\(check): \(count)") }
+        print("\(cases) cases, \(counts.values.reduce(0, +)) with a violation")
+        if !counts.isEmpty { throw ExitCode(1) }
+    }
+
+    private func replay(_ fleet: FleetCase) throws {
+        print(fleet)
+        guard let violation = fleet.run(listener: trace ? { print($0) } : nil) else {
+            return print("no violations")
+        }
+        print("violation: \(violation.check): \(violation.detail)")
+        throw ExitCode(1)
+    }
+}
