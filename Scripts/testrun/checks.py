@@ -32,7 +32,10 @@ def simulation(name: str, arguments: str) -> Check:
 
 
 #: These seeds follow those of the long run, which needs all of its own to reach every bound and check.
-QUICK: list[Check] = [simulation("50 simulator seeds", "run --from 1001 --seeds 50")]
+QUICK: list[Check] = [
+    simulation("50 simulator seeds", "run --from 1001 --seeds 50"),
+    simulation("400 rolling changes", "fleet --cases 400"),
+]
 
 #: The longest start first.
 SLOW: list[Check] = [

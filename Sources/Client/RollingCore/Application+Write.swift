@@ -29,16 +29,25 @@ extension Application {
             }
         }
 
+        /// What holds this instance, with the name of the one that has failed.
+        package var stopReason: String? {
+            guard let reason = status.reason else { return nil }
+            return reason == basis.failure?.summary ? reason : "\(status.name): \(reason)"
+        }
+
         var isNeeded: Bool {
             isClaim || status != basis.instances[id]?.status || failure != basis.failure
                 || !removedTurns.isEmpty || !proven.isEmpty
         }
 
-        /// Ends a change with a failure or without one, and forgets what it has lost.
-        mutating func settle(_ failure: Failure?) {
-            self.failure = failure
-            removedTurns = Array(
-                basis.lostTurns.keys.filter { $0 != id }.sorted().prefix(Self.maxChanges))
+        mutating func forgetLostTurns(before revision: Int64) {
+            let old: [String: Int64] = basis.lostTurns.filter {
+                $0.key != id && $0.value < revision
+            }
+            removedTurns = Array(old.keys.sorted().prefix(Self.maxChanges))
+        }
+
+        mutating func forgetUnreadPrefixes() {
             guard basis.proven.count > Self.maxUnreadPrefixes else { return }
             let read: Set<Prefix> = Set(
                 (basis.statuses(except: id) + [status]).flatMap { $0.prefixes ?? [] })
@@ -55,22 +64,15 @@ extension Application {
             let all: [Instance] = basis.statuses(except: id) + [status]
             for prefix in status.prefixes ?? [] where proven.count < Self.maxChanges {
                 let stored: Proven? = basis.proven[prefix]?.record
-                let judges: [Instance] = all.filter { $0.isHealthy && $0.reads(prefix) }
+                let readers: [Instance] = all.filter { $0.isHealthy && $0.reads(prefix) }
                 // Otherwise it would keep opening what the healthy readers have proven.
-                let mayOpen: Bool = status.isHealthy || judges.isEmpty
+                let mayOpen: Bool = status.isHealthy || readers.isEmpty
                 let record: Proven? =
-                    status.isInChange && changed.contains(prefix) && mayOpen
+                    changed.contains(prefix) && mayOpen
                     ? openRecord(of: prefix, good: good)
-                    : advancedRecord(of: prefix, judges: judges) ?? stored
-                // Each turn rewrites it, which shows `hasAbandonedChange` that it is still in use.
-                if record != stored || beginsTurn && record?.isOpen == true {
-                    proven.append((prefix, record))
-                }
+                    : advancedRecord(of: prefix, readers: readers) ?? stored
+                if record != stored { proven.append((prefix, record)) }
             }
-        }
-
-        private var beginsTurn: Bool {
-            isClaim || status.state == .updating && basis.turns[id] == nil
         }
 
         private func openRecord(of prefix: Prefix, good: Int64) -> Proven? {
@@ -81,11 +83,11 @@ extension Application {
         }
 
         /// Only an instance that is ready with the values proves them.
-        private func advancedRecord(of prefix: Prefix, judges: [Instance]) -> Proven? {
+        private func advancedRecord(of prefix: Prefix, readers: [Instance]) -> Proven? {
             let isSuspect: Bool =
                 status.reason != nil && basis.failure?.prefixes?.contains(prefix) != false
             guard status.state == .ready, status.isHealthy, !isSuspect,
-                !judges.contains(where: \.isInChange), let seen = judges.compactMap(\.seen).min(),
+                !readers.contains(where: \.isInChange), let seen = readers.compactMap(\.seen).min(),
                 seen >= basis.proven[prefix]?.record.revision ?? 1,
                 // A higher one is from before the cluster was rebuilt.
                 seen <= basis.revision

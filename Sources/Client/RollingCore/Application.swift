@@ -28,12 +28,18 @@ package struct Application: Sendable {
         var waitingSince: Int64?
         /// Some of the variables that reloads have left with an old value.
         package var outdated: [String]?
-        /// True while it cannot judge a change; see `ProgramState.isHealthy`.
+        /// True while it is starting or sick.
         var unhealthy: Bool?
         /// True while the newest values cannot be read.
         package var invalid: Bool?
-        /// As in `Failure`, while it objects to the newest values.
+        /// As in `Failure`, if the newest values have failed here.
         package var ignored: [Data]?
+        /// What its change waits for, if that is not just another instance's turn.
+        package var stall: String?
+        /// Its program's last failure, until it has proven a later change.
+        package var lastFailure: String?
+        /// The `stagedRevisions` of the values that it runs.
+        var staged: [Int64]?
 
         package init(name: String, state: State, prefixes: [Prefix]? = nil) {
             self.name = name
@@ -42,8 +48,9 @@ package struct Application: Sendable {
         }
 
         package var isHealthy: Bool { unhealthy != true }
-        /// Whether its program is trying a change, and would stop it by failing.
-        var isJudging: Bool { state == .updating && waitingSince == nil && isHealthy }
+        var hasTurn: Bool { state == .updating && isHealthy }
+        /// Whether it is out of service for another reason than a turn.
+        package var isUnready: Bool { !available && !hasTurn }
         package var isInChange: Bool { [.waiting, .updating, .stopped].contains(state) }
 
         package func reads(_ prefix: Prefix) -> Bool { prefixes?.contains(prefix) ?? true }
@@ -103,6 +110,8 @@ package struct Application: Sendable {
     /// Writing the probe makes every instance read its values again, and confirm that.
     package var probe: Int64 = 0
     package var retry: Int64 = 0
+    /// Changes before this revision do not wait for unready instances.
+    package var skip: Int64 = 0
 
     package init(revision: Int64 = 0) { self.revision = revision }
 
@@ -116,7 +125,7 @@ package struct Application: Sendable {
     package func startingPoint(of prefix: Prefix) -> Proven? {
         // Instances of 0.5.0 record only their failures.
         if let failure, failure.prefixes == nil,
-            failure.goodRevision >= proven[prefix]?.record.revision ?? 0, obstacle != nil
+            failure.goodRevision >= proven[prefix]?.record.revision ?? 0, stopReason != nil
         {
             return Proven(revision: failure.goodRevision, isOpen: true)
         }
@@ -125,6 +134,14 @@ package struct Application: Sendable {
             $0.status.state != .starting && $0.status.prefixes?.contains(prefix) == true
         }
         return proven[prefix].flatMap { $0.record.isOpen || isRead ? $0.record : nil }
+    }
+
+    /// Whether a new instance may start with staged values, because another one has proven them.
+    package func hasProven(staged revisions: Set<Int64>, under prefix: Prefix) -> Bool {
+        guard proven[prefix]?.record.isOpen != true else { return false }
+        return instances.values.contains {
+            $0.status.state == .ready && revisions.isSubset(of: $0.status.staged ?? [])
+        }
     }
 
     /// Whether a reader of these prefixes has found that the failure no longer applies to them.
@@ -138,9 +155,11 @@ package struct Application: Sendable {
 
     package var lostTurns: [String: Int64] { turns.filter { instances[$0.key] == nil } }
 
+    func lostTurns(since revision: Int64) -> [Int64] { lostTurns.values.filter { $0 > revision } }
+
     /// If so many turns were lost since a change that it must stop, the revision of the first.
     func lossOfTurns(since changedAt: Int64) -> Int64? {
-        let lost: [Int64] = lostTurns.values.filter { $0 > changedAt }
+        let lost: [Int64] = lostTurns(since: changedAt)
         return lost.count >= Self.lostTurnLimit ? lost.min() : nil
     }
 
@@ -148,7 +167,7 @@ package struct Application: Sendable {
     /// only reader.
     package var hasAbandonedChange: Bool {
         let latest: Int64 = instances.values.map(\.status.revision).max() ?? 0
-        return lostTurns.values.contains { $0 > latest }
+        return !lostTurns(since: latest).isEmpty
             && proven.values.contains { $0.record.isOpen && $0.written > latest }
     }
 
@@ -162,19 +181,18 @@ package struct Application: Sendable {
         }
     }
 
-    /// The other instances that are unavailable, have a turn, or have waited longer for one.
-    func count(before place: (since: Int64, id: String)) -> Int {
+    /// The other instances that have a turn, or are available and have waited longer for one.
+    func turnCount(before place: (since: Int64, id: String)) -> Int {
         instances.count { id, other in
-            id != place.id
-                && (!other.status.available || other.status.state == .updating
-                    || (other.status.waitingSince ?? .max, id) < place)
+            guard id != place.id, !other.status.isUnready else { return false }
+            return other.status.hasTurn || (other.status.waitingSince ?? .max, id) < place
         }
     }
 
     // MARK: - Outcomes
 
     /// Why the change has stopped.
-    package var obstacle: String? {
+    package var stopReason: String? {
         // The failure stays in the store while its fix is spreading.
         guard instances.isEmpty || statuses.contains(where: { $0.reason != nil }) else {
             return nil
@@ -183,17 +201,25 @@ package struct Application: Sendable {
             ?? statuses.first { $0.state == .stopped }.map { "\($0.name): \($0.reason ?? "")" }
     }
 
+    /// What a change that has not stopped is waiting for.
+    package var stall: String? { statuses.lazy.compactMap(\.stall).first }
+
+    /// Whether `skip` would let an instance go.
+    package var waitsForUnready: Bool {
+        instances.values.contains { $0.status.stall != nil && $0.status.waitingSince != nil }
+    }
+
     /// The outcome of the changes before a probe; nil while it is open.
     package func outcome(ofProbe written: Int64) -> Outcome? {
         // A restore has taken the probe back, and perhaps the change.
         guard probe >= written else { return .aborted }
         let answers: [Instance] = statuses.filter { $0.probe >= written }
-        let objectors: [Instance] = answers.filter { $0.reason != nil }
-        if objectors.contains(where: { $0.state == .stopped || $0.name == failure?.instance }) {
+        let held: [Instance] = answers.filter { $0.reason != nil }
+        if held.contains(where: { $0.state == .stopped || $0.name == failure?.instance }) {
             return .failed
         }
         // An instance that the failure no longer applies to removes it once all are ready.
-        guard failure == nil else { return objectors.count == instances.count ? .failed : nil }
+        guard failure == nil else { return held.count == instances.count ? .failed : nil }
         let isDone: Bool = answers.count { $0.state == .ready } == instances.count
         return isDone && !answers.isEmpty && !hasAbandonedChange ? .applied : nil
     }

@@ -4,8 +4,6 @@ package struct ProgramPolicy: Sendable {
     static let cacheUptime: Duration = .seconds(2)
     /// The grace period of a program that is stuck with a change, once newer values have arrived.
     package static let stuckGrace: Duration = .seconds(2)
-    /// A program that is not ready after this long may have the wrong check, or need newer values.
-    package static let startupPatience: Duration = .seconds(10)
     /// A ready program becomes unready after this many failed checks in a row.
     static let failedCheckLimit: Int = 3
 

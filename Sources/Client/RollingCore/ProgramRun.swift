@@ -9,6 +9,7 @@ struct ProgramRun {
     var isCached: Bool = false
 
     var isReady: Bool { readySince != nil }
+    var passesChecks: Bool { isReady && failedChecks == 0 }
 
     mutating func recordCheck(passed: Bool, at now: Duration) {
         if passed {

@@ -3,8 +3,9 @@
 ///
 /// Invariants:
 /// - A program that runs a change has values to fall back to.
-/// - In an application, it takes a change only in its turn, or as a last resort.
-/// - Only a program that was healthy before a change reports a failure of that change.
+/// - A ready program is healthy, and a healthy one leaves values that work only in its turn.
+///
+/// The numbered rules are those of `docs/internals/rolling-changes.md`.
 package struct ProgramState<Values: ProgramValues> {
     package typealias Version = ProgramVersion<Values>
     private typealias Run = ProgramRun
@@ -35,9 +36,9 @@ package struct ProgramState<Values: ProgramValues> {
         /// Shortens the grace period of a stop to `stuckGrace`.
         case hurry
         case register(Bool)
-        /// Reads the values again, although no change is known.
-        case reread
         case recall(Application.Failure)
+        /// Reads the values at these revisions; `RollingState.Event.proven` follows.
+        case readProven([Application.Prefix: Application.Proven])
         case write(Application.Write)
         case applied(revision: Int64)
         case failed(String, revision: Int64)
@@ -49,36 +50,22 @@ package struct ProgramState<Values: ProgramValues> {
     private enum Phase {
         case idle, launching
         case running(Run)
-        case validating(Run)
-        case reloading(Run)
+        case validating(Run, Version)
+        case reloading(Run, Version)
         case stopping(stuckWith: Values?)
         case ended
     }
 
     /// How the program came to its values.
-    private enum Standing {
+    private enum Origin {
         /// kvctl has started with them.
-        case first
-        /// They are known to work: the program had them before a failed change, or it is unhealthy
-        /// and the other instances have proven them.
-        case fallback
-        /// They are on trial, until the program has been ready for the minimum uptime.
-        case change
-        /// They have passed that trial, and other instances still wait for them.
-        case spreading
-        /// A failure from now on is the program's own.
-        case settled
-    }
-
-    /// The part that the program plays in its latest change.
-    private enum Role {
-        /// It was healthy before, so its failure is a verdict on the values.
-        case judge
-        /// It was unhealthy, and follows the verdict of the others.
-        case follower
-        /// It has not become ready with the proven values, and tries the newest ones despite any
-        /// verdict.
-        case lastResort
+        case start
+        /// It has taken a change in its turn, so its failure is a verdict.
+        case turn
+        /// It has taken a change while it was not ready, so it may fail with any values.
+        case attempt
+        /// They have worked before, here or elsewhere.
+        case known
     }
 
     private let policy: ProgramPolicy
@@ -91,14 +78,14 @@ package struct ProgramState<Values: ProgramValues> {
     private var phase: Phase = .idle
     /// The values that the program has, or starts with unless it may take newer ones.
     private var current: Version
-    private var standing: Standing = .first
+    private var origin: Origin = .start
+    /// Whether the program has been ready for the minimum uptime with `current`.
+    private var isProven: Bool = false
     /// What to try if `current` fails, in order.
     private var fallbacks: [Version]
     private var target: ProgramTarget<Values>
-    /// False until the program is first ready, and after it has become unready without a change to
-    /// blame. It may then fail with any values.
-    private var isHealthy: Bool
-    private var role: Role = .follower
+    private var health: ProgramHealth
+    private var lastFailure: String?
     private var endSignal: Int32?
     private var hasAdvisedExec: Bool = false
 
@@ -112,7 +99,7 @@ package struct ProgramState<Values: ProgramValues> {
         current = versions[0]
         fallbacks = Array(versions.dropFirst())
         target = ProgramTarget(newest ?? current, after: current)
-        isHealthy = !policy.checksReadiness
+        health = policy.checksReadiness ? .starting : .healthy
         if !isBehind { current = target.version }
     }
 
@@ -120,6 +107,7 @@ package struct ProgramState<Values: ProgramValues> {
         now = time
         effects = []
         handle(event)
+        followProvenVersion()
         switch phase {
         case .idle: launch()
         case .running(let run): supervise(run)
@@ -129,7 +117,7 @@ package struct ProgramState<Values: ProgramValues> {
         }
         coordinate()
         precondition(!isChange || !fallbacks.isEmpty, "a change must have a way back")
-        precondition(isHealthy || policy.checksReadiness, "only a check shows ill health")
+        precondition(health == .healthy || policy.checksReadiness, "only a check shows ill health")
         return effects
     }
 
@@ -143,12 +131,13 @@ package struct ProgramState<Values: ProgramValues> {
     }
 
     private var isBehind: Bool { current.values != target.values }
-    private var isChange: Bool { standing == .change || standing == .spreading }
-    private var isProven: Bool { standing == .spreading || standing == .settled }
-    /// Whether a failure makes kvctl try other values.
-    private var isOnProbation: Bool { endSignal == nil && standing != .settled }
+    private var isChange: Bool { origin == .turn || origin == .attempt }
+    private var isOnTrial: Bool { isChange && !isProven }
+    /// Whether a failure from now on is the program's own.
+    private var isSettled: Bool { isProven && !isChange }
+    private var mayFallBack: Bool { endSignal == nil && !isSettled }
     /// The values before the change that is on trial, or else the current ones.
-    private var good: Version { standing == .change ? fallbacks[0] : current }
+    private var good: Version { isOnTrial ? fallbacks[0] : current }
 
     // MARK: - Deadlines
 
@@ -156,7 +145,7 @@ package struct ProgramState<Values: ProgramValues> {
     package var wakeAt: Duration? {
         guard case .running(let run) = phase else { return nil }
         let deadlines: [Duration?] = [
-            endOfMinimumUptime(run), timeToCache(run), endOfPatience(run), endOfStartup(run),
+            endOfMinimumUptime(run), timeToCache(run), endOfStartup(run),
             endOfDrain,
         ]
         return deadlines.compactMap(\.self).filter { $0 > now }.min()
@@ -170,10 +159,6 @@ package struct ProgramState<Values: ProgramValues> {
 
     private func timeToCache(_ run: Run) -> Duration? {
         run.readySince.map { policy.minimumUptime > .zero ? $0 : $0 + ProgramPolicy.cacheUptime }
-    }
-
-    private func endOfPatience(_ run: Run) -> Duration? {
-        run.startingSince.map { $0 + ProgramPolicy.startupPatience }
     }
 
     private func endOfStartup(_ run: Run) -> Duration? {
@@ -191,16 +176,17 @@ package struct ProgramState<Values: ProgramValues> {
             phase = .running(
                 policy.checksReadiness ? Run(startingSince: now) : Run(readySince: now))
         case (.done(let error?), .launching): fail(error.text, orExit: error)
-        case (.done(nil), .validating(let run)):
+        case (.done(nil), .validating(let run, let version)):
             phase = .running(run)
-            target.isValidated = true
-        case (.done(nil), .reloading):
-            adoptTarget()
+            target.validated = version.values
+        case (.done(nil), .reloading(_, let version)):
+            adopt(version)
             phase = .running(Run(readySince: now, wasReloaded: true))
-        case (.done(let error?), .validating(let run)), (.done(let error?), .reloading(let run)):
+        case (.done(let error?), .validating(let run, let version)),
+            (.done(let error?), .reloading(let run, let version)):
             phase = .running(run)
             // The signal may have ended the check.
-            if endSignal == nil { rejectUndelivered(error.text) }
+            if endSignal == nil { failToDeliver(version, error.text) }
         case (.treeGone(let status), .stopping):
             phase = .idle
             if endSignal != nil { enter(.ended, .exit(ProgramExit(status: status))) }
@@ -215,7 +201,7 @@ package struct ProgramState<Values: ProgramValues> {
         case (.rolling(let event), _):
             let retry: Int64? = rolling?.application.retry
             effects += rolling?.handle(event, at: now) ?? []
-            if retry != rolling?.application.retry { target.rejection = nil }
+            if retry != rolling?.application.retry { target.forgetFailures() }
         case (.exited, _), (.signalIgnored, _), (.checked, _), (.tick, _): break
         }
     }
@@ -225,9 +211,7 @@ package struct ProgramState<Values: ProgramValues> {
             note("ignoring a change, because signal \(endSignal) has asked \(policy.name) to exit")
         }
         target.update(new)
-        if let rejection = target.rejection, rejection.end != .recovery {
-            effects.append(.failed(rejection.reason, revision: new.revision))
-        }
+        if let reason = target.verdict { effects.append(.failed(reason, revision: new.revision)) }
         guard !isBehind else { return }
         current = target.version
         if isProven { effects.append(.applied(revision: new.revision)) }
@@ -237,10 +221,10 @@ package struct ProgramState<Values: ProgramValues> {
     }
 
     private mutating func receiveInvalid(_ reason: String, at revision: Int64) {
-        if reason != target.invalidity?.reason {
+        if reason != target.readFailure?.reason {
             note("\(reason); the program keeps its previous values")
         }
-        target.invalidity = (reason, revision)
+        target.readFailure = (reason, revision)
         effects.append(.failed(reason, revision: revision))
     }
 
@@ -249,17 +233,13 @@ package struct ProgramState<Values: ProgramValues> {
         run.recordCheck(passed: passed, at: now)
         phase = .running(run)
         // A program that was asked to exit fails its checks for that reason.
-        if passed || endSignal == nil { losesTurn = !passed && standing == .change }
+        if passed || endSignal == nil { losesTurn = !passed && isOnTrial }
         if passed {
+            health = .healthy
             // Only a check that ends after the minimum uptime shows that the program has not hung.
-            let hasLasted: Bool = hasPassed(endOfMinimumUptime(run))
-            if hasLasted || standing == .first { becomeHealthy() }
-            if hasLasted { prove() }
+            if hasPassed(endOfMinimumUptime(run)) { prove() }
         } else if earlier.isReady, !run.isReady {
-            let reason: String = "\(policy.name) fails its readiness check"
-            guard !isOnProbation else { return failWhileRunning(reason) }
-            becomeUnhealthy()
-            note(reason)
+            fail("\(policy.name) fails its readiness check")
         }
     }
 
@@ -286,45 +266,22 @@ package struct ProgramState<Values: ProgramValues> {
         stop()
     }
 
-    // MARK: - Health
-
-    private mutating func becomeHealthy() {
-        isHealthy = true
-        target.endRejection(at: .recovery)
-    }
-
-    private mutating func becomeUnhealthy() {
-        if policy.checksReadiness, endSignal == nil { isHealthy = false }
-    }
-
-    /// Whether a failure now would be a verdict on the program's values.
-    private var isJudging: Bool { isChange && role == .judge }
-
     // MARK: - Failures
 
-    /// The program is unready. If its values work elsewhere, older ones would not help.
-    private mutating func failWhileRunning(_ reason: String) {
-        guard !isJudging, !isBehind,
-            rolling?.worksElsewhere(target, since: fallbacks.first ?? current) == true
-        else { return fail(reason) }
-        becomeUnhealthy()
-        enter(.running(Run()), .note("\(reason); it keeps its values, which other instances run"))
-    }
-
-    /// Tries the next values.
+    /// The program has failed with its values, and tries the next ones (rules 2, 3 and 5).
     ///
     /// - Parameter result: ends kvctl if nothing is left to try; nil if the program still runs.
     private mutating func fail(_ reason: String, orExit result: ProgramExit? = nil) {
-        rejectCurrent(reason)
-        if !isJudging { becomeUnhealthy() }
-        let others: [Version] = fallbacks.filter { $0.values != current.values }
-        if isOnProbation, standing == .first, isBehind, target.objection == nil {
-            // New code or a rotated secret may need them.
+        recordFailure(reason, hasExited: result != nil)
+        if !isChange, policy.checksReadiness, endSignal == nil { health = .sick }
+        let others: [Version] = fallbacks.filter(isUsableFallback)
+        if mayFallBack, origin == .start, isBehind, target.isUsable {
+            // New code or a rotated secret may need them, even if their change has stopped.
             note("\(reason); trying the newest values")
             stop()
-            fallbacks = others
-            tryNewestValues(mayReturn: result == nil)
-        } else if isOnProbation, !others.isEmpty {
+            fallbacks = [current] + others
+            select(target.version, as: .attempt)
+        } else if mayFallBack, !others.isEmpty {
             note("\(reason); restarting it with the previous values")
             stop()
             fallbacks = others
@@ -332,132 +289,134 @@ package struct ProgramState<Values: ProgramValues> {
         } else if let result {
             enter(.ended, .exit(result))
         } else {
-            enter(.running(Run()), .note("\(reason), and there are no previous values"))
-            // The old values are no better, and it may never recover without the new ones.
-            target.endRejection(at: .recovery)
+            enter(.running(Run()), .note(reason))
+            // These values are no better than those that failed before.
+            target.forgetFailures(until: .nextResult)
         }
     }
 
-    /// - Parameter mayReturn: whether the program at least runs with its current values. It may
-    ///   then be unready for a reason of its own, and must not stay with worse ones.
-    private mutating func tryNewestValues(mayReturn: Bool) {
-        if mayReturn {
-            fallbacks.insert(current, at: 0)
-            standing = .change
-            role = .lastResort
-        }
-        current = target.version
+    private func isUsableFallback(_ version: Version) -> Bool {
+        guard version.values != current.values else { return false }
+        // Where the others have only reloaded the proven version, it may be unable to start.
+        guard origin == .start, version.isFromCache, policy.reloadSignal == nil else { return true }
+        return rolling?.hasMoved(past: version) != true
     }
 
     /// Without an application, nobody would ask for a retry after a failed delivery.
-    private var endOfDeliveryFailure: ProgramTarget<Values>.Rejection.End {
+    private var endOfDeliveryFailure: ProgramTarget<Values>.FailureEnd {
         rolling == nil ? .nextRead : .retry
     }
 
-    /// The program has failed with its values.
-    private mutating func rejectCurrent(_ reason: String) {
-        guard isChange || !isBehind else { return }
-        guard !isChange || isJudging else { return reject(current, reason, until: .recovery) }
+    private mutating func recordFailure(_ reason: String, hasExited: Bool) {
+        // A program that was asked to exit fails its checks for that reason.
+        guard hasExited || endSignal == nil else { return }
+        // A canary rollout also fails for a late crash, and has no other judge without turns.
+        let isLateCrash: Bool = isSettled && hasExited && health == .healthy
+        let failsCanary: Bool = !isBehind && (isLateCrash || rolling == nil)
+        guard origin == .turn || failsCanary else {
+            return setAside(current, reason, until: .nextResult)
+        }
         let hasStarted: Bool = if case .launching = phase { false } else { true }
-        reject(current, reason, until: hasStarted ? .retry : endOfDeliveryFailure)
-        if isJudging { rolling?.report(reason, of: current, good: fallbacks[0], target) }
+        setAside(current, reason, until: hasStarted ? .retry : endOfDeliveryFailure)
+        if origin == .turn { rolling?.report(reason, of: current, good: fallbacks[0], target) }
     }
 
-    /// The newest values have failed `--check`, or cannot be written.
-    private mutating func rejectUndelivered(_ reason: String) {
-        reject(target.version, reason, until: isHealthy ? endOfDeliveryFailure : .recovery)
-        if isHealthy { rolling?.report(reason, of: target.version, good: current, target) }
+    /// The values have failed `--check`, or cannot be written.
+    private mutating func failToDeliver(_ version: Version, _ reason: String) {
+        setAside(version, reason, until: health == .healthy ? endOfDeliveryFailure : .nextResult)
+        if health == .healthy, version.values == target.values {
+            rolling?.report(reason, of: target.version, good: current, target)
+        }
         note("\(reason); the program keeps its previous values")
     }
 
-    private mutating func reject(
-        _ version: Version, _ reason: String, until end: ProgramTarget<Values>.Rejection.End
+    private mutating func setAside(
+        _ version: Version, _ reason: String, until end: ProgramTarget<Values>.FailureEnd
     ) {
-        // A subscriber's report would stop a canary rollout.
-        if end != .recovery { effects.append(.failed(reason, revision: version.revision)) }
-        if version.values == target.values { target.rejection = .init(reason: reason, end: end) }
+        lastFailure = "revision \(version.changedAt): \(reason)"
+        target.recordFailure(reason, of: version.values, until: end)
+        // A subscriber's report stops a canary rollout.
+        if end != .nextResult { effects.append(.failed(reason, revision: version.revision)) }
     }
 
-    private mutating func fallBack() {
-        current = fallbacks.removeFirst()
-        standing = .fallback
-        losesTurn = false
-        if !isBehind { current = target.version }
+    // MARK: - Choosing values
+
+    /// The newest values, if no failure holds them back.
+    private var dueChange: Version? {
+        target.isUsable && rolling?.allows(target) != false ? target.version : nil
+    }
+
+    /// The proven version, if the program has fallen behind it (rule 6).
+    private var dueCatchUp: Version? {
+        guard let proven = rolling?.provenVersion(replacing: current) else { return nil }
+        return target.hasFailed(proven.values) ? nil : proven
+    }
+
+    /// The values that the program should have next.
+    private var due: Version? {
+        guard isBehind, endSignal == nil else { return nil }
+        switch health {
+        case .healthy: return dueCatchUp ?? dueChange
+        case .starting where rolling?.mayBeFix(target, since: good) == false:
+            return dueCatchUp
+        case .starting, .sick: return dueChange ?? dueCatchUp
+        }
+    }
+
+    /// `due`, unless the program must wait for a turn.
+    private var permitted: Version? {
+        guard let due else { return nil }
+        return health != .healthy || rolling?.hasTurn(for: due.values) != false ? due : nil
+    }
+
+    private mutating func select(_ version: Version, as newOrigin: Origin) {
+        current = version.values == target.values ? target.version : version
+        origin = newOrigin
+        isProven = false
+        losesTurn = isChange && policy.checksReadiness
+    }
+
+    private mutating func adopt(_ version: Version) {
+        if isOnTrial { fallBack() }
+        guard version.values != current.values else { return }
+        // A reload proves nothing about a start, so the last values that started stay.
+        fallbacks = [current] + fallbacks.suffix(1)
+        select(version, as: health == .healthy ? .turn : .attempt)
+    }
+
+    private mutating func fallBack() { select(fallbacks.removeFirst(), as: .known) }
+
+    /// A trial never falls back behind the proven version, which itself needs no trial (rule 6).
+    private mutating func followProvenVersion() {
+        guard isOnTrial, let proven = rolling?.provenVersion(replacing: good) else { return }
+        fallbacks = [proven]
+        if proven.values == current.values { fallBack() }
     }
 
     // MARK: - Progress
 
-    /// Whether there are newer values that nothing but the lack of a turn holds back.
-    private var isChangeDue: Bool {
-        isBehind && target.objection == nil && endSignal == nil && rolling?.allows(target) != false
-    }
-
-    private var mayChange: Bool { isChangeDue && rolling?.hasTurn(for: target) != false }
-
-    /// A new instance first gets the time to become ready with the proven version. A slow one is
-    /// not given values that a healthy instance is still judging.
-    private func isPatient(_ run: Run) -> Bool {
-        guard standing == .first, run.startingSince != nil else { return false }
-        return !hasPassed(endOfPatience(run))
-            || rolling?.awaitsFirstInstance(target, since: good) == true
-    }
-
-    private mutating func adoptTarget() {
-        precondition(isBehind && rolling?.hasTurn(for: target) != false, "a change needs a turn")
-        // A reload proves nothing about a start, so the last values that started stay.
-        if standing != .change { fallbacks = [current] + fallbacks.suffix(1) }
-        current = target.version
-        standing = .change
-        role = isHealthy ? .judge : .follower
-        losesTurn = policy.checksReadiness
-    }
-
     private mutating func launch() {
-        let isUnchecked: Bool = standing == .first || standing == .change && role == .lastResort
-        let validates: Bool = mayChange ? !target.isValidated : isUnchecked
-        if mayChange { adoptTarget() }
+        if let permitted {
+            if origin == .start, health == .starting, target.precedesStart {
+                note("starting \(policy.name) with revision \(permitted.changedAt) instead")
+            }
+            adopt(permitted)
+            followProvenVersion()
+        }
+        let validates: Bool = origin != .known && target.validated != current.values
         enter(.launching, .start(current.values, validates: validates))
     }
 
     private mutating func supervise(_ earlier: Run) {
-        advanceStanding(earlier)
+        if !policy.checksReadiness, hasPassed(endOfMinimumUptime(earlier)) { prove() }
+        if isProven, rolling?.isSpreading != true { origin = .known }
+        if isSettled, !earlier.wasReloaded { fallbacks = [] }
         let run: Run = cacheIfDue(earlier)
-        let hasNothingToLose: Bool = !isHealthy && !run.isReady
-        if isChangeDue, hasNothingToLose, !isPatient(run) { rolling?.seizeTurn(for: target) }
-        if mayChange {
-            applyChange(to: run)
-        } else if hasNothingToLose, let failure = failureOfOwnChange {
-            fail("a change has stopped (\(failure.summary))")
+        if let permitted {
+            apply(permitted, to: run)
         } else if hasPassed(endOfStartup(run)) {
-            failWhileRunning("\(policy.name) was not ready within --ready-timeout")
+            fail("\(policy.name) did not pass its readiness check within --ready-timeout")
         }
-    }
-
-    /// Another instance's verdict on the values that are on trial here.
-    private var failureOfOwnChange: Application.Failure? {
-        guard standing == .change, role != .lastResort, !isBehind, endSignal == nil,
-            fallbacks.contains(where: { $0.values != current.values })
-        else { return nil }
-        return rolling?.failure(of: target)
-    }
-
-    /// Whether the healthy instances have finished the change that is on trial here.
-    private var isProvenElsewhere: Bool {
-        guard standing == .change, !isJudging, !isBehind, let rolling else { return false }
-        return rolling.allows(target) && !rolling.isSpreading
-            && rolling.worksElsewhere(target, since: good)
-    }
-
-    private mutating func advanceStanding(_ run: Run) {
-        // Otherwise the next bad change would take it back to values older than the proven ones.
-        if isProvenElsewhere {
-            standing = .fallback
-            fallbacks = []
-            losesTurn = false
-        }
-        if !policy.checksReadiness, hasPassed(endOfMinimumUptime(run)) { prove() }
-        if standing == .spreading, rolling?.isSpreading != true { standing = .settled }
-        if standing == .settled, !run.wasReloaded { fallbacks = [] }
     }
 
     private mutating func cacheIfDue(_ earlier: Run) -> Run {
@@ -469,23 +428,27 @@ package struct ProgramState<Values: ProgramValues> {
     }
 
     /// Takes the next step: the check, the drain, and then the reload or the restart.
-    private mutating func applyChange(to run: Run) {
-        // It has begun to fail just before the change.
-        if run.isReady, run.failedChecks > 0, !isChange { becomeUnhealthy() }
-        guard target.isValidated else { return enter(.validating(run), .validate(target.values)) }
+    private mutating func apply(_ version: Version, to run: Run) {
+        // The next checks show whether it is sick, and so must not be blamed on the change.
+        if run.isReady, !run.passesChecks, !isOnTrial { return }
+        guard target.validated == version.values else {
+            return enter(.validating(run, version), .validate(version.values))
+        }
         // An unready program has no requests to lose, and may not react to a signal.
         if run.isReady {
-            if policy.reloadSignal != nil { return enter(.reloading(run), .reload(target.values)) }
+            if policy.reloadSignal != nil {
+                return enter(.reloading(run, version), .reload(version.values))
+            }
             if policy.registers, !hasPassed(endOfDrain) { return }
         }
         let isAlone: Bool = rolling?.others.isEmpty == true
         note(
-            "restarting \(policy.name) for revision \(target.version.changedAt)"
+            "restarting \(policy.name) for revision \(version.changedAt)"
                 + (isAlone ? "; it is the only instance, so the application has downtime" : ""),
             isRoutine: true)
         stop()
         // If the change is withdrawn meanwhile, the program must not return to unproven values.
-        if standing == .change { fallBack() }
+        if isOnTrial { fallBack() }
     }
 
     private mutating func stop() {
@@ -493,16 +456,18 @@ package struct ProgramState<Values: ProgramValues> {
             phase = .idle
             return
         }
-        let isStuck: Bool = isOnProbation && (!run.isReady || run.failedChecks > 0)
+        let isStuck: Bool = isOnTrial && !run.passesChecks
         enter(.stopping(stuckWith: isStuck ? current.values : nil), .stop)
     }
 
     private mutating func prove() {
+        target.forgetFailures(until: .nextResult)
         guard !isProven else { return }
-        standing = standing == .change ? .spreading : .settled
+        isProven = true
         guard !isBehind else { return }
-        target.rejection = nil
-        if target.invalidity == nil { effects.append(.applied(revision: current.revision)) }
+        target.forgetFailures()
+        if isChange { lastFailure = nil }
+        if target.readFailure == nil { effects.append(.applied(revision: current.revision)) }
     }
 
     private mutating func coordinate() {
@@ -513,10 +478,12 @@ package struct ProgramState<Values: ProgramValues> {
         // These last only until the next event.
         case .idle, .launching, .validating, .reloading, .ended: return
         }
+        precondition(!run.isReady || health == .healthy, "a ready program is healthy")
         let program = RollingState<Values>.Program(
-            current: current, good: good, target: target, wantsTurn: isChangeDue && !isPatient(run),
-            isReady: run.isReady && endSignal == nil, isProven: isProven,
-            isOnTrial: standing == .change, isHealthy: isHealthy, registers: policy.registers)
+            current: current, good: good, target: target,
+            wanted: health == .healthy ? due?.values : nil,
+            isReady: run.isReady && endSignal == nil, isProven: isProven, isOnTrial: isOnTrial,
+            health: health, lastFailure: lastFailure, registers: policy.registers)
         effects += rolling?.coordinate(program) ?? []
     }
 }

@@ -14,6 +14,8 @@ package struct RollingState<Values: ProgramValues> {
         case application(Application)
         /// This instance's values at the revision of a failure; nil if it is compacted.
         case recalled(Values?, revision: Int64)
+        /// Answers the last `readProven`; nil if the store no longer has those values.
+        case proven(ProgramVersion<Values>?)
         /// Nil if the outcome is unknown.
         case written(isCommitted: Bool?)
         case registered(Bool)
@@ -26,22 +28,22 @@ package struct RollingState<Values: ProgramValues> {
         /// `current`, or while that is on trial, its fallback.
         let good: Version
         let target: Target
-        let wantsTurn: Bool
+        /// The values for which it needs a turn.
+        let wanted: Values?
         let isReady: Bool
         /// Whether it has been ready for the minimum uptime with `current`.
         let isProven: Bool
         let isOnTrial: Bool
-        /// See `ProgramState.isHealthy`.
-        let isHealthy: Bool
+        let health: ProgramHealth
+        let lastFailure: String?
         /// Whether it has keys to register.
         let registers: Bool
 
         var isBehind: Bool { target.values != current.values }
+        var isInChange: Bool { isBehind || isOnTrial }
 
-        /// What speaks against the newest values. The failure of an unhealthy program does not.
-        var objection: String? {
-            isHealthy && isBehind ? target.objection : target.invalidity?.reason
-        }
+        /// This instance's own reason to stop the change.
+        var verdict: String? { target.readFailure?.reason ?? (isBehind ? target.verdict : nil) }
     }
 
     private enum Turn: Equatable {
@@ -70,13 +72,14 @@ package struct RollingState<Values: ProgramValues> {
     private let id: String
     private let maxUnavailable: Int
     private(set) var application = Application()
+    private(set) var others: [Application.Instance] = []
     /// A failure of this instance that the store does not show yet.
     package private(set) var unreported: Application.Failure?
     private var status: Application.Instance
     /// The answer to the last `recall`.
     private var recollection: (revision: Int64, failed: Values?)?
-    /// The revision for which the last `reread` was requested.
-    private var rereadRevision: Int64 = 0
+    /// The last `readProven` and the last answer, while the program may be behind that version.
+    private var proven: (records: [Application.Prefix: Application.Proven], version: Version?)?
     private var turn: Turn = .none
     private var writer: Writer = .idle(basis: 0)
     private var registration = Registration()
@@ -88,8 +91,8 @@ package struct RollingState<Values: ProgramValues> {
         status = Application.Instance(name: name, state: .starting, prefixes: prefixes)
     }
 
-    var others: [Application.Instance] { application.statuses(except: id) }
-    var isSpreading: Bool { others.contains(where: \.isInChange) }
+    private var prefixes: [Application.Prefix] { status.prefixes ?? [] }
+    var isSpreading: Bool { others.contains { $0.isHealthy && $0.isInChange } }
     var withdrawnAt: Duration? { registration.isWanted ? nil : registration.confirmedAt }
 
     // MARK: - Events
@@ -99,6 +102,7 @@ package struct RollingState<Values: ProgramValues> {
         case .application(let new): return receive(new)
         case .recalled(let values, let revision):
             if revision == application.failure?.revision { recollection = (revision, values) }
+        case .proven(let version): proven?.version = version
         case .written(let isCommitted): finishWrite(isCommitted: isCommitted)
         case .registered(let isRegistered):
             registration.confirmedAt = isRegistered == registration.isWanted ? now : nil
@@ -110,6 +114,7 @@ package struct RollingState<Values: ProgramValues> {
     private mutating func receive(_ new: Application) -> [Effect] {
         let old: Application = application
         application = new
+        others = new.statuses(except: id)
         let wasRebuilt: Bool = new.revision < old.revision
         if wasRebuilt { unreported = nil }
         let hasLostLease: Bool = new.instances[id] == nil && old.instances[id] != nil
@@ -171,40 +176,74 @@ package struct RollingState<Values: ProgramValues> {
         return hasChanged ? nil : failure
     }
 
-    // MARK: - Turns
+    // MARK: - The proven version
 
-    func hasTurn(for target: Target) -> Bool { turn == .granted(target.values) }
-
-    /// An unready instance has nothing to lose, and does not wait.
-    mutating func seizeTurn(for target: Target) { turn = .granted(target.values) }
-
-    /// Whether another instance is ready with the values that differ from `good`.
-    func worksElsewhere(_ target: Target, since good: Version) -> Bool {
-        application.isRunElsewhere(
-            changedPrefixes(target, since: good), within: target.changeWindow, than: id)
+    /// Whether other instances run a proven version that is newer than this one.
+    func hasMoved(past version: Version) -> Bool {
+        prefixes.contains { hasMoved(past: version.revision, under: $0) }
     }
 
-    /// The first instance of a change goes alone.
-    func awaitsFirstInstance(_ target: Target, since good: Version) -> Bool {
-        others.contains(where: \.isJudging) && !worksElsewhere(target, since: good)
+    private func hasMoved(past revision: Int64, under prefix: Application.Prefix) -> Bool {
+        guard let record = application.proven[prefix]?.record, record.revision > revision else {
+            return false
+        }
+        return others.contains { $0.available && $0.revision > revision && $0.reads(prefix) }
+    }
+
+    /// The proven version, if its values are newer than these, and other instances run them.
+    func provenVersion(replacing old: Version) -> Version? {
+        guard let version = proven?.version, version.values != old.values else { return nil }
+        let isNewer: Bool = version.values.changedPrefixes(since: old.values).contains {
+            hasMoved(past: old.revision, under: $0)
+        }
+        return isNewer ? version : nil
+    }
+
+    private mutating func readProvenVersion(_ program: Program) -> [Effect] {
+        guard program.isInChange, hasMoved(past: program.good) else {
+            proven = nil
+            return []
+        }
+        let records: [Application.Prefix: Application.Proven] = prefixes.reduce(into: [:]) {
+            $0[$1] = application.startingPoint(of: $1)
+        }
+        guard records != proven?.records else { return [] }
+        proven = (records, proven?.version)
+        return [.readProven(records)]
+    }
+
+    // MARK: - Turns
+
+    func hasTurn(for values: Values) -> Bool { turn == .granted(values) }
+
+    /// Whether a starting program may leave its values, because only the newest ones may be able
+    /// to end an outage. After a lost turn, those are the more likely cause.
+    func mayBeFix(_ target: Target, since good: Version) -> Bool {
+        !hasHealthyReader(of: target, since: good)
+            && application.lostTurns(since: target.version.changedAt).isEmpty
+    }
+
+    /// Whether another instance could judge the change in a turn.
+    private func hasHealthyReader(of target: Target, since good: Version) -> Bool {
+        let changed: [Application.Prefix] = changedPrefixes(target, since: good)
+        return others.contains { $0.isHealthy && changed.contains(where: $0.reads) }
     }
 
     /// Any prefix may be the invalid one.
     private func changedPrefixes(_ target: Target, since good: Version) -> [Application.Prefix] {
-        guard target.invalidity == nil else { return status.prefixes ?? [] }
+        guard target.readFailure == nil else { return prefixes }
         return target.values.changedPrefixes(since: good.values)
     }
 
     /// Brings the turn, the registration and the published status in line with the program.
     mutating func coordinate(_ program: Program) -> [Effect] {
+        var effects: [Effect] = readProvenVersion(program)
         advanceTurn(program)
         let isClaim: Bool = mayClaim(program)
-        var effects: [Effect] = updateRegistration(program, isClaim: isClaim)
+        effects += updateRegistration(program)
         effects += announceStop(program)
-        effects += rereadForUnhealthy(program)
         updateStatus(program)
         precondition(!isGranted || !registration.isWanted, "a turn begins with the withdrawal")
-        precondition(!isClaim || program.wantsTurn, "only a due change claims a turn")
         return effects + publish(program, isClaim: isClaim)
     }
 
@@ -214,45 +253,62 @@ package struct RollingState<Values: ProgramValues> {
         program.isReady && (!program.registers || registration.isInStore && !isGranted)
     }
 
-    /// Whether a restart would take nothing out of service.
-    private func isDown(_ program: Program) -> Bool {
-        !program.isReady || turn == .held && !isAvailable(program)
-    }
-
     private mutating func advanceTurn(_ program: Program) {
-        let isGrantUsable: Bool = program.wantsTurn && hasTurn(for: program.target)
-        if isGranted, !isGrantUsable { turn = .held }
+        guard program.health == .healthy else {
+            turn = .none
+            return
+        }
+        if let wanted = program.wanted, hasTurn(for: wanted) { return }
+        // A trial that began without a turn gets one when the program becomes ready.
+        if isGranted || program.isOnTrial { turn = .held }
         if turn == .held, isAvailable(program), !program.isOnTrial { turn = .none }
         switch turn {
-        case .none: if program.wantsTurn { turn = .waiting(since: application.revision) }
-        case .waiting: if !program.wantsTurn { turn = .none }
+        case .none: if program.wanted != nil { turn = .waiting(since: application.revision) }
+        case .waiting: if program.wanted == nil { turn = .none }
         case .granted, .held: break
         }
     }
 
+    private func isCatchingUp(_ program: Program) -> Bool {
+        guard let version = provenVersion(replacing: program.current) else { return false }
+        return version.values == program.wanted
+    }
+
     private func placeInQueue(_ program: Program) -> Int64? {
         switch turn {
-        case .waiting(let since): since
+        // The instances before it may be stalled.
+        case .waiting(let since): isCatchingUp(program) ? 0 : since
         // A holder goes first, because it may be stuck with the older change.
-        case .held: program.wantsTurn ? 0 : nil
+        case .held: program.wanted == nil ? nil : 0
         case .none, .granted: nil
         }
     }
 
+    /// The unready instances that count against the limit (rules 1 and 6).
+    private func unreadyCount(_ program: Program) -> Int {
+        let skips: Bool = application.skip > program.target.version.changedAt
+        return skips || isCatchingUp(program) ? 0 : others.count(where: \.isUnready)
+    }
+
+    /// The first instance of a change goes alone.
+    private func awaitsFirstInstance(_ program: Program) -> Bool {
+        guard others.contains(where: { $0.hasTurn && $0.waitingSince == nil }) else { return false }
+        return !application.isRunElsewhere(
+            changedPrefixes(program.target, since: program.good),
+            within: program.target.changeWindow, than: id)
+    }
+
     private func mayClaim(_ program: Program) -> Bool {
-        let seizesTurns: Bool = !program.isHealthy && !program.isReady
-        guard !seizesTurns, let place = placeInQueue(program),
-            !awaitsFirstInstance(program.target, since: program.good)
-        else { return false }
-        return isDown(program) || application.count(before: (place, id)) < maxUnavailable
+        guard let place = placeInQueue(program), !awaitsFirstInstance(program) else { return false }
+        let unavailable: Int = application.turnCount(before: (place, id)) + unreadyCount(program)
+        // A holder that is stuck with the older change takes nothing out of service (rule 7).
+        return !program.isReady || unavailable < maxUnavailable
     }
 
     // MARK: - The registration
 
-    private mutating func updateRegistration(_ program: Program, isClaim: Bool) -> [Effect] {
-        // Such a claim ignores the limit, so the program must stay out of service.
-        let staysWithdrawn: Bool = isClaim && isDown(program) && !registration.isWanted
-        let isWanted: Bool = program.registers && program.isReady && !isGranted && !staysWithdrawn
+    private mutating func updateRegistration(_ program: Program) -> [Effect] {
+        let isWanted: Bool = program.registers && program.isReady && !isGranted
         guard isWanted != registration.isWanted else { return [] }
         registration = Registration(isWanted: isWanted, confirmedAt: nil)
         return [.register(isWanted)]
@@ -263,56 +319,59 @@ package struct RollingState<Values: ProgramValues> {
     /// Says once that another instance's failure holds this one back.
     private func announceStop(_ program: Program) -> [Effect] {
         guard let failure = failure(of: program.target), failure.summary != status.reason,
-            program.isBehind, program.target.objection == nil
+            program.isBehind, program.verdict == nil
         else { return [] }
         return [.note("a change has stopped (\(failure.summary)); the program keeps its values")]
     }
 
-    /// An unhealthy instance keeps its values if a ready one runs them. It can only tell once that
-    /// one has read at least as far as itself.
-    private mutating func rereadForUnhealthy(_ program: Program) -> [Effect] {
-        let needed: Int64 = others.filter { !$0.isHealthy }.map(\.revision).max() ?? 0
-        guard program.isHealthy, needed > program.target.seenRevision, needed != rereadRevision
-        else { return [] }
-        rereadRevision = needed
-        return [.reread]
-    }
-
     private mutating func updateStatus(_ program: Program) {
         let target: Target = program.target
-        let isInvalid: Bool = target.invalidity != nil
+        let staged: Set<Int64> = program.current.values.stagedRevisions
         status.state = state(of: program)
         status.available = isAvailable(program)
-        status.unhealthy = program.isHealthy ? nil : true
+        status.unhealthy = program.health == .healthy ? nil : true
         status.waitingSince = placeInQueue(program)
-        status.reason = program.objection ?? failure(of: target)?.summary
-        status.invalid = isInvalid ? true : nil
+        status.reason = program.verdict ?? failure(of: target)?.summary
+        status.stall = status.reason == nil ? stall(of: program) : nil
+        status.lastFailure = program.lastFailure
+        status.invalid = target.readFailure == nil ? nil : true
         status.ignored =
-            program.objection == nil ? nil : Application.ignoredList(target.values.ignoredKeys)
+            program.verdict == nil ? nil : Application.ignoredList(target.values.ignoredKeys)
+        status.staged = staged.isEmpty ? nil : staged.sorted()
         status.revision = program.current.changedAt
         status.seen = target.seenRevision
         status.probe = target.seenRevision >= application.probe ? application.probe : 0
     }
 
     private func state(of program: Program) -> Application.Instance.State {
-        let hasTurn: Bool = isGranted || turn == .held
-        if hasTurn, showsTurn(program) { return .updating }
-        if program.objection != nil { return .stopped }
+        if isGranted || turn == .held || countsAsTurn(program) { return .updating }
+        if program.verdict != nil { return .stopped }
         if program.isBehind, failure(of: program.target) != nil { return .stopped }
-        if hasTurn { return .unready }
-        if program.isBehind { return program.target.rejection == nil ? .waiting : .unready }
+        if program.health == .sick { return .unready }
+        if program.isBehind { return .waiting }
         if !program.isProven { return .starting }
         return isAvailable(program) ? .ready : .unready
     }
 
-    /// The loss of an unhealthy instance says nothing about a change. But without a healthy reader,
-    /// only lost turns can stop values that keep every instance from starting.
-    private func showsTurn(_ program: Program) -> Bool {
-        if program.isHealthy || program.isReady { return true }
-        guard isGranted || program.isOnTrial else { return false }
-        return changedPrefixes(program.target, since: program.good).contains { prefix in
-            !others.contains { $0.isHealthy && $0.reads(prefix) }
+    /// Without a healthy reader, only lost turns can stop values that keep every instance from
+    /// starting (rule 4). An instance that was already unready when they arrived does not count,
+    /// because its supervisor may have been about to replace it anyway.
+    private func countsAsTurn(_ program: Program) -> Bool {
+        program.isOnTrial && program.target.precedesStart
+            && !hasHealthyReader(of: program.target, since: program.good)
+    }
+
+    private func stall(of program: Program) -> String? {
+        guard program.isInChange else {
+            let isAbandoned: Bool = !isSpreading && application.hasAbandonedChange
+            return isAbandoned ? "an instance was lost during its turn, and has not returned" : nil
         }
+        guard program.health == .healthy else {
+            let hasJudge: Bool = hasHealthyReader(of: program.target, since: program.good)
+            return hasJudge ? nil : "waiting for any instance to pass its readiness check"
+        }
+        guard case .waiting = turn, unreadyCount(program) >= maxUnavailable else { return nil }
+        return "waiting for unready instances"
     }
 
     // MARK: - Writes
@@ -329,19 +388,24 @@ package struct RollingState<Values: ProgramValues> {
         if let unreported, unreported.revision > application.failure?.revision ?? 0 {
             write.failure = unreported
         } else if let failure = failureOfLostTurns(program) {
-            write.settle(failure)
+            write.failure = failure
+            write.forgetLostTurns(before: .max)
         } else if isChangeFinished {
-            write.settle(nil)
+            write.failure = nil
+            write.forgetUnreadPrefixes()
+            // Later ones may belong to a canary that has not selected this instance.
+            write.forgetLostTurns(before: status.revision)
         }
         guard write.isNeeded else { return [] }
-        writer = .busy(basis: application.revision, claimed: isClaim ? program.target.values : nil)
+        writer = .busy(basis: application.revision, claimed: isClaim ? program.wanted : nil)
         return [.write(write)]
     }
 
     /// The instances that were lost cannot report, so one that waits does it for them.
     private func failureOfLostTurns(_ program: Program) -> Application.Failure? {
         let target: Version = program.target.version
-        guard status.state == .waiting, let loss = application.lossOfTurns(since: target.changedAt)
+        guard program.isBehind, status.reason == nil,
+            let loss = application.lossOfTurns(since: target.changedAt)
         else { return nil }
         return failureRecord(
             "two instances were lost during their turns", of: target, good: program.good,

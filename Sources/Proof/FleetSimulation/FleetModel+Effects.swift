@@ -50,7 +50,10 @@ extension FleetModel {
                 return .rolling(
                     .recalled(revision >= store.compacted ? values : nil, revision: revision))
             }
-        case .reread: send(instance, on: .values) { self.read(instance) }
+        case .readProven(let records):
+            send(instance, on: .proven) { [self] in
+                .rolling(.proven(store.version(instance.prefixes) { records[$0]?.revision }))
+            }
         case .write(let write): submit(write, of: instance)
         case .cache(let values):
             instance.cached.append(values.behavior)

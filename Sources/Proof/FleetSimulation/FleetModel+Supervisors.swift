@@ -39,7 +39,7 @@ extension FleetModel {
             send(instance, on: .values) { self.read(instance) }
         } else {
             if !isValid { step(instance, read(instance)) }
-            step(instance, .tick)
+            step(instance, .rolling(.application(store.keys)))
         }
         notify(instance)
         return instance

@@ -141,6 +141,7 @@ final class FleetModel {
             $0.failureWritten = 0
             $0.turns = [:]
             $0.retry = $0.revision
+            if skipsUnready { $0.skip = $0.revision }
         }
     }
 

@@ -52,7 +52,7 @@ struct FleetStore {
         let stable: Version = version(machine.prefixes) { keys.startingPoint(of: $0)?.revision }
         guard !staged.isEmpty else { return stable }
         guard let record = keys.startingPoint(of: Self.shared),
-            record.isOpen
+            !keys.hasProven(staged: staged, under: Self.shared)
         else { return newest }
         return Version(values: stable.values, revision: record.revision, changedAt: 1)
     }

@@ -172,7 +172,7 @@ final class Promises {
         noteFailure(of: instance, with: value)
         model.after(Self.latency) { [model] in
             guard let status = model.store.keys.instances[instance.id]?.status else { return }
-            if status.reason == nil {
+            if status.lastFailure == nil {
                 model.violate("A verdict", "the status hides the crash of \(instance.id)")
             }
         }
@@ -241,7 +241,7 @@ final class Promises {
             model.run(milliseconds: Self.reaction)
             judgeSettledFleet()
             let keys: Application = model.store.keys
-            if keys.obstacle != nil || !keys.statuses.allSatisfy(\.isHealthy) { advice = keys }
+            if keys.stopReason != nil || keys.stall != nil { advice = keys }
         }
         let waiting: [FleetInstance] = sound.filter { !model.runsNewest($0) }
         guard let first = waiting.first else { return }
@@ -250,7 +250,7 @@ final class Promises {
         }
         let change: FleetValue = newestValue(for: first)
         guard change.isGood else { return }
-        model.retry(skipsUnready: advice.obstacle == nil)
+        model.retry(skipsUnready: advice.waitsForUnready)
         model.run(milliseconds: settling)
         if !condemned.contains(change), let held = sound.first(where: { !model.runsNewest($0) }) {
             model.violate("An end", "the status's command does not release \(held.id)")
@@ -275,7 +275,7 @@ final class Promises {
         let isApplied: Bool = model.living.isEmpty || model.outcome() == .applied
         model.run(milliseconds: Self.reaction)
         let isQuiet: Bool = model.store.keys.statuses.allSatisfy {
-            $0.reason == nil
+            $0.reason == nil && $0.stall == nil
         }
         if !isApplied || !isQuiet || !model.living.allSatisfy(model.runsNewest) {
             model.violate("An end", "a good change does not finish in a sound fleet")

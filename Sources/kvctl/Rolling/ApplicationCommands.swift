@@ -18,13 +18,12 @@ extension ApplicationKeys {
         Output.write(
             printer.format == .json
                 ? printer.jsonLine(change.json(outcome: outcome)) : change.text(printer))
-        let retry: String = globals.connection.suggestion(
-            "kvctl rollout retry --app \(name.shellQuoted)")
+        let retry: String = change.retryCommand.map { ", or run: \($0)" } ?? ""
         switch outcome {
         case nil, .applied, .promoted: break
         case .failed:
             throw CommandFailure(
-                "the change has stopped (\(state.obstacle ?? "")); correct the values, or run: \(retry)"
+                "the change has stopped (\(state.stopReason ?? "")); correct the values\(retry)"
             )
         case .aborted:
             throw CommandFailure(
@@ -32,9 +31,8 @@ extension ApplicationKeys {
                     + "see kvctl history, and write the values again")
         case .timedOut:
             let rest: String =
-                state.hasAbandonedChange
-                ? "an instance was lost during its turn. If it will not return, run: \(retry)"
-                : "the change continues"
+                change.stall.map { "the change is stalled (\($0)); repair the instances\(retry)" }
+                ?? "the change continues"
             throw CommandFailure(
                 "timed out after \(waiting.limit); \(rest)", status: ExitStatus.timedOut)
         }
@@ -85,25 +83,41 @@ extension RolloutOutcome {
 extension RolloutCommand {
     struct Retry: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Try a stopped rolling change again, with the same values.")
+            abstract: "Try a stopped or stalled rolling change again, with the same values.")
 
         @Option(help: ArgumentHelp("The application of kvctl run --app.", valueName: "name"))
         var app: ApplicationKeys
+
+        @Flag(
+            help:
+                "Do not count unready instances against --max-unavailable, for the current change.")
+        var skipUnready: Bool = false
 
         @OptionGroup var globals: GlobalOptions
 
         func run() async throws {
             let client: KVClient = try globals.makeClient()
-            if try await app.readExisting(client).obstacle == nil {
-                Output.note("kvctl: no change of \(app.name.shellQuoted) has stopped")
-            }
-            let retry = KVTransaction(then: [
+            noteFutility(try await app.readExisting(client))
+            var operations: [KVTransaction.Operation] = [
                 .delete(.key(app.failure)), .delete(.prefix(app.turn(""))), .put(app.retry, ""),
-            ])
+            ]
+            if skipUnready { operations.append(.put(app.skip, "")) }
+            let retry = KVTransaction(then: operations)
             _ = try await writing(check: "kvctl rollout status --app \(app.name.shellQuoted)") {
                 () throws(KVClientError) in try await client.commit(retry)
             }
             Output.write(globals.printer.result("OK", [("app", .string(app.name))]))
+        }
+
+        private func noteFutility(_ state: Application) {
+            let name: String = app.name.shellQuoted
+            if state.stopReason == nil, state.stall == nil {
+                Output.note("kvctl: no change of \(name) has stopped or stalled")
+            } else if state.waitsForUnready, !skipUnready {
+                Output.note(
+                    "kvctl: the change still waits for unready instances; to go on without them, add --skip-unready"
+                )
+            }
         }
     }
 }

@@ -20,6 +20,7 @@ struct ApplicationKeys: ExpressibleByArgument, Sendable {
     var failure: [UInt8] { key("failure") }
     var probe: [UInt8] { key("probe") }
     var retry: [UInt8] { key("retry") }
+    var skip: [UInt8] { key("skip") }
     func turn(_ id: String) -> [UInt8] { key("turns/\(id)") }
     private func instance(_ id: String) -> [UInt8] { key("instances/\(id)") }
     private func proven(_ prefix: Application.Prefix) -> [UInt8] { key("proven/") + prefix }
@@ -94,6 +95,7 @@ struct ApplicationKeys: ExpressibleByArgument, Sendable {
             if state.failure?.revision ?? 0 > written { state.failure?.revision = written }
         case probe: state.probe = written
         case retry: state.retry = written
+        case skip: state.skip = written
         default: break
         }
     }
@@ -112,6 +114,10 @@ struct ApplicationKeys: ExpressibleByArgument, Sendable {
             write.status.state == .updating
                 ? .put(turn(id), write.status.name) : .delete(.key(turn(id))),
         ]
+        for (kind, text) in [("stopped", write.stopReason), ("stalled", write.status.stall)] {
+            let marker: [UInt8] = key("\(kind)/\(id)")
+            operations.append(text.map { .put(marker, $0, lease: lease) } ?? .delete(.key(marker)))
+        }
         operations += write.removedTurns.map { .delete(.key(turn($0))) }
         for (prefix, record) in write.proven {
             let key: [UInt8] = proven(prefix)

@@ -10,6 +10,8 @@ struct RollingChange {
     let name: String
     let state: Application
     private var causes: [FailedChange] = []
+    /// What releases a change that has stopped or stalled.
+    private(set) var retryCommand: String?
 
     init(name: String, state: Application) {
         self.name = name
@@ -20,7 +22,7 @@ struct RollingChange {
     static func all(_ client: KVClient) async throws(KVClientError) -> [RollingChange]? {
         do throws(KVClientError) {
             return try await ApplicationKeys.readAll(client).map(RollingChange.init).filter {
-                $0.state.obstacle != nil || $0.state.hasAbandonedChange
+                $0.state.stopReason != nil || $0.state.stall != nil || $0.state.hasAbandonedChange
                     || $0.state.statuses.contains(where: \.isInChange)
             }
         } catch {
@@ -39,10 +41,14 @@ struct RollingChange {
         prefix.isEmpty || prefixes.contains { $0.starts(with: prefix) || prefix.starts(with: $0) }
     }
 
-    /// Adds what has changed, if the change has stopped.
+    /// A stop takes precedence.
+    var stall: String? { state.stopReason == nil ? state.stall : nil }
+    private var skipsUnready: Bool { stall != nil && state.waitsForUnready }
+
+    /// Adds what has changed if the change has stopped, and the command that releases it.
     func explained(_ client: KVClient, _ globals: GlobalOptions) async -> RollingChange {
         var result: RollingChange = self
-        for prefix in prefixes where state.obstacle != nil {
+        for prefix in prefixes where state.stopReason != nil {
             guard let suspects = SuspectChanges(under: prefix, state) else { continue }
             do {
                 result.causes += try await suspects.read(client, globals)
@@ -52,36 +58,47 @@ struct RollingChange {
             }
         }
         result.causes.sort { $0.revision > $1.revision }
+        if state.stopReason != nil || stall != nil {
+            let option: String = skipsUnready ? " --skip-unready" : ""
+            result.retryCommand = globals.connection.suggestion(
+                "kvctl rollout retry --app \(name.shellQuoted)\(option)")
+        }
         return result
-    }
-
-    /// Names the instances that cannot judge a change.
-    private var healthWarning: String? {
-        let names: [String] = state.statuses.filter { !$0.isHealthy && !$0.available }.map(\.name)
-        guard !names.isEmpty else { return nil }
-        return "UNHEALTHY or still starting, which counts against --max-unavailable: "
-            + names.joined(separator: ", ")
     }
 
     func text(_ printer: Printer) -> [UInt8] {
         var head = TextBuilder()
-        if let obstacle = state.obstacle {
-            head.line("STOPPED by \(obstacle)")
-        }
+        if let reason = state.stopReason { head.line("STOPPED by \(reason)") }
         for line in causes.flatMap({ $0.lines(printer) }) { head.line(line) }
-        if let healthWarning { head.line(healthWarning) }
-        let hasOutdated: Bool = state.statuses.contains { $0.outdated != nil }
-        let rows: [[String]] = state.statuses.map {
-            // It is the change that has stopped. The program runs.
-            [
-                $0.name, "\($0.revision)", $0.state == .stopped ? "held" : $0.state.rawValue,
-                $0.available ? "yes" : "no",
-            ]
-                + (hasOutdated ? [$0.outdated?.joined(separator: ",") ?? ""] : [])
+        if let stall { head.line("STALLED: \(stall)") }
+        if let retryCommand {
+            head.line("  to \(skipsUnready ? "go on without them" : "try again"): \(retryCommand)")
         }
-        let header: [String] = ["INSTANCE", "REVISION", "STATE", "AVAILABLE"]
-        return head.bytes
-            + printer.columns(header + (hasOutdated ? ["OUTDATED VARIABLES"] : []), rows)
+        let unready: [String] = state.statuses.filter(\.isUnready).map(\.name)
+        if !unready.isEmpty {
+            let names: String = unready.joined(separator: ", ")
+            head.line("UNREADY or still starting, which counts against --max-unavailable: \(names)")
+        }
+        return head.bytes + table(printer)
+    }
+
+    private func table(_ printer: Printer) -> [UInt8] {
+        let statuses: [Application.Instance] = state.statuses
+        var columns: [(title: String, cell: (Application.Instance) -> String)] = [
+            ("INSTANCE", { $0.name }),
+            ("REVISION", { "\($0.revision)" }),
+            // It is the change that has stopped. The program runs.
+            ("STATE", { $0.state == .stopped ? "held" : $0.state.rawValue }),
+            ("AVAILABLE", { $0.available ? "yes" : "no" }),
+        ]
+        if statuses.contains(where: { $0.outdated != nil }) {
+            columns.append(("OUTDATED VARIABLES", { $0.outdated?.joined(separator: ",") ?? "" }))
+        }
+        if statuses.contains(where: { $0.lastFailure != nil }) {
+            columns.append(("LAST FAILURE", { $0.lastFailure ?? "" }))
+        }
+        let rows: [[String]] = statuses.map { status in columns.map { $0.cell(status) } }
+        return printer.columns(columns.map(\.title), rows)
     }
 
     func json(outcome: RolloutOutcome? = nil) -> JSON {
@@ -89,17 +106,21 @@ struct RollingChange {
             let outdated: [(String, JSON)] =
                 status.outdated.map { [("outdated_variables", .array($0.map { .string($0) }))] }
                 ?? []
+            let failure: [(String, JSON)] =
+                status.lastFailure.map { [("last_failure", .string($0))] } ?? []
             return .object(
                 [
                     ("name", .string(status.name)), ("revision", .integer(status.revision)),
                     ("state", .string(status.state.rawValue)),
                     ("available", .bool(status.available)), ("healthy", .bool(status.isHealthy)),
-                ] + outdated)
+                ] + outdated + failure)
         }
         return JSONObject {
             $0.add("app", .string(name))
             $0.add("instances", .array(instances))
-            if let obstacle = state.obstacle { $0.add("failure", .string(obstacle)) }
+            if let stopReason = state.stopReason { $0.add("failure", .string(stopReason)) }
+            if let stall { $0.add("stall", .string(stall)) }
+            if let retryCommand { $0.add("retry", .string(retryCommand)) }
             if !causes.isEmpty { $0.add("changes", .array(causes.map(\.json))) }
             if let outcome { $0.add("outcome", .string(outcome.rawValue)) }
         }.json

@@ -75,11 +75,11 @@ extension Printer {
         }
 
         init(_ change: RollingChange) {
-            let obstacle: String? = change.state.obstacle
+            let stopReason: String? = change.state.stopReason
             prefix = Array(change.prefixes.first ?? Data())
             target = "100%"
-            reason = obstacle ?? ""
-            (phase, staged, failed) = obstacle == nil ? ("running", 0, 0) : ("stopped", 0, 1)
+            reason = stopReason ?? change.state.stall ?? ""
+            (phase, staged, failed) = stopReason == nil ? ("running", 0, 0) : ("stopped", 0, 1)
             selected = change.state.instances.count
             applied = change.appliedCount
             app = change.name

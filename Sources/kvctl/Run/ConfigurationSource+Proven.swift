@@ -6,33 +6,47 @@ import RollingCore
 
 /// Reads an application's proven version.
 extension ConfigurationSource {
+    /// For a running instance, which can wait out an outage.
+    func provenState(at records: [Application.Prefix: Application.Proven]) async
+        -> ConfigurationState?
+    {
+        await despiteOutages { () throws(KVClientError) in
+            try await provenState(read(withStagedValues: false)) { records[$0] }
+        }
+    }
+
     /// The newest state, with each prefix that has a record taken back to it. Nil if the store no
     /// longer has those values.
     func provenState(
-        _ newest: ConfigurationState, at records: (Application.Prefix) -> Application.Proven?
-    ) async -> ConfigurationState? {
+        _ newest: ConfigurationState, at records: (Application.Prefix) -> Application.Proven?,
+        keepsStaged: (Set<Int64>, Application.Prefix) -> Bool = { _, _ in false }
+    ) async throws(KVClientError) -> ConfigurationState? {
         var state: ConfigurationState = newest
         var mayLackDeletions: Bool = false
         for (index, present) in newest.prefixes.enumerated() {
-            guard let record = records(Data(present.prefix)) else { continue }
+            let prefix = Application.Prefix(present.prefix)
+            guard let record = records(prefix) else { continue }
             let range: KeyRange = .prefix(present.prefix)
             guard record.revision > 0 else { return nil }
             var pairs: [Etcd.KeyValue]
             do throws(KVClientError) {
                 pairs = try await stablePairs(range, at: record.revision)
             } catch {
-                guard error.matches(.compacted),
-                    let rebuilt = try? await rebuild(range, record)
-                else { return nil }
+                guard error.matches(.compacted) else { throw error }
+                guard let rebuilt = try await rebuild(range, record) else { return nil }
                 pairs = rebuilt
                 mayLackDeletions = mayLackDeletions || record.isOpen
             }
             // The staged values of that time may belong to a rollout that was aborted since.
-            if !record.isOpen, let subscriber = subscriptions.first?.identity {
-                let staged: StagedValues? = try? await client.stagedValues(
+            if let subscriber = subscriptions.first?.identity,
+                keepsStaged(newest.staged[prefix] ?? [], prefix)
+            {
+                let staged: StagedValues = try await client.stagedValues(
                     in: range, as: subscriber, revision: newest.revision
                 ) { _ in }
-                pairs += staged?.pairs ?? []
+                pairs += staged.pairs
+            } else {
+                state.staged[prefix] = nil
             }
             state.prefixes[index].replace(with: pairs)
             guard state.prefixes[index] != present else { continue }

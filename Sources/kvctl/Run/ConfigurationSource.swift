@@ -13,6 +13,8 @@ struct ConfigurationState: Sendable {
     var revision: Int64 = 0
     /// The revision of the newest key, or 0 if that is unknown.
     var modified: Int64 = 0
+    /// The revisions of each prefix's staged values. Only an application's instances know them.
+    var staged: [Application.Prefix: Set<Int64>] = [:]
 
     var isEmpty: Bool { prefixes.allSatisfy(\.values.isEmpty) }
 }
@@ -81,8 +83,7 @@ struct ConfigurationSource: Sendable {
         }
     }
 
-    /// Has the effect of a change of `probe`.
-    func reread() { triggers.continuation.yield() }
+    private func reread() { triggers.continuation.yield() }
 
     /// Separate watches deliver the parts of one transaction at different times. They therefore
     /// only trigger a read of all prefixes at one revision.
@@ -151,6 +152,7 @@ struct ConfigurationSource: Sendable {
             var values = PrefixValues(prefix: prefix)
             values.replace(with: response.kvs + staged.pairs)
             state.prefixes.append(values)
+            state.staged[Data(prefix)] = Set(staged.pairs.map(\.modRevision))
             state.modified = (response.kvs + staged.pairs).reduce(state.modified) {
                 max($0, $1.modRevision)
             }
@@ -161,9 +163,16 @@ struct ConfigurationSource: Sendable {
 
     /// Reads an earlier state, and waits out an outage. Nil if the store no longer has it.
     func pastState(at revision: Int64) async -> ConfigurationState? {
-        while revision > 0, !Task.isCancelled {
+        guard revision > 0 else { return nil }
+        return await despiteOutages { () throws(KVClientError) in try await read(at: revision) }
+    }
+
+    func despiteOutages(_ read: () async throws(KVClientError) -> ConfigurationState?) async
+        -> ConfigurationState?
+    {
+        while !Task.isCancelled {
             do throws(KVClientError) {
-                return try await read(at: revision)
+                return try await read()
             } catch {
                 guard error.isRetryable else { break }
                 try? await Task.sleep(for: Self.retryPause)

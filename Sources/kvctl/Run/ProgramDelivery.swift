@@ -10,6 +10,8 @@ struct ProgramDelivery {
         let content: Delivery.Content
         let ignoredKeys: Set<Data>
 
+        var stagedRevisions: Set<Int64> { Set(state.staged.values.joined()) }
+
         static func == (left: Values, right: Values) -> Bool { left.content == right.content }
 
         func changedPrefixes(since other: Values) -> [Application.Prefix] {

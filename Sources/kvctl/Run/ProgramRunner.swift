@@ -11,10 +11,12 @@ struct ProgramRunner {
     typealias State = ProgramState<Values>
 
     /// Work in the background. A new task cancels the previous one of its kind.
-    private enum Job { case values, application, timer, check, recall, write, stop }
+    private enum Job { case values, application, timer, check, recall, proven, write, stop }
 
     private static let checkInterval: Duration = .seconds(1)
     private static let startupCheckInterval: Duration = .milliseconds(200)
+    /// For this long, a starting program is checked more often, and failed checks are not logged.
+    private static let quietStartup: Duration = .seconds(10)
     private static let maxOutdatedNames: Int = 5
 
     private let options: RunCommand
@@ -113,18 +115,21 @@ struct ProgramRunner {
         await source.noteEmptyPrefixes(of: state)
         try await application?.checkPermissions()
         var newest: State.Version?
-        var invalidity: CommandFailure?
+        var readFailure: CommandFailure?
         do throws(CommandFailure) {
             newest = try delivery.version(of: state)
         } catch {
-            invalidity = error
+            readFailure = error
             answers = [.invalid(error.text, revision: state.revision)]
         }
+        let shared: Application? = try? await options.rolling.app?.read(client)
+        // The first start depends on whether another instance is healthy.
+        if let shared { answers.append(.rolling(.application(shared))) }
         let versions: [State.Version] = await startup.versions(
-            given: state, newest: newest.map { [$0] } ?? [])
-        if let invalidity, versions.isEmpty {
-            recorder.record(.failed(invalidity.text, revision: state.revision))
-            throw invalidity
+            given: state, shared, newest: newest.map { [$0] } ?? [])
+        if let readFailure, versions.isEmpty {
+            recorder.record(.failed(readFailure.text, revision: state.revision))
+            throw readFailure
         }
         return State(
             options.policy, versions: versions, newest: newest,
@@ -233,7 +238,12 @@ struct ProgramRunner {
         case .hurry: await supervisor.stop(within: ProgramPolicy.stuckGrace)
         case .register(let isRegistered):
             await registration?.setRegistered(isRegistered) { send(.rolling(.registered($0))) }
-        case .reread: source.reread()
+        case .readProven(let records):
+            begin(.proven) { [source, delivery] in
+                let state: ConfigurationState? = await source.provenState(at: records)
+                guard !Task.isCancelled else { return }
+                send(.rolling(.proven(state.flatMap(delivery.validVersion))))
+            }
         case .recall(let failure):
             begin(.recall) { [source, delivery] in
                 let failed: Values? = await source.pastState(at: failure.revision).flatMap(
@@ -308,7 +318,7 @@ struct ProgramRunner {
 
     private mutating func beginChecks(_ variables: [String: String], isReady: Bool) {
         begin(.check) { [options, events, deliveries] in
-            let patience: ContinuousClock.Instant = .now + ProgramPolicy.startupPatience
+            let endOfQuiet: ContinuousClock.Instant = .now + Self.quietStartup
             var isStarting: Bool = !isReady
             var isReported: Bool = false
             while (try? await Task.sleep(
@@ -316,7 +326,7 @@ struct ProgramRunner {
             {
                 let problem: String? = await options.rolling.check(environment: variables)
                 events.send(.checked(passed: problem == nil, delivery: deliveries))
-                isStarting = isStarting && problem != nil && .now < patience
+                isStarting = isStarting && problem != nil && .now < endOfQuiet
                 guard !isStarting, !Task.isCancelled else { continue }
                 if let problem, !isReported {
                     Output.printError("the readiness check fails: \(problem)")

@@ -20,12 +20,13 @@ struct ProgramStartup {
     }
 
     /// Empty if no valid values are known.
-    func versions(given state: ConfigurationState, newest: [Version]) async -> [Version] {
+    func versions(given state: ConfigurationState, _ application: Application?, newest: [Version])
+        async -> [Version]
+    {
         guard !options.once else { return newest }
         var first: [Version] = newest
         var rest: [ConfigurationState?] = []
-        if let keys = options.rolling.app {
-            let application: Application? = try? await keys.read(source.client)
+        if options.rolling.app != nil {
             first = await proven(state, application, newest: newest)
             // Also if no change is open, the values of the application's last run may help.
             if let application,
@@ -33,7 +34,7 @@ struct ProgramStartup {
                     application.startingPoint(of: $0) == nil
                 })
             {
-                rest.append(await source.provenState(state) { application.proven[$0]?.record })
+                rest.append(try? await source.provenState(state) { application.proven[$0]?.record })
             }
         }
         if !source.subscriptions.isEmpty {
@@ -47,10 +48,11 @@ struct ProgramStartup {
         async -> [Version]
     {
         let cause: String =
-            application?.obstacle.map { "a change has stopped (\($0))" }
+            application?.stopReason.map { "a change has stopped (\($0))" }
             ?? "a change is in progress"
         if let application,
-            let proven = await source.provenState(state, at: application.startingPoint)
+            let proven = try? await source.provenState(
+                state, at: application.startingPoint, keepsStaged: application.hasProven)
         {
             guard let version = delivery.validVersion(of: proven),
                 version.values != newest.first?.values

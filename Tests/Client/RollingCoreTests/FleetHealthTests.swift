@@ -47,7 +47,7 @@ struct FleetHealthTests {
         }
         #expect(model.outcome(seconds: 120) == nil, "\(model.trace)")
         #expect(model.living.allSatisfy { $0.program == .good(1) }, "\(model.trace)")
-        #expect(model.provenValue == .good(1) && model.store.keys.obstacle == nil)
+        #expect(model.provenValue == .good(1) && model.store.keys.stopReason == nil)
         #expect(model.store.keys.statuses.count { !$0.isHealthy } == 1)
         recover(model, with: .good(1))
     }

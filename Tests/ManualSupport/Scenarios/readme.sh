@@ -2,14 +2,18 @@
 source ./harness.sh
 
 # Revisions, ports, column widths and the instance that goes first differ between runs.
-normalized() { sed -E 's/(revision |127.0.0.1:|by shop-|^shop-. +)[0-9]+/\1N/; s/ +/ /g'; }
+normalized() {
+    sed -E 's/^shop-. +[0-9]+/shop-N N/; s/(revision |127.0.0.1:|by shop-)[0-9]+/\1N/; s/ +/ /g; s/ $//' >"$1"
+    grep -v '^shop-N' "$1"
+    sed -n '/^shop-N/p' "$1" | sort
+}
 
 # replay N CODE: runs the transcript's Nth command, and compares its exit code and standard output.
 replay() {
     local code=0
     block transcript | awk -v step="$1" '/^\$ / { count++ } count == step' >step
     bash -c "$(sed -n '1s/^\$ //p' step)" >logs/replay || code=$?
-    diff <(sed 1d step | normalized) <(normalized <logs/replay) && [ "$code" = "$2" ]
+    diff <(sed 1d step | normalized expected) <(normalized actual <logs/replay) && [ "$code" = "$2" ]
 }
 
 has_instances() { [ "$(kvctl get --prefix --count-only martlet/apps/shop/instances/)" = "$1" ]; }

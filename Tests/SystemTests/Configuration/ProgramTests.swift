@@ -29,7 +29,8 @@ struct RollingChangeTests {
     @Test(
         "a bad value is kept from the instances",
         arguments: [
-            "sources", "supervisors", "canaries", "reloads", "checks", "operators", "profiles",
+            "sources", "supervisors", "canaries", "reloads", "stalls", "checks", "operators",
+            "profiles",
         ])
     func proven(name: String) throws {
         try PythonScript.check("programs/proven.py", [name, PythonScript.programs])

@@ -6,6 +6,7 @@ Usage: proven.py SCENARIO PROGRAMS
 import base64
 import json
 import shlex
+import shutil
 import urllib.request
 from pathlib import Path
 
@@ -200,7 +201,47 @@ def reloads(martlet: Martlet) -> None:
     settle(martlet)
     assert status(martlet)["instances"][0]["outdated_variables"] == ["V"]
     stop(martlet, "web")
-    start(martlet, "web", "typo 1", *flags, script=script)
+    start(martlet, "web", "typo 1 HUP", *flags, script=script)
+    settle(martlet)
+    # That another instance has reloaded these values does not show that a program can start with them.
+    shutil.copy("cache", "copy")
+    start(martlet, "next", "typo 1 HUP", "--dir=next", "--signal=HUP", "--cache=copy", script=script)
+
+
+def markers(martlet: Martlet, kind: str) -> list[str]:
+    return martlet.kvctl("get", "--prefix", f"martlet/apps/shop/{kind}/", "--print-value-only").stdout.splitlines()
+
+
+def stalls(martlet: Martlet) -> None:
+    martlet.kvctl("put", "app/v", "1")
+    start(martlet, "web", "1", "--cache=cache")
+    settle(martlet)
+    assert wait_for(Path("cache").exists)
+    shutil.copy("cache", "old")
+    start(martlet, "slow", "1", script="echo $V >>$0.starts; exec sleep 1200")
+    for value, before in ("2", "1"), ("3", "1 2"):
+        martlet.kvctl("put", "app/v", value)
+        assert wait_for(lambda: markers(martlet, "stalled") == ["waiting for unready instances"])
+        assert "--skip-unready" in martlet.kvctl(*"rollout retry --app shop".split()).stderr
+        for name in "web", "slow":
+            expect(martlet, name, before)
+        martlet.kvctl(*shlex.split(status(martlet)["retry"])[1:])
+        for name in "web", "slow":
+            expect(martlet, name, f"{before} {value}")
+        assert wait_for(lambda: not markers(martlet, "stalled"))
+    stop(martlet, "slow")
+
+    result = martlet.kvctl(*"run app/ --app shop --min-uptime 1h --cache old -- sh -c".split(), "echo $V; exit 7",
+                           check=False)
+    assert (result.returncode, result.stdout) == (7, "3\n"), result
+
+    martlet.kvctl("put", "app/v", "crash")
+    stopped(martlet)
+    assert markers(martlet, "stopped") == ["web: sh failed with exit code 3"]
+    assert status(martlet)["instances"][0]["last_failure"].endswith("exit code 3")
+    martlet.kvctl("put", "app/v", "4")
+    settle(martlet)
+    assert not markers(martlet, "stopped") and "last_failure" not in status(martlet)["instances"][0]
 
 
 def checks(martlet: Martlet) -> None:
@@ -273,4 +314,4 @@ def profiles(martlet: Martlet) -> None:
 
 
 if __name__ == "__main__":
-    run_scenario(sources, supervisors, canaries, reloads, checks, operators, profiles)
+    run_scenario(sources, supervisors, canaries, reloads, stalls, checks, operators, profiles)
