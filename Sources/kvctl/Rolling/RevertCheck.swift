@@ -17,11 +17,14 @@ struct RevertCheck {
     /// - Parameter previous: the probe of the previous wait, which has reported older reverts.
     func isLatestChangeReverted(before probe: Int64, since previous: Int64) async throws -> Bool {
         do {
-            let reverts: [Etcd.ChangeRecord] = try await reverts(around: probe).filter {
+            let outcomes = ConfirmationOutcomes(try await client.lastWills())
+            let reverts: [Etcd.ChangeRecord] = try await reverts(around: probe, outcomes).filter {
                 $0.kv.modRevision > previous && $0.previousRevision < probe
             }
             guard let reverted = reverts.map(\.previousRevision).max() else { return false }
-            guard try await hasChange(after: reverted, before: probe) else { return true }
+            guard try await hasChange(after: reverted, before: probe, outcomes) else {
+                return true
+            }
             Output.note(
                 "kvctl: warning: an earlier change, revision \(reverted), was not confirmed and is reverted"
             )
@@ -34,12 +37,14 @@ struct RevertCheck {
     }
 
     /// Those since the last other record before the probe.
-    private func reverts(around probe: Int64) async throws(KVClientError) -> [Etcd.ChangeRecord] {
+    private func reverts(around probe: Int64, _ outcomes: ConfirmationOutcomes)
+        async throws(KVClientError) -> [Etcd.ChangeRecord]
+    {
         var found: [Etcd.ChangeRecord] = []
         for range in ranges {
             var log = ChangeLog(client, ranges: [range], keysOnly: true)
             while let records = try await log.nextRevision() {
-                if Self.isRevert(records[0].note) {
+                if outcomes.isRevert(records[0].kv.modRevision, records[0].note) {
                     found += records
                 } else if records[0].kv.modRevision < probe {
                     break
@@ -49,7 +54,9 @@ struct RevertCheck {
         return found
     }
 
-    private func hasChange(after first: Int64, before last: Int64) async throws -> Bool {
+    private func hasChange(after first: Int64, before last: Int64, _ outcomes: ConfirmationOutcomes)
+        async throws -> Bool
+    {
         for range in ranges {
             let changes: [KeyChanges.Change]
             do {
@@ -57,15 +64,31 @@ struct RevertCheck {
             } catch let error as KVClientError where error.kind == .refused(.permissionDenied) {
                 continue
             }
-            for change in changes where change.note.map(Self.isRevert) != true {
+            for change in changes where !outcomes.isRevert(change.pair.modRevision, change.note) {
                 if first < change.pair.modRevision, change.pair.modRevision < last { return true }
             }
         }
         return false
     }
+}
 
-    /// This text is part of the replicated state, and never changes.
-    private static func isRevert(_ note: Etcd.ChangeNote) -> Bool {
-        note.reason.hasPrefix("taken back")
+/// The cluster's record of how confirmed commits and last wills have ended.
+private struct ConfirmationOutcomes {
+    /// Whether the end of a lease has restored keys, by the revision that it wrote.
+    private var hasRestored: [Int64: Bool] = [:]
+
+    init(_ wills: Etcd.WillsResponse) {
+        // An outcome that wrote nothing has the revision of an earlier write.
+        for ended in wills.ended.reversed() where ended.outcome != .cancelled {
+            hasRestored[ended.revision] = ended.restoredCount > 0
+        }
+    }
+
+    func isRevert(_ revision: Int64, _ note: Etcd.ChangeNote?) -> Bool {
+        if let known = hasRestored[revision] { return known }
+        // Only root and the author see an outcome. Others can still tell the end of a lease from a
+        // client's write, which is manual if it has a reason.
+        guard let note else { return false }
+        return note.automatic && !note.reason.isEmpty
     }
 }

@@ -100,9 +100,11 @@ struct RolloutCommand: AsyncParsableCommand {
             if let app { return try await app.showStatus(waiting, globals) }
             let rollouts = Rollouts(try globals.makeClient())
             let text: String = prefix ?? ""
-            await noteApplication(named: text, rollouts.client)
-            guard waiting.wait else { return try await show(text, rollouts) }
-            var wait = try await RolloutWait(rollouts, prefix: text, waiting)
+            guard waiting.wait else {
+                await noteApplication(named: text, rollouts.client)
+                return try await show(text, rollouts)
+            }
+            var wait = try await RolloutWait(rollouts, prefix: text, waiting, globals)
             let outcome: RolloutOutcome = try await wait.run()
             let state: Rollouts.State = wait.state.overlapping(wait.entry.rollout.prefix)
             await write(state, [], outcome, rollouts.client)
@@ -115,7 +117,7 @@ struct RolloutCommand: AsyncParsableCommand {
                 (try? await keys.readExisting(client)) != nil
             else { return }
             let command: String = globals.connection.suggestion(
-                "kvctl rollout status --app \(name.shellQuoted)" + (waiting.wait ? " --wait" : ""))
+                "kvctl rollout status --app \(name.shellQuoted)")
             Output.note("kvctl: for the application \(name.shellQuoted), run: \(command)")
         }
 
@@ -167,7 +169,7 @@ struct RolloutCommand: AsyncParsableCommand {
         func run() async throws {
             let target = try Rollouts.target(to)
             let rollouts = Rollouts(try globals.makeClient(reason: reason))
-            let entry = try await rollouts.state().find(prefix)
+            let entry = try await rollouts.find(prefix, globals).entry
             try await rollouts.widen(entry, to: target)
             await rollouts.warnIfUnmatched(
                 Rollout(prefix: entry.rollout.prefix, target: target, salt: entry.rollout.salt))
@@ -218,7 +220,7 @@ struct RolloutCommand: AsyncParsableCommand {
 
         func run() async throws {
             var rollouts = Rollouts(try globals.makeClient(reason: reason))
-            var wait = try await RolloutWait(rollouts, prefix: prefix, waiting)
+            var wait = try await RolloutWait(rollouts, prefix: prefix, waiting, globals)
             if waiting.wait {
                 let outcome: RolloutOutcome = try await wait.run()
                 try wait.check(outcome)
@@ -257,7 +259,7 @@ struct RolloutCommand: AsyncParsableCommand {
 
         func run() async throws {
             let rollouts = Rollouts(try globals.makeClient(reason: reason))
-            let entry = try await rollouts.state().find(prefix)
+            let entry = try await rollouts.find(prefix, globals).entry
             let (promoted, revisions) = try await rollouts.promotedPart(entry)
             try await rollouts.end(entry)
             if promoted > 0 {

@@ -15,11 +15,12 @@ struct RolloutWait {
     private(set) var progress: RolloutProgress
 
     /// Fails if the prefix has no rollout.
-    init(_ rollouts: Rollouts, prefix: String, _ options: WaitOptions) async throws {
+    init(_ rollouts: Rollouts, prefix: String, _ options: WaitOptions, _ globals: GlobalOptions)
+        async throws
+    {
         self.rollouts = rollouts
         self.options = options
-        state = try await rollouts.state()
-        entry = try state.find(prefix)
+        (state, entry) = try await rollouts.find(prefix, isWaiting: options.wait, globals)
         progress = RolloutProgress(entry, state.reports)
     }
 

@@ -58,7 +58,7 @@ struct Rollouts {
             guard let entry = entries.first(where: { names.contains($0.rollout.prefix) }) else {
                 let others = entries.map { String(rawBytes: $0.rollout.prefix) }
                 throw CommandFailure(
-                    "\(String(rawBytes: prefix)) has no rollout; "
+                    "\(String(rawBytes: prefix)) has no canary rollout; "
                         + (others.isEmpty
                             ? "start one with kvctl rollout start"
                             : "rollouts are in progress for \(others.joined(separator: ", "))"))

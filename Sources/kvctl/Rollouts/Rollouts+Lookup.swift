@@ -1,0 +1,40 @@
+import ClientCommand
+import FoundationEssentials
+import KVClient
+import Settings
+
+extension Rollouts {
+    /// Reads all rollouts, and finds the one that a command's argument names. Without one, the user
+    /// may mean a rolling change, so the error names the applications that the argument fits.
+    func find(_ argument: String, isWaiting: Bool = false, _ globals: GlobalOptions) async throws
+        -> (state: State, entry: Entry)
+    {
+        let failure: any Error
+        do {
+            let state: State = try await state()
+            return (state, try state.find(argument))
+        } catch let error as CommandFailure {
+            failure = error
+        } catch let error as KVClientError where error.kind == .refused(.permissionDenied) {
+            failure = error
+        }
+        for name in await applications(matching: argument).map(\.shellQuoted) {
+            let command: String = globals.connection.suggestion(
+                "kvctl rollout status --app \(name)" + (isWaiting ? " --wait" : ""))
+            Output.note("kvctl: for the rolling change of \(name), run: \(command)")
+        }
+        throw failure
+    }
+
+    /// Those that have this name, or read this key or prefix.
+    private func applications(matching argument: String) async -> [String] {
+        let prefix: [UInt8] = DirectoryPrefix(argument.rawBytes).bytes
+        guard let applications = try? await ApplicationKeys.readAll(client) else { return [] }
+        return applications.compactMap { name, application in
+            let isReader: Bool = application.statuses.flatMap { $0.prefixes ?? [] }.contains {
+                $0.starts(with: prefix) || prefix.starts(with: $0)
+            }
+            return isReader || name == argument ? name : nil
+        }
+    }
+}
