@@ -271,3 +271,21 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} has {{ $value }} open files and will soon reject connections."
+
+      # Every member reports the same counts. The minute covers the restart of an instance.
+      - alert: MartletRollingChangeStopped
+        expr: max by (job) (max_over_time(martlet_rolling_changes_stopped{job=~".*(martlet|etcd).*"}[1m])) > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }}: the rolling change of {{ $value }} application(s) has stopped. Run kvctl doctor."
+
+      # An ordinary slow start stalls a change for up to five minutes.
+      - alert: MartletRollingChangeStalled
+        expr: max by (job) (martlet_rolling_changes_stalled{job=~".*(martlet|etcd).*"}) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }}: the rolling change of {{ $value }} application(s) cannot proceed. Run kvctl doctor."

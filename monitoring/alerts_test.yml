@@ -356,3 +356,26 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: martlet, instance: a, problem: data_directory_missing}
             exp_annotations: {summary: "martlet: a is unhealthy: data_directory_missing."}
+
+  - name: a stopped change whose instance restarts, a slow start, and a stalled change
+    interval: 30s
+    input_series:
+      - series: martlet_rolling_changes_stopped{job="martlet", instance="a"}
+        values: 0 1 1 1 0 1x10 0x40
+      - series: martlet_rolling_changes_stopped{job="martlet", instance="b"}
+        values: 0 1 1 1 0 1x10 0x40
+      - series: martlet_rolling_changes_stalled{job="martlet", instance="a"}
+        values: 1x10 0x10 2x30
+    alert_rule_test:
+      - alertname: MartletRollingChangeStopped
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: martlet}
+            exp_annotations: {summary: "martlet: the rolling change of 1 application(s) has stopped. Run kvctl doctor."}
+      - {alertname: MartletRollingChangeStopped, eval_time: 10m}
+      - {alertname: MartletRollingChangeStalled, eval_time: 5m}
+      - alertname: MartletRollingChangeStalled
+        eval_time: 22m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: martlet}
+            exp_annotations: {summary: "martlet: the rolling change of 2 application(s) cannot proceed. Run kvctl doctor."}

@@ -159,7 +159,9 @@ struct DiagnosisTests {
         let findings = Diagnosis(cluster: Self.healthy).findings
         #expect(
             findings.map(\.check)
-                == Finding.Check.allCases.filter { ![.tls, .zones, .fencing].contains($0) })
+                == Finding.Check.allCases.filter {
+                    ![.tls, .zones, .fencing, .changes].contains($0)
+                })
         #expect(findings.allSatisfy { $0.verdict == .ok }, "\(findings)")
     }
 

@@ -172,6 +172,10 @@ final class ReplicaLoop: @unchecked Sendable {
 
     func hasLease(_ id: Int64) -> Bool { replica.hasLease(id) }
 
+    func firstKey(from start: [UInt8], before end: [UInt8]) -> [UInt8]? {
+        replica.firstKey(from: start, before: end)
+    }
+
     var restoreGate: RestoreGate { replica.restoreGate }
 
     /// See `RestoreSession.step`.

@@ -97,6 +97,9 @@ struct MemberMetrics {
         text.add(.renewedLeases, counts.leaseRenewals)
         text.add(.revokedLeases, counts.activity.revokedLeases)
         text.add(.expiredLeases, counts.activity.expiredLeases)
+        let changes = BlockedChangeCounts(firstKey: replica.firstKey)
+        text.add(.stoppedChanges, changes.stopped)
+        text.add(.stalledChanges, changes.stalled)
     }
 
     private func addSizes(_ status: MemberStatus, to text: inout MetricsText) {

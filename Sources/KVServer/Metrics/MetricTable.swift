@@ -164,6 +164,12 @@ extension Metric {
     static let leases = Metric(.gauge, "martlet_leases", "Leases that have not ended.")
     static let leaseSize = Metric(
         .gauge, "martlet_leases_bytes", "Bytes of the space quota used by leases.")
+    static let stoppedChanges = Metric(
+        .gauge, "martlet_rolling_changes_stopped",
+        "Applications with an instance that a stopped rolling change holds back.")
+    static let stalledChanges = Metric(
+        .gauge, "martlet_rolling_changes_stalled",
+        "Applications whose rolling change waits for an operator or for an instance to recover.")
     static let alarms = Metric(
         .gauge, "martlet_alarm_active", "Whether an alarm of this kind is active.")
     static let connections = Metric(

@@ -101,6 +101,15 @@ extension Replica {
     /// Whether a lease exists in this member's applied state.
     package func hasLease(_ id: Int64) -> Bool { node.store.lease(id) != nil }
 
+    /// The first key of `start..<end` in this member's applied state.
+    package func firstKey(from start: [UInt8], before end: [UInt8]) -> [UInt8]? {
+        var request = RangeRequest()
+        request.key = start[...]
+        request.rangeEnd = end[...]
+        request.limit = 1
+        return try? node.store.range(request).versions.first?.key
+    }
+
     /// Returns the number of watches on a stream.
     public func watcherCount(on stream: WatchStreamID) -> Int { watches.watcherCount(on: stream) }
 

@@ -57,8 +57,25 @@ struct ClusterExaminer: Sendable {
             state.examined = own
             state.relatedClusters = clusters.filter { $0.id != own.id && $0.overlaps(own) }
             await addLeaderContact(to: &state.members, asking: own)
+            if let serving = own.responders.first(where: { $0.response.readFailure == nil }) {
+                state.blockedChanges = await blockedChanges(at: serving.endpoint)
+            }
         }
         return state
+    }
+
+    private func blockedChanges(at endpoint: Endpoint) async
+        -> Result<[BlockedChange], KVClientError>
+    {
+        let client: KVClient = client(endpoint)
+        let result: Result<[BlockedChange], KVClientError>
+        do throws(KVClientError) {
+            result = .success(try await BlockedChange.readAll(client))
+        } catch {
+            result = .failure(error)
+        }
+        await client.shutdown()
+        return result
     }
 
     /// Asks about the members that have not responded. The first responses are too old for that: the

@@ -13,6 +13,7 @@ struct ClusterState: Sendable {
     var examined: ObservedCluster?
     /// Other clusters that have a member at one of its peer URLs.
     var relatedClusters: [ObservedCluster] = []
+    var blockedChanges: Result<[BlockedChange], KVClientError> = .success([])
 }
 
 /// A member, and its response if it is reachable.

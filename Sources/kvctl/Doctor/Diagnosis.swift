@@ -33,6 +33,7 @@ struct Diagnosis {
         case .tls: certificates
         case .zones: zones
         case .fencing: fencing
+        case .changes: changes
         }
     }
 

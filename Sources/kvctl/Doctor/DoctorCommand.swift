@@ -14,7 +14,8 @@ struct DoctorCommand: AsyncParsableCommand {
             changes nothing.
 
             Exits with 0 if the cluster is healthy, otherwise with 1. Data that an older member \
-            or etcd does not report is "unknown", which is not a failure.
+            or etcd does not report is "unknown", which is not a failure. Neither is the \
+            "warning" for a rolling change that has stopped or stalled.
 
               kvctl doctor
               kvctl doctor --watch    # keep it running while you apply the fixes

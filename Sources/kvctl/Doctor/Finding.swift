@@ -4,11 +4,13 @@ struct Finding: Equatable {
     enum Check: String, CaseIterable {
         case quorum, members, ports, progress, alarms, space, disks, clocks, versions, files
         case users, memory
-        case tls, zones, fencing
+        case tls, zones, fencing, changes
     }
 
     enum Verdict: String {
         case ok, wrong
+        /// An application needs attention. The cluster is healthy, so this is not a failure.
+        case warning
         /// An older member or etcd does not report the data. This is not a failure.
         case unknown
     }

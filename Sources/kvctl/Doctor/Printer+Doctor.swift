@@ -38,6 +38,7 @@ extension Printer {
         switch verdict {
         case .ok: Style.added("ok     ", on: 1)
         case .wrong: Style.removed("WRONG  ", on: 1)
+        case .warning: Style.changed("warning", on: 1)
         case .unknown: Style.changed("unknown", on: 1)
         }
     }
