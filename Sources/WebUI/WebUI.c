@@ -43,6 +43,9 @@ static const unsigned char cluster_js[] = {
 static const unsigned char codefield_js[] = {
 #embed "Files/codefield.js"
 };
+static const unsigned char commands_js[] = {
+#embed "Files/commands.js"
+};
 static const unsigned char conflict_js[] = {
 #embed "Files/conflict.js"
 };
@@ -91,14 +94,14 @@ static const unsigned char leases_js[] = {
 static const unsigned char listing_js[] = {
 #embed "Files/listing.js"
 };
-static const unsigned char locks_js[] = {
-#embed "Files/locks.js"
-};
 static const unsigned char listvalues_js[] = {
 #embed "Files/listvalues.js"
 };
 static const unsigned char live_js[] = {
 #embed "Files/live.js"
+};
+static const unsigned char locks_js[] = {
+#embed "Files/locks.js"
 };
 static const unsigned char login_js[] = {
 #embed "Files/login.js"
@@ -195,6 +198,7 @@ static const martlet_web_asset assets[] = {
     ASSET(changetable, js),
     ASSET(cluster, js),
     ASSET(codefield, js),
+    ASSET(commands, js),
     ASSET(conflict, js),
     ASSET(diff, js),
     ASSET(dom, js),
@@ -211,9 +215,9 @@ static const martlet_web_asset assets[] = {
     ASSET(keystatus, js),
     ASSET(leases, js),
     ASSET(listing, js),
-    ASSET(locks, js),
     ASSET(listvalues, js),
     ASSET(live, js),
+    ASSET(locks, js),
     ASSET(login, js),
     ASSET(member, js),
     ASSET(memory, js),

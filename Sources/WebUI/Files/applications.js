@@ -1,6 +1,7 @@
 // The rolling changes of `kvctl run --app`. kvctl's Application.swift defines their keys.
 
-import { concat, fromBase64, keyText, prefixRange, startsWith, toBase64, utf8 } from './bytes.js';
+import { concat, fromBase64, keyText, prefixRange, startsWith, textOf, toBase64, utf8 } from './bytes.js';
+import { shellWord } from './commands.js';
 import { button, el } from './dom.js';
 import { call } from './gateway.js';
 import { readKey } from './listing.js';
@@ -20,6 +21,7 @@ const keysRead = 10000;
  * @property {object[]} instances
  * @property {{prefix: Uint8Array, revision: number}[]} changed With the last revision before the change.
  * @property {object} [failure]
+ * @property {string} [stall] What its change waits for, according to an instance.
  */
 
 /**
@@ -36,6 +38,7 @@ export async function readApplications(signal) {
     if (!applications.has(name)) applications.set(name, { name, root, instances: [], changed: [] });
     const [application, record] = [applications.get(name), readRecord(value)];
     if (kind === 'failure') application.failure = record;
+    if (kind === 'stalled') application.stall = textOf(value) || 'no cause is given';
     if (kind === 'instances') application.instances.push(record);
     if (kind === 'proven' && record.isOpen) {
       application.changed.push({ prefix: key.subarray(root.length + 'proven/'.length), revision: Number(record.revision) });
@@ -144,17 +147,20 @@ async function undo(application, prefix, proven) {
 }
 
 /**
- * Which instance runs which revision, and why a change has stopped.
+ * Which instance runs which revision, and why a change has stopped or stalled.
  * @param {Application} application
  * @param {{address: Function}} page
  * @param {(action: () => Promise<string | false>) => void} act Runs an action, which returns what it has done.
  */
 export function applicationView(application, page, act) {
-  const { name, root, instances } = application;
+  const { name, root, instances, stall } = application;
   const cause = obstacleOf(application);
   const availability = ({ available, unhealthy }) => (available ? 'yes' : unhealthy ? 'no, unhealthy or starting' : 'no');
+  const hasFailures = instances.some(({ lastFailure }) => lastFailure);
+  const heads = ['Instance', 'Revision', 'State', 'Available', ...(hasFailures ? ['Last failure'] : [])];
   const rows = instances.map((each) =>
-    [each.name, each.revision, each.state === 'stopped' ? 'held' : each.state, availability(each)].map(String));
+    [each.name, each.revision, each.state === 'stopped' ? 'held' : each.state, availability(each), each.lastFailure ?? '']
+      .slice(0, heads.length).map(String));
   return [
     el('h2', {}, `Application ${name}`),
     cause && [
@@ -168,9 +174,10 @@ export function applicationView(application, page, act) {
         ]),
         mayWrite(prefixSpan(root)) && button('Retry', () => act(() => retry(application)))),
     ],
+    stall && el('p', { class: 'warning' }, `The change has stalled: ${stall}. For the next step, run `,
+      el('code', {}, `kvctl rollout status --app ${shellWord(root.subarray(appsPrefix.length, -1))}`)),
     el('div', { class: 'scroll' }, el('table', {},
-      el('thead', {}, el('tr', {},
-        ['Instance', 'Revision', 'State', 'Available'].map((head) => el('th', { scope: 'col' }, head)))),
+      el('thead', {}, el('tr', {}, heads.map((head) => el('th', { scope: 'col' }, head)))),
       el('tbody', {}, rows.sort().map((row) => el('tr', {}, row.map((cell) => el('td', {}, cell))))))),
   ];
 }

@@ -21,6 +21,7 @@ async function changes() {
     await Promise.all([call('memory/wills'), readApplications(null), countStoppedRollouts()]);
   return [
     [applications.filter(obstacleOf).length + rollouts, 'stopped change'],
+    [applications.filter((each) => each.stall && !obstacleOf(each)).length, 'stalled change'],
     [pending.filter((will) => will.key_count).length, 'pending revert'],
   ];
 }

@@ -469,6 +469,16 @@ def shows_a_stopped_rolling_change(page: Page) -> None:
     assert page.texts(".applications button") == []
 
 
+def shows_a_stalled_rolling_change(page: Page) -> None:
+    status = {"name": "web3", "state": "unready", "revision": 41, "lastFailure": "<b>port is busy"}
+    put("martlet/apps/my shop/instances/1f", json.dumps(status))
+    put("martlet/apps/my shop/stalled/2f", "waiting for <b>web3")
+    open_as(page, "carol", "#/changes")
+    for text in "unready\tno\t<b>port is busy", "stalled: waiting for <b>web3", "rollout status --app 'my shop'":
+        page.shows(".applications", text)
+    page.until("a badge", lambda: page.all('nav a[title*="1 stalled change"]'))
+
+
 def count_failures(page: Page, prefix: str, names: list[str]) -> list[int]:
     return page.evaluate("""async (prefix, names) => {
         const { readFailuresWith } = await import('./applications.js');
@@ -616,5 +626,5 @@ run([
     bounds_the_values_that_it_reads, offers_only_permitted_actions, isolates_right_to_left_text,
     shows_a_stopped_rolling_change, repairs_a_stopped_rolling_change, undoes_an_import, masks_secrets,
     hides_reserved_keys_in_live, finds_leases_and_critical_instances, blames_a_deletion_and_a_repeated_value,
-    reloads_the_list_with_the_key,
+    reloads_the_list_with_the_key, shows_a_stalled_rolling_change,
 ], globals())
