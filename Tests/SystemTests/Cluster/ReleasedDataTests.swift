@@ -138,7 +138,9 @@ struct ReleasedDataTests {
 /// From `71f2882` on, the data also has users, history, validation rules, last wills and a rollout.
 /// `Python/cluster/released.py` compares all of it with the record.
 extension ReleasedDataTests {
-    private static let recordedVersions = ["71f2882", "15df691", "1967df7", "40d0898", "3b482b6"]
+    private static let recordedVersions = [
+        "71f2882", "15df691", "1967df7", "40d0898", "3b482b6", "74afe57e",
+    ]
     /// The recorded change history must not age out.
     private static let flags = ["--kept-changes-days", "0"]
 
@@ -268,7 +270,7 @@ extension ReleasedDataTests {
 
     @Test(
         "an agent keeps its registrations, and the store its overrides", .needs(.curl, .xz),
-        arguments: ["15df691", "1967df7", "40d0898", "3b482b6"])
+        arguments: ["15df691", "1967df7", "40d0898", "3b482b6", "74afe57e"])
     func registrations(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         let (agent, port) = try startSecondAgent(version, for: cluster)
@@ -293,7 +295,7 @@ extension ReleasedDataTests {
 
     @Test(
         "a passing TTL check, an external node and a Consul lock survive", .needs(.curl, .xz),
-        arguments: ["1967df7", "40d0898", "3b482b6"])
+        arguments: ["1967df7", "40d0898", "3b482b6", "74afe57e"])
     func consulState(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try await startSingle(version, in: cluster)
@@ -317,7 +319,7 @@ extension ReleasedDataTests {
 
     @Test(
         "kvctl run starts from its cache, and then updates the cache and the directory",
-        .needs(.curl, .xz), arguments: ["1967df7", "40d0898", "3b482b6"])
+        .needs(.curl, .xz), arguments: ["1967df7", "40d0898", "3b482b6", "74afe57e"])
     func clientFiles(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try unpack("\(version)/client.tar.xz", to: cluster.directory)
@@ -342,7 +344,7 @@ extension ReleasedDataTests {
 
     @Test(
         "a stopped change stays stopped, and a new instance starts with the good values",
-        .needs(.curl, .xz), arguments: ["40d0898", "3b482b6"])
+        .needs(.curl, .xz), arguments: ["40d0898", "3b482b6", "74afe57e"])
     func stoppedChange(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try unpack("\(version)/client.tar.xz", to: cluster.directory)
@@ -365,7 +367,7 @@ extension ReleasedDataTests {
 
     @Test(
         "an instance without a cache starts with the proven version of each prefix",
-        .needs(.curl, .xz), arguments: ["3b482b6"])
+        .needs(.curl, .xz), arguments: ["3b482b6", "74afe57e"])
     func provenVersion(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try await startSingle(version, in: cluster)
@@ -383,7 +385,7 @@ extension ReleasedDataTests {
 
     @Test(
         "an interrupted undo is completed, and a lock keeps its holder", .needs(.curl, .xz),
-        arguments: ["3b482b6"])
+        arguments: ["3b482b6", "74afe57e"])
     func interruptedCommands(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try await startSingle(version, in: cluster)
@@ -401,10 +403,10 @@ extension ReleasedDataTests {
 
     @Test(
         "a directory that was restored alone starts with its whole state",
-        .needs(.curl, .python3, .xz), arguments: ["3b482b6"])
-    func restoredAlone(version: String) async throws {
+        .needs(.curl, .python3, .xz), arguments: [("3b482b6", "alone"), ("74afe57e", "restored")])
+    func restoredAlone(version: String, archive: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
-        try unpack("\(version)/alone.tar.xz", to: cluster.directory)
+        try unpack("\(version)/\(archive).tar.xz", to: cluster.directory)
         try cluster.start(
             0, cluster.arguments(0) + ["--data-dir", cluster.directory.path + "/alone"])
         try await cluster.waitForReadiness(0)
@@ -416,7 +418,7 @@ extension ReleasedDataTests {
 
     @Test(
         "a template that must not be empty keeps its last instances", .needs(.curl, .xz),
-        arguments: ["3b482b6"])
+        arguments: ["3b482b6", "74afe57e"])
     func guardedTemplate(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try await startSingle(version, in: cluster)
@@ -426,6 +428,13 @@ extension ReleasedDataTests {
             (try? String(contentsOfFile: file, encoding: .utf8)) == "7070"
         }
         withExtendedLifetime(cluster) {}
+    }
+
+    @Test(
+        "the changes, restores and file records of 0.7.0 keep their meaning", .needs(.python3),
+        arguments: ["identities", "stopped_import", "restores", "interrupted_files"])
+    func records(scenario: String) throws {
+        try PythonScript.check("cluster/released_records.py", [scenario, PythonScript.programs])
     }
 
     @Test("every flag and subcommand still exists", .needs(.python3), arguments: recordedVersions)
