@@ -26,7 +26,7 @@ extension KVClient {
                 ?? pool.endpoints.indices.map { (first + $0) % pool.endpoints.count }
             // A write waits for an election only after no endpoint has had a leader.
             let requiresLeader: Bool = effect == .writes && order.count > 1 && earlierFailure == nil
-            var lastError: KVClientError?
+            var roundFailure: KVClientError?
             var isReachable = false
             for (position, index) in order.enumerated() {
                 let remaining = deadline - .now
@@ -52,20 +52,23 @@ extension KVClient {
                         throw cause
                     case .permanent(let cause):
                         throw explain(cause, needs: RequiredPermissions.describe(method, request))
-                    case .noConnection(let cause): lastError = cause
+                    case .noConnection(let cause):
+                        roundFailure = cause.unlessVaguer(than: roundFailure)
                     case .retryable(let cause):
                         configuration.logger?.debug(
                             "request failed and can be retried",
                             metadata: ["method": "\(method)", "error": "\(cause)"])
-                        lastError = cause
+                        roundFailure = cause.unlessVaguer(than: roundFailure)
                         isReachable = true
                     }
                 }
             }
             if Task.isCancelled { throw .cancelledByCaller }
-            var failure = lastError ?? timedOut(effect)
+            var failure = roundFailure ?? timedOut(effect)
             // An earlier rejection is more informative than the timeout of its retry.
-            if failure.kind == .timedOut, let earlierFailure { failure = earlierFailure }
+            if failure.kind == .timedOut || failure.isDialTimeout, let earlierFailure {
+                failure = earlierFailure.unlessVaguer(than: failure)
+            }
             earlierFailure = failure
             let pause = backoff.next()
             guard isReachable, ContinuousClock.now + pause + Self.shortestRetry < deadline else {
@@ -115,5 +118,23 @@ extension KVClient {
                 cause: "cannot decode the response: \(error)",
                 remedy: "check that the endpoint serves the etcd v3 API")
         }
+    }
+}
+
+extension KVClientError {
+    /// A member's response says more about the cluster than its silence, and that more than an
+    /// endpoint that is down.
+    private var informativeness: Int {
+        switch kind {
+        case .refused, .invalidAnswer, .invalidEndpoint, .outcomeUnknown: 2
+        case .timedOut: 1
+        case .unreachable, .cancelled: 0
+        }
+    }
+
+    /// This error, or the other one if that is more informative.
+    func unlessVaguer(than other: KVClientError?) -> KVClientError {
+        guard let other, other.informativeness > informativeness else { return self }
+        return other
     }
 }

@@ -64,7 +64,9 @@ final class Login: Sendable {
                     .timedOut, endpoint: pool.endpoints[endpoint].description,
                     cause:
                         "no response to the login within \(GoDuration.text(rounding: waitLimit))",
-                    remedy: "raise the timeout, or check the server's log"))
+                    remedy:
+                        "a login needs a leader: check that a majority is running, or raise the timeout"
+                ))
         }
     }
 
