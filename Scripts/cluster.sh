@@ -22,9 +22,9 @@ Usage: Scripts/cluster.sh COMMAND [--dir DIR] [--base-port PORT] [--bin DIR]
   up             build if needed, start the stopped members, and wait until all serve
   down           stop the agent and all members (SIGTERM), keep the data
   status         one line per member: pid, role, term, revision, lag, size, URL
-  kill N|leader  SIGKILL one member
-  stop N|leader  SIGTERM one member
-  start N        restart one stopped member
+  kill N...      SIGKILL members; N is a number, a name such as n2, leader or follower
+  stop N...      SIGTERM members
+  start N...     restart stopped members
   add            add a member, up to 9
   remove N       remove a member and delete its data
   replace N      simulate a lost disk: kill a member, delete its data, and add a replacement
@@ -47,13 +47,15 @@ Usage: Scripts/cluster.sh COMMAND [--dir DIR] [--base-port PORT] [--bin DIR]
                     HTTP on 8500 and DNS on 8600, or PORT+7 and PORT+8; definitions in
                     DIR/agent/config. kill, stop, start and logs take `agent` for N
   --size N          the number of members that the first `up`, or `restore`, creates    (default: 3)
-  --bin DIR         use the prebuilt programs in DIR    (default: build them)
+  --bin DIR         use the prebuilt programs in DIR, until the next `up`    (default: build them)
   --without-users, --skip-hash-check    as for `kvctl snapshot restore`
 TEXT
 }
 
 say() { printf '%s\n' "$*"; }
 die() { printf 'cluster.sh: %s\n' "$*" >&2; exit 1; }
+warn() { say "cluster.sh: warning: $*" >&2; }
+misuse() { say "cluster.sh: $*" >&2; exit 64; }
 
 # --- names, ports, files ------------------------------------------------------------------------
 
@@ -237,8 +239,14 @@ require_ports() {
     done
 }
 
+# The end of a log, without the lines from before a start by this command.
+declare -A log_start=()
+last_lines() { tail -c "+$((${log_start[$1]-0} + 1))" "$(log_file "$1")" | tail -n 20; }
+
 # spawn N|agent COMMAND...
 spawn() {
+    [ -x "$2" ] || die "$2 is missing; pass --bin, or build it with: Scripts/cluster.sh up$options"
+    log_start[$1]=$(stat -c %s "$(log_file "$1")" 2>/dev/null || echo 0)
     # Job control gives the process a group of its own: Ctrl-C and a closing terminal
     # don't reach it.
     set -m
@@ -319,7 +327,7 @@ wait_ready() {
             fi
             if ! running_pid "$n" >/dev/null || [ $SECONDS -ge $deadline ]; then
                 printf 'cluster.sh: member %s does not serve; its last lines:\n' "$n" >&2
-                tail -n 20 "$(log_file "$n")" >&2 || true
+                last_lines "$n" >&2 || true
                 exit 1
             fi
             sleep 0.1
@@ -327,24 +335,59 @@ wait_ready() {
     done
 }
 
-leader() {
+# with_role ROLE prints the leader, or a follower that is not in `picked`.
+picked=()
+with_role() {
     local n
     for n in $(nodes); do
         running_pid "$n" >/dev/null || continue
-        if [ "$(member_role "$n")" = leader ]; then echo "$n"; return; fi
+        [[ $1 = leader || " ${picked[*]} " != *" $n "* ]] || continue
+        if [ "$(member_role "$n")" = "$1" ]; then echo "$n"; return; fi
     done
-    die "the cluster has no leader; see: Scripts/cluster.sh status$options"
+    die "the cluster has no $1; see: Scripts/cluster.sh status$options"
 }
 
 pick() {
     case ${1:-} in
-    leader) leader ;;
+    leader | follower) with_role "$1" ;;
+    n[1-9]) pick "${1#n}" ;;
     [1-9]) nodes | grep -qx "$1" || die "there is no member $1; the members are $(node_list)"; echo "$1" ;;
-    *) die "name a member: $(node_list), or leader" ;;
+    *) die "name a member: $(node_list), leader or follower" ;;
     esac
 }
 
 pick_process() { if [ "${1:-}" = agent ] && has_agent; then echo agent; else pick "$@"; fi; }
+
+# Sets `picked` before anything is done: a mistake then changes nothing, and "leader" does not move.
+pick_processes() {
+    local word n
+    for word in "${arguments[@]:-}"; do
+        n=$(pick_process "$word")
+        [[ " ${picked[*]} " == *" $n "* ]] || picked+=("$n")
+    done
+}
+
+# signal_processes SIGNAL VERB
+signal_processes() {
+    local n
+    pick_processes
+    for n in "${picked[@]}"; do running_pid "$n" >/dev/null || die "member $n is not running"; done
+    for n in "${picked[@]}"; do
+        signal_node "$n" "$1"
+        say "$(name "$n") $2; restart it with: Scripts/cluster.sh start $n$options"
+    done
+}
+
+# All members start before any is awaited, because they may need each other for a quorum.
+start_processes() {
+    local n
+    pick_processes
+    for n in "${picked[@]}"; do [ "$n" = agent ] || launch "$n"; done
+    for n in "${picked[@]}"; do
+        if [ "$n" = agent ]; then start_agent; else wait_ready "$n"; fi
+        say "$(name "$n") is running"
+    done
+}
 
 signal_node() {
     local n=$1 signal=$2 pid tries=0
@@ -394,7 +437,7 @@ start_agent() {
     local deadline=$((SECONDS + wait_seconds))
     until agent_serves; do
         if ! running_pid agent >/dev/null || [ $SECONDS -ge $deadline ]; then
-            tail -n 20 "$(log_file agent)" >&2 || true
+            last_lines agent >&2 || true
             die "the agent does not serve; its log is in $(log_file agent)"
         fi
         sleep 0.1
@@ -564,8 +607,27 @@ show_status() {
         printf '%-6s %-8s %-9s %5s %9s %5s %9s  %s\n' "n$n" "$pid" "$role" "$term" "$revision" \
             "$((highest - applied))" "$(du -sh "$dir/n$n" 2>/dev/null | cut -f1)" "$(client_url "$n")"
     done
-    has_agent || return 0
-    role=running
+    if has_agent; then show_agent; fi
+    show_quorum "${states[@]}"
+}
+
+# Takes the state of each member.
+show_quorum() {
+    local state voters=0 present=0
+    for state; do
+        [[ $state != learner* ]] || continue
+        voters=$((voters + 1))
+        [ -z "$state" ] || present=$((present + 1))
+    done
+    if ((2 * present <= voters)); then
+        say "no quorum: $present of $voters members respond; start the others with: Scripts/cluster.sh up$options"
+    elif [[ $* != *leader* ]]; then
+        say "no leader: requests wait for an election"
+    fi
+}
+
+show_agent() {
+    local pid role=running
     pid=$(running_pid agent) || { pid=-; role=stopped; }
     printf '%-6s %-8s %-9s %5s %9s %5s %9s  %s\n' agent "$pid" "$role" - - - - \
         "http://127.0.0.1:$(agent_http_port), DNS on port $(agent_dns_port)"
@@ -604,25 +666,39 @@ drill() {
 # --- commands -----------------------------------------------------------------------------------
 
 command=""
-argument=""
+arguments=()
+creation_flags=()
 while [ $# -gt 0 ]; do
     case $1 in
     --dir) dir=${2:?--dir needs a folder}; shift 2 ;;
     --base-port) base_port=${2:?--base-port needs a number}; shift 2 ;;
     --bin) bin=${2:?--bin needs a folder}; shift 2 ;;
-    --tls) tls=yes; shift ;;
-    --agent) agent=yes; shift ;;
-    --size) size=${2:?--size needs a number}; shift 2 ;;
+    --tls) tls=yes; creation_flags+=("$1"); shift ;;
+    --agent) agent=yes; creation_flags+=("$1"); shift ;;
+    --size) size=${2:?--size needs a number}; creation_flags+=("$1"); shift 2 ;;
     --without-users | --skip-hash-check) restore_flags+=("$1"); shift ;;
     -h | --help) usage; exit 0 ;;
     -*) usage >&2; exit 64 ;;
     *)
         if [ -z "$command" ] && [ "$1" = drill ]; then drill "${@:2}"; fi
-        if [ -z "$command" ]; then command=$1; else argument=$1; fi
+        if [ -z "$command" ]; then command=$1; else arguments+=("$1"); fi
         shift
         ;;
     esac
 done
+argument=${arguments[0]-}
+case $command in
+down) ((${#arguments[@]} == 0)) || misuse "down stops all members; for only some, use: stop ${arguments[*]}" ;;
+up) ((${#arguments[@]} == 0)) || misuse "up starts all members; use start N for one, or --size N for their number" ;;
+status | add | env | clean) ((${#arguments[@]} == 0)) || misuse "$command takes no argument; omit: ${arguments[*]}" ;;
+remove | replace | restore | logs) ((${#arguments[@]} <= 1)) || misuse "$command takes one argument at a time" ;;
+restart) misuse "there is no restart; use stop N and start N, or down and up" ;;
+pause | partition) misuse "only drills inject that fault; see: Scripts/cluster.sh drill --help" ;;
+esac
+if [[ $command != up && $command != restore ]] && ((${#creation_flags[@]})); then
+    warn "${creation_flags[*]} is meant for up and restore"
+fi
+if [ "$command" != restore ] && ((${#restore_flags[@]})); then warn "${restore_flags[*]} is meant for restore"; fi
 case $dir in /*) ;; *) dir="$PWD/$dir" ;; esac
 case $bin in "" | /*) ;; *) bin="$PWD/$bin" ;; esac
 case $size in [1-9]) ;; *) die "--size must be from 1 to $max_nodes" ;; esac
@@ -630,6 +706,12 @@ if [ -n "$base_port" ] && ! [[ $base_port =~ ^[1-9][0-9]{0,4}$ && $base_port -le
     die "--base-port must be a number from 1 to 65534"
 fi
 case $command in down | clean) ;; *) recall_ports ;; esac
+if [[ $command != up && $command != restore && -z $bin && -f $dir/programs ]]; then bin=$(<"$dir/programs"); fi
+if [[ $command == up && ${creation_flags[*]} == *--size* ]] && compgen -G "$dir/n[1-9]" >/dev/null; then
+    wanted=$size
+    size=3
+    [ "$wanted" = "$(nodes | wc -l)" ] || warn "--size does not change an existing cluster; use add or remove"
+fi
 # For the commands that this script suggests.
 options=""
 [ "$dir" = "$root/.martlet" ] || printf -v options ' --dir %q' "$dir"
@@ -639,6 +721,8 @@ if [ "$(scheme)" = https ]; then export MARTLET_CACERT="$dir/tls/ca.pem"; fi
 
 prepare() {
     if [ -z "$bin" ]; then build; fi
+    mkdir -p "$dir"
+    say "$bin" >"$dir/programs"
     if [ $tls = yes ]; then
         make_authority
         export MARTLET_CACERT="$dir/tls/ca.pem"
@@ -649,7 +733,7 @@ show_use() {
     show_status
     say ""
     say "Paste this to use it:"
-    say "  eval \"\$($root/Scripts/cluster.sh env$options)\""
+    say "  eval \"\$($(printf %q "$root")/Scripts/cluster.sh env$options)\""
     say "  kvctl put greeting hello"
     say "  kvctl get greeting"
     has_agent || return 0
@@ -676,26 +760,9 @@ down)
     done
     ;;
 status) show_status ;;
-kill)
-    n=$(pick_process "$argument")
-    signal_node "$n" KILL
-    say "$(name "$n") killed; restart it with: Scripts/cluster.sh start $n$options"
-    ;;
-stop)
-    n=$(pick_process "$argument")
-    signal_node "$n" TERM
-    say "$(name "$n") stopped; restart it with: Scripts/cluster.sh start $n$options"
-    ;;
-start)
-    n=$(pick_process "$argument")
-    if [ "$n" = agent ]; then
-        start_agent
-    else
-        launch "$n"
-        wait_ready "$n"
-    fi
-    say "$(name "$n") is running"
-    ;;
+kill) signal_processes KILL killed ;;
+stop) signal_processes TERM stopped ;;
+start) start_processes ;;
 add) add_node ;;
 remove)
     n=$(pick "$argument")
@@ -711,18 +778,21 @@ restore)
     if has_agent; then start_agent; fi
     show_use
     ;;
-logs) exec tail -n 100 -f "$(log_file "$(pick_process "$argument")")" ;;
+logs)
+    n=$(pick_process "$argument")
+    exec tail -n 100 -f "$(log_file "$n")"
+    ;;
 env)
     compgen -G "$dir/n[1-9]" >/dev/null ||
         say "cluster.sh: $dir has no cluster yet, so these endpoints may be another program's" >&2
-    printf 'export PATH="%s:$PATH"\n' "$(bin)"
+    printf 'export PATH=%q:"$PATH"\n' "$(bin)"
     printf 'export MARTLET_ENDPOINTS=%s\n' "$(endpoints)"
     printf 'export ETCDCTL_API=3 ETCDCTL_ENDPOINTS=%s\n' "$(endpoints)"
     if [ "$(scheme)" = https ]; then
-        printf 'export MARTLET_CACERT="%s" ETCDCTL_CACERT="%s"\n' "$dir/tls/ca.pem" "$dir/tls/ca.pem"
+        printf 'export MARTLET_CACERT=%q ETCDCTL_CACERT=%q\n' "$dir/tls/ca.pem" "$dir/tls/ca.pem"
     fi
     if has_agent; then printf 'export CONSUL_HTTP_ADDR=127.0.0.1:%s\n' "$(agent_http_port)"; fi
-    # The tab key completes commands and flags in bash, and in zsh with compinit.
+    # The tab key completes commands, flags and names in bash, and in zsh with compinit.
     cat <<'TEXT'
 if command -v kvctl >/dev/null; then
   if [ -n "${BASH_VERSION:-}" ]; then eval "$(kvctl --generate-completion-script bash)"
@@ -741,7 +811,7 @@ clean)
     rm -rf "$dir/agent/state" "$(log_file agent)" "$(pid_file agent)"
     count=$(nodes | wc -l)
     for n in $(seq 1 "$max_nodes"); do forget_node "$n"; done
-    rm -f "$dir/nodes" "$dir/base-port"
+    rm -f "$dir/nodes" "$dir/base-port" "$dir/programs"
     rm -rf "$dir/tls"
     say "removed the data of $count members in $dir"
     ;;

@@ -8,7 +8,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from harness.processes import scratch_directory
+from harness.processes import scratch_directory, wait_for
 
 scripts, programs, port, *flags = sys.argv[1:]
 
@@ -38,5 +38,9 @@ with scratch_directory():
             assert "agent cannot log in" in shell(f"{login} cluster up --agent", code=1)
         assert "keeps its data" in shell("cluster replace 2", code=1)
         assert any(Path("n2").iterdir()) and "stopped" not in shell("cluster status")
+
+        shell("cluster kill 2 3")
+        read = 'eval "$(cluster env | grep ^export)"; kvctl --user root:secret --command-timeout 2s get a'
+        assert wait_for(lambda: "leader" in shell(read, code=1))
     finally:
         shell("cluster down")
