@@ -289,7 +289,9 @@ package struct ProgramState<Values: ProgramValues> {
         } else if let result {
             enter(.ended, .exit(result))
         } else {
-            enter(.running(Run()), .note(reason))
+            guard case .running(var run) = phase else { preconditionFailure("no program runs") }
+            run.startingSince = nil
+            enter(.running(run), .note(reason))
             // These values are no better than those that failed before.
             target.forgetFailures(until: .nextResult)
         }
