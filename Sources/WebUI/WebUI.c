@@ -91,6 +91,9 @@ static const unsigned char keystatus_js[] = {
 static const unsigned char leases_js[] = {
 #embed "Files/leases.js"
 };
+static const unsigned char linediff_js[] = {
+#embed "Files/linediff.js"
+};
 static const unsigned char listing_js[] = {
 #embed "Files/listing.js"
 };
@@ -214,6 +217,7 @@ static const martlet_web_asset assets[] = {
     ASSET(keys, js),
     ASSET(keystatus, js),
     ASSET(leases, js),
+    ASSET(linediff, js),
     ASSET(listing, js),
     ASSET(listvalues, js),
     ASSET(live, js),

@@ -143,6 +143,19 @@ struct OutputTests {
         #expect(LineDifference.between([], ["a"]) == [.added("a")])
     }
 
+    @Test("a diff is minimal for all short texts, and for distant edits of a long one")
+    func minimalDifference() {
+        let texts: [[Character]] = (1..<64).map { Array(String($0, radix: 2).dropFirst()) }
+        for old in texts {
+            for new in texts {
+                #expect(LineDifference.between(old, new).count == new.difference(from: old).count)
+            }
+        }
+        let long = [Int](1...25_000)
+        #expect(LineDifference.between([0] + long, long + [0]) == [.removed(0), .added(0)])
+        #expect(LineDifference.between(long, long.reversed()).count == 50_000)
+    }
+
     @Test("a listing names each subdirectory once, and skips past its keys")
     func lister() {
         var lister = DirectoryLister(prefix: Array("p/".utf8))

@@ -7,23 +7,14 @@ package enum LineDifference {
         case unchanged(Text)
     }
 
-    /// `between` reports a longer changed region as replaced entirely: aligning is quadratic.
-    private static let maxChangedLines: Int = 2_000
     /// The number of context lines before and after a change.
     private static let contextLines = 3
-    /// Texts with more lines are only summarized.
-    private static let maxLines = 20_000
 
     /// Formats the differences with context; nil if the texts are equal.
     package static func text(from old: [UInt8], to new: [UInt8]) -> String? {
         guard old != new else { return nil }
-        let before = lines(old)
-        let after = lines(new)
-        guard before.count <= maxLines, after.count <= maxLines else {
-            return "  \(before.count) lines become \(after.count)\n"
-        }
         return excerpt(
-            align(before, after).map { line in
+            align(lines(old), lines(new)).map { line in
                 switch line {
                 case .removed(let text): ("-", text)
                 case .added(let text): ("+", text)
@@ -34,42 +25,29 @@ package enum LineDifference {
 
     /// The removed and added lines, without context.
     package static func between<Text: Equatable>(_ old: [Text], _ new: [Text]) -> [Line<Text>] {
-        let head = zip(old, new).prefix { $0 == $1 }.count
-        let tail = zip(old.dropFirst(head).reversed(), new.dropFirst(head).reversed())
-            .prefix { $0 == $1 }.count
-        let oldPart = Array(old[head..<old.count - tail])
-        let newPart = Array(new[head..<new.count - tail])
-        guard oldPart.count + newPart.count <= maxChangedLines else {
-            return oldPart.map(Line.removed) + newPart.map(Line.added)
-        }
-        return align(oldPart, newPart).filter { if case .unchanged = $0 { false } else { true } }
+        align(old, new).filter { if case .unchanged = $0 { false } else { true } }
     }
 
-    /// Interleaves all lines of both texts.
+    /// Interleaves all lines of both texts. If they differ too much, everything from the first
+    /// change to the last counts as replaced.
     private static func align<Text: Equatable>(_ old: [Text], _ new: [Text]) -> [Line<Text>] {
-        var removed: Set<Int> = []
-        var added: Set<Int> = []
-        for change in new.difference(from: old) {
-            switch change {
-            case .remove(let offset, _, _): removed.insert(offset)
-            case .insert(let offset, _, _): added.insert(offset)
-            }
-        }
-        var lines: [Line<Text>] = []
-        var left = 0
-        var right = 0
-        while left < old.count || right < new.count {
-            if removed.contains(left) {
-                lines.append(.removed(old[left]))
-                left += 1
-            } else if added.contains(right) {
-                lines.append(.added(new[right]))
-                right += 1
-            } else {
-                lines.append(.unchanged(old[left]))
-                left += 1
-                right += 1
-            }
+        let head: Int = zip(old, new).prefix { $0 == $1 }.count
+        let tail: Int = zip(old.dropFirst(head).reversed(), new.dropFirst(head).reversed())
+            .prefix { $0 == $1 }.count
+        let runs: [CommonRun] = CommonRun.find(
+            oldCount: old.count - head - tail, newCount: new.count - head - tail
+        ) { old[head + $0] == new[head + $1] }
+        let lastRun = CommonRun(
+            old: old.count - head - tail, new: new.count - head - tail, count: tail)
+        var lines: [Line<Text>] = old[..<head].map(Line.unchanged)
+        var left: Int = head
+        var right: Int = head
+        for run in runs + [lastRun] {
+            lines += old[left..<head + run.old].map(Line.removed)
+            lines += new[right..<head + run.new].map(Line.added)
+            left = head + run.old + run.count
+            right = head + run.new + run.count
+            lines += old[left - run.count..<left].map(Line.unchanged)
         }
         return lines
     }

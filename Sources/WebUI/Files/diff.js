@@ -1,95 +1,73 @@
-// What differs between two texts, line by line.
+// Shows what differs between two texts, line by line.
 
-import { el, plural } from './dom.js';
+import { button, el, plural } from './dom.js';
+import { hunksOf } from './linediff.js';
 
-/** Lines left and right that are compared with one another, multiplied; more count as replaced. */
-const maxComparisons = 4_000_000;
 /** Lines shown around each change. */
 const context = 3;
+const rowsAtOnce = 2000;
+const signs = { div: ' ', del: '−', ins: '+' };
 
-/** `{kind, text}` for each line: ' ' in both, '-' in the old one alone, '+' in the new one. */
-export function difference(before, after) {
+/**
+ * A line with its numbers in both texts, or a number of omitted lines.
+ * @typedef {{tag: 'div' | 'del' | 'ins', text: string, old?: number, now?: number} | {omitted: number}} Row
+ */
+
+/**
+ * @param {string[]} old
+ * @param {string[]} now
+ * @returns {Row[]}
+ */
+function rowsOf(old, now) {
+  const parts = [];
+  let position = 0;
+  let shift = 0;
+  const unchanged = (from, to) => old.slice(from, to)
+    .map((text, index) => ({ tag: 'div', text, old: from + index + 1, now: from + index + 1 + shift }));
+  function addContext(end, linesAtEnd) {
+    const gapStart = Math.min(parts.length > 0 ? position + context : 0, end);
+    const gapEnd = Math.max(end - linesAtEnd, gapStart);
+    parts.push(unchanged(position, gapStart), gapEnd > gapStart ? { omitted: gapEnd - gapStart } : [], unchanged(gapEnd, end));
+  }
+  for (const { start, end, lines } of hunksOf(old, now)) {
+    addContext(start, context);
+    parts.push(old.slice(start, end).map((text, index) => ({ tag: 'del', text, old: start + index + 1 })));
+    parts.push(lines.map((text, index) => ({ tag: 'ins', text, now: start + index + 1 + shift })));
+    position = end;
+    shift += lines.length - (end - start);
+  }
+  addContext(old.length, 0);
+  return parts.flat();
+}
+
+/** @param {Row} row */
+function rowView({ tag, text, old, now, omitted }) {
+  if (omitted) return el('div', { class: 'gap' }, plural(omitted, 'unchanged line'));
+  return el(tag, { 'data-old': old, 'data-new': now }, el('span', { class: 'sign' }, signs[tag]), text);
+}
+
+/**
+ * The changes with the lines around them.
+ * @param {string} before
+ * @param {string} after
+ * @param {{isNumbered?: boolean}} options Reformatted text has other lines than the stored value.
+ * @returns {HTMLElement}
+ */
+export function diffView(before, after, { isNumbered = false } = {}) {
   // A line end that both have at their ends is no line.
   const isWhole = [before, after].every((text) => text === '' || text.endsWith('\n'));
   const [old, now] = [before, after].map((text) =>
     (text === '' ? [] : text.slice(0, isWhole ? -1 : undefined).split('\n')));
-  return lineDifference(old, now);
-}
-
-/**
- * The same for two lists of lines.
- * @param {string[]} old
- * @param {string[]} now
- * @returns {{kind: ' ' | '-' | '+', text: string}[]}
- */
-export function lineDifference(old, now) {
-  let start = 0;
-  while (start < old.length && start < now.length && old[start] === now[start]) start += 1;
-  let oldEnd = old.length;
-  let nowEnd = now.length;
-  while (oldEnd > start && nowEnd > start && old[oldEnd - 1] === now[nowEnd - 1]) {
-    oldEnd -= 1;
-    nowEnd -= 1;
-  }
-  const same = (lines) => lines.map((text) => ({ kind: ' ', text }));
-  return [
-    ...same(old.slice(0, start)),
-    ...changes(old.slice(start, oldEnd), now.slice(start, nowEnd)),
-    ...same(old.slice(oldEnd)),
-  ];
-}
-
-/** By the longest common subsequence. */
-function changes(old, now) {
-  const removed = (text) => ({ kind: '-', text });
-  const added = (text) => ({ kind: '+', text });
-  if (old.length * now.length > maxComparisons) return [...old.map(removed), ...now.map(added)];
-  const width = now.length + 1;
-  // How many lines `old` from i on and `now` from j on have in common.
-  const common = new Uint32Array((old.length + 1) * width);
-  for (let i = old.length - 1; i >= 0; i -= 1) {
-    for (let j = now.length - 1; j >= 0; j -= 1) {
-      common[i * width + j] = old[i] === now[j]
-        ? common[(i + 1) * width + j + 1] + 1
-        : Math.max(common[(i + 1) * width + j], common[i * width + j + 1]);
-    }
-  }
-  const lines = [];
-  let i = 0;
-  let j = 0;
-  while (i < old.length && j < now.length) {
-    if (old[i] === now[j]) {
-      lines.push({ kind: ' ', text: old[i] });
-      i += 1;
-      j += 1;
-    } else if (common[(i + 1) * width + j] >= common[i * width + j + 1]) {
-      lines.push(removed(old[i]));
-      i += 1;
-    } else {
-      lines.push(added(now[j]));
-      j += 1;
-    }
-  }
-  return [...lines, ...old.slice(i).map(removed), ...now.slice(j).map(added)];
-}
-
-/** The changes with the lines around them. */
-export function diffView(before, after) {
-  const lines = difference(before, after);
-  const isNear = new Uint8Array(lines.length);
-  for (const [index, line] of lines.entries()) {
-    if (line.kind !== ' ') isNear.fill(1, Math.max(0, index - context), index + context + 1);
-  }
+  const rows = rowsOf(old, now);
   const view = el('div', { class: 'diff', role: 'group', 'aria-label': 'Diff' });
-  for (const [index, { kind, text }] of lines.entries()) {
-    if (isNear[index]) {
-      const name = { ' ': 'div', '-': 'del', '+': 'ins' }[kind];
-      view.append(el(name, {}, el('span', { class: 'sign' }, kind === '-' ? '−' : kind), text));
-    } else if (index === 0 || isNear[index - 1]) {
-      let end = index;
-      while (end < lines.length && !isNear[end]) end += 1;
-      view.append(el('div', { class: 'gap' }, plural(end - index, 'unchanged line')));
-    }
+  const lineCount = Math.max(old.length, now.length);
+  view.classList.toggle('numbered', isNumbered && lineCount > 1);
+  view.style.setProperty('--digits', String(lineCount).length);
+  function showMore() {
+    view.lastChild?.remove();
+    view.append(...rows.splice(0, rowsAtOnce).map(rowView));
+    if (rows.length > 0) view.append(el('div', { class: 'gap' }, `${plural(rows.length, 'more line')} `, button('Show more', showMore)));
   }
+  showMore();
   return view;
 }

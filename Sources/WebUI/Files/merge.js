@@ -1,60 +1,52 @@
 // Three-way merge of texts, line by line.
 
-import { lineDifference } from './diff.js';
+import { hunksOf } from './linediff.js';
 
-/** @typedef {{start: number, end: number, lines: string[]}} Hunk Replaces the base's lines `start..<end`. */
+/** @typedef {import('./linediff.js').Hunk} Hunk */
 /**
  * `line` counts from 1 in the base. In an insertion, both sides only add lines.
  * @typedef {{mine: string[], theirs: string[], line: number, isInsertion: boolean}} Conflict
  */
 
 /**
+ * An edit's hunks, each with the base's lines `from..<to` that it may be about. Among repeated lines,
+ * a diff cannot tell where an entry was added, removed or moved, so such a hunk extends to the
+ * nearest lines that occur only once.
  * @param {string[]} base
  * @param {string[]} edited
- * @returns {Hunk[]}
+ * @returns {(Hunk & {from: number, to: number})[]}
  */
-function hunksOf(base, edited) {
-  const hunks = [];
-  let position = 0;
-  let open = null;
-  for (const { kind, text } of lineDifference(base, edited)) {
-    if (kind === ' ') {
-      open = null;
-    } else if (!open) {
-      open = { start: position, end: position, lines: [] };
-      hunks.push(open);
-    }
-    if (kind === '+') open.lines.push(text);
-    else position += 1;
-    if (open) open.end = position;
+function extendedHunks(base, edited) {
+  const counts = new Map();
+  for (const line of base) counts.set(line, (counts.get(line) ?? 0) + 1);
+  const isRepeated = base.map((line) => counts.get(line) > 1);
+  const kept = new Set(edited);
+  const hasMoved = (line) => counts.get(line) === 1 && kept.has(line);
+  return hunksOf(base, edited).map(({ start, end, lines }) => {
+    const shiftsLines = lines.length !== end - start || [...base.slice(start, end), ...lines].some(hasMoved);
+    let from = start;
+    while (shiftsLines && isRepeated[from - 1]) from -= 1;
+    let to = end;
+    while (shiftsLines && isRepeated[to]) to += 1;
+    return { start, end, lines, from, to };
+  });
+}
+
+/**
+ * Groups the hunks that overlap or touch, each group in the order of the text.
+ * @param {(Hunk & {from: number, to: number})[]} hunks
+ * @returns {Hunk[][]}
+ */
+function touching(hunks) {
+  const groups = [];
+  let end = -1;
+  for (const hunk of hunks.sort((left, right) => left.from - right.from)) {
+    if (hunk.from > end) groups.push([]);
+    groups.at(-1).push(hunk);
+    end = Math.max(end, hunk.to);
   }
-  return hunks.flatMap((hunk) => byLine(hunk, base));
+  return groups.map((group) => group.sort((left, right) => left.start - right.start));
 }
-
-/**
- * Splits a hunk that only rewrites lines, so that a conflict in one of them spares the others.
- * @param {Hunk} hunk
- * @param {string[]} base
- * @returns {Hunk[]}
- */
-function byLine({ start, end, lines }, base) {
-  if (lines.length !== end - start) return [{ start, end, lines }];
-  return lines.map((line, index) => ({ start: start + index, end: start + index + 1, lines: [line] }))
-    // The diff of a very long text reports everything between its first and last change.
-    .filter((hunk) => hunk.lines[0] !== base[hunk.start]);
-}
-
-/** @param {Hunk} hunk */
-const addsLines = ({ start, end, lines }) => lines.length > end - start;
-
-/**
- * Changes to adjacent lines are independent, unless both add lines: those could be the same lines,
- * and their order is unknown.
- * @param {Hunk} earlier
- * @param {Hunk} later
- */
-const overlap = (earlier, later) =>
-  later.start < earlier.end || (later.start === earlier.end && addsLines(earlier) && addsLines(later));
 
 /**
  * The base's lines `start..<end` after some hunks.
@@ -84,26 +76,15 @@ function applied(base, start, end, hunks) {
 export function merge(original, mine, theirs) {
   const base = original.split('\n');
   const hunks = [mine, theirs]
-    .flatMap((text, side) => hunksOf(base, text.split('\n')).map((hunk) => ({ ...hunk, side })))
-    .sort((left, right) => left.start - right.start || left.end - right.end);
-  const groups = [];
-  const latest = [null, null];
-  for (const hunk of hunks) {
-    const group = groups[groups.length - 1];
-    // One side's hunks do not overlap each other, so only the other side's last one matters.
-    const other = latest[1 - hunk.side];
-    if (other && overlap(other, hunk)) group.push(hunk);
-    else groups.push([hunk]);
-    latest[hunk.side] = hunk;
-  }
+    .flatMap((text, side) => extendedHunks(base, text.split('\n')).map((hunk) => ({ ...hunk, side })));
   const parts = [];
   let position = 0;
-  for (const group of groups) {
+  for (const group of touching(hunks)) {
     const { start } = group[0];
     const end = group.reduce((last, hunk) => Math.max(last, hunk.end), start);
     const [own, other] = [0, 1].map((side) => applied(base, start, end, group.filter((hunk) => hunk.side === side)));
     parts.push(base.slice(position, start));
-    if (group.length === 1) parts.push(group[0].lines);
+    if (group.every(({ side }) => side === group[0].side)) parts.push(applied(base, start, end, group));
     else if (own.length === other.length && own.every((line, index) => line === other[index])) parts.push(own);
     else parts.push({ mine: own, theirs: other, line: start + 1, isInsertion: start === end });
     position = end;

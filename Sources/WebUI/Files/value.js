@@ -143,5 +143,5 @@ export function comparison(before, after) {
     const [left, right] = [indented(old.text), indented(now.text)];
     if (left !== right) return diffView(left, right);
   }
-  return diffView(old.text, now.text);
+  return diffView(old.text, now.text, { isNumbered: true });
 }

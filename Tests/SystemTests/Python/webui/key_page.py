@@ -8,6 +8,7 @@ import urllib.error
 
 from selenium.webdriver.common.keys import Keys
 
+import edit_pairs
 from browser import Page
 from page_harness import b64, call, default_headers, get, put, run, writes
 
@@ -204,25 +205,25 @@ def manages_a_rollout(page: Page) -> None:
 
 
 def merges_changes_to_different_lines(page: Page) -> None:
-    put("/merge/lines", "a=1\r\nb=1\r\nc=1\r\n")
-    edit(page, "/merge/lines", "a=mine\nb=1\nc=1\n")
-    bob_writes("/merge/lines", "a=1\r\nb=bob\r\nc=1\r\nd=bob\r\n", "tune b")
+    put("/merge/lines", "a=1\r\n\r\nb=1\r\nc=1\r\n")
+    edit(page, "/merge/lines", "a=mine\n\nb=1\nc=1\n")
+    bob_writes("/merge/lines", "a=1\r\n\r\nb=bob\r\nc=1\r\nd=bob\r\n", "tune b")
     save(page)
     page.shows(".conflict", "bob, ")
     page.shows(".conflict", "tune b")
     page.shows(".editor", "your edit is merged")
     assert page.driver.switch_to.active_element.tag_name == "h3"
-    assert get("/merge/lines") == b"a=1\r\nb=bob\r\nc=1\r\nd=bob\r\n"
+    assert get("/merge/lines") == b"a=1\r\n\r\nb=bob\r\nc=1\r\nd=bob\r\n"
     # The merged text is still an unsaved edit.
     page.click("Back to editing")
     page.click("Cancel")
     page.click("Cancel", within="dialog")
-    put("/merge/lines", "a=1\r\nb=bob\r\nc=program\r\nd=bob\r\n")
+    put("/merge/lines", "a=1\r\n\r\nb=bob\r\nc=program\r\nd=bob\r\n")
     save(page)
     page.shows(".conflict", "no author is recorded")
     page.click("Save")
     page.shows("#notice", "Saved at revision")
-    assert get("/merge/lines") == b"a=mine\r\nb=bob\r\nc=program\r\nd=bob\r\n"
+    assert get("/merge/lines") == b"a=mine\r\n\r\nb=bob\r\nc=program\r\nd=bob\r\n"
 
 
 def asks_where_changes_overlap(page: Page) -> None:
@@ -265,12 +266,13 @@ def keeps_lines_that_both_append(page: Page) -> None:
 def merges_by_the_table(page: Page) -> None:
     """Each letter is a line. A conflict is written as (mine|theirs)."""
     table = [
-        ("abc", "Xbc", "aYc", "XYc"), ("abc", "bc", "ab", "b"), ("abc", "aXc", "aXc", "aXc"),
-        ("abc", "Xabc", "abcY", "XabcY"), ("abc", "aXbc", "aYc", "aXYc"), ("abc", "abc", "Y", "Y"),
+        ("abc", "Xbc", "aYc", "(Xb|aY)c"), ("abc", "bc", "ab", "b"), ("abc", "aXc", "aXc", "aXc"),
+        ("abc", "Xabc", "abcY", "XabcY"), ("abc", "aXbc", "aYc", "a(Xb|Y)c"), ("abc", "abc", "Y", "Y"),
         ("abc", "aXc", "aYc", "a(X|Y)c"), ("abc", "ac", "aYc", "a(|Y)c"), ("abc", "abcX", "abcY", "abc(X|Y)"),
         ("abcd", "ad", "abYcd", "a(|bYc)d"), ("abcde", "aXe", "aYcZe", "a(X|YcZ)e"),
-        ("ab", "XNb", "aNb", "(XN|aN)b"), ("", "X", "Y", "(X|Y)"), ("abc", "XYc", "Zbc", "(X|Z)Yc"),
-        ("abcd", "ad", "aXYd", "a(|XY)d"), ("abc", "XYc", "aNbc", "XNYc"),
+        ("ab", "XNb", "aNb", "(XN|aN)b"), ("", "X", "Y", "(X|Y)"), ("abc", "XYc", "Zbc", "(XY|Zb)c"),
+        ("abcd", "ad", "aXYd", "a(|XY)d"), ("abc", "XYc", "aNbc", "(XY|aNb)c"),
+        ("aobo", "aoboXo", "aobY", "aob(oXo|Y)"),
     ]
     open_as(page, "root", "#/keys")
     results = page.driver.execute_script("""
@@ -279,6 +281,38 @@ def merges_by_the_table(page: Page) -> None:
                 (Array.isArray(part) ? part.join('') : `(${part.mine.join('')}|${part.theirs.join('')})`)).join('')))
         """, [row[:3] for row in table])
     assert results == [row[3] for row in table], results
+
+
+def merges_as_intended_or_asks(page: Page) -> None:
+    pairs = list(edit_pairs.pairs(seeds=500))
+    open_as(page, "root", "#/keys")
+    results = page.evaluate("""async (pairs) => {
+        const { merge } = await import('./merge.js');
+        return pairs.map((texts) => merge(...texts))
+            .map((parts) => (parts.every(Array.isArray) ? parts.flat().join('\\n') : null));
+    }""", [texts[:3] for texts in pairs])
+    for texts, result in zip(pairs, results, strict=True):
+        assert result in (None, texts[3]), (texts, result)
+    assert results.count(None) < len(pairs) / 2
+
+
+def shows_distant_edits_as_two_hunks(page: Page) -> None:
+    def review(function: str) -> None:
+        page.evaluate(f"() => {{ const field = document.querySelector('textarea'); field.value = {function}; }}")
+        page.click("Review")
+
+    put("/diff/routes", "".join(f"route{number}\n" for number in range(1, 5001)))
+    open_as(page, "root", "#/keys?key=/diff/routes")
+    page.click("Edit")
+    review("'first\\n' + field.value.replace('route5000', 'last')")
+    page.shows(".diff", "4,993 unchanged lines")
+    marked = page.evaluate("""() => [...document.querySelectorAll('.numbered :is(ins, del)')]
+        .map(({ dataset, innerText }) => `${dataset.old ?? dataset.new} ${innerText}`)""")
+    assert marked == ["1 +first", "5000 −route5000", "5001 +last"], marked
+    page.click("Back to editing")
+    review("field.value.toUpperCase()")
+    page.shows(".diff .gap", "8,001 more lines")
+    page.click("Discard")
 
 
 def warns_of_broken_documents(page: Page) -> None:
@@ -626,5 +660,6 @@ run([
     bounds_the_values_that_it_reads, offers_only_permitted_actions, isolates_right_to_left_text,
     shows_a_stopped_rolling_change, repairs_a_stopped_rolling_change, undoes_an_import, masks_secrets,
     hides_reserved_keys_in_live, finds_leases_and_critical_instances, blames_a_deletion_and_a_repeated_value,
-    reloads_the_list_with_the_key, shows_a_stalled_rolling_change,
+    reloads_the_list_with_the_key, shows_a_stalled_rolling_change, merges_as_intended_or_asks,
+    shows_distant_edits_as_two_hunks,
 ], globals())
