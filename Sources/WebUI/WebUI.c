@@ -166,6 +166,12 @@ static const unsigned char services_js[] = {
 static const unsigned char spans_js[] = {
 #embed "Files/spans.js"
 };
+static const unsigned char targets_js[] = {
+#embed "Files/targets.js"
+};
+static const unsigned char transaction_js[] = {
+#embed "Files/transaction.js"
+};
 static const unsigned char undo_js[] = {
 #embed "Files/undo.js"
 };
@@ -242,6 +248,8 @@ static const martlet_web_asset assets[] = {
     ASSET(search, js),
     ASSET(services, js),
     ASSET(spans, js),
+    ASSET(targets, js),
+    ASSET(transaction, js),
     ASSET(undo, js),
     ASSET(validation, js),
     ASSET(value, js),

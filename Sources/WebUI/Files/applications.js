@@ -1,10 +1,11 @@
-// The rolling changes of `kvctl run --app`. kvctl's Application.swift defines their keys.
+// The rolling changes of `kvctl run --app`. Application.swift defines their keys.
 
-import { concat, fromBase64, keyText, prefixRange, startsWith, textOf, toBase64, utf8 } from './bytes.js';
+import { concat, keyText, prefixRange, startsWith, textOf, toBase64, utf8 } from './bytes.js';
 import { shellWord } from './commands.js';
 import { button, el } from './dom.js';
 import { call } from './gateway.js';
 import { readKey } from './listing.js';
+import { pairOf } from './memory.js';
 import { mayRead, mayWrite, readPermitted } from './permissions.js';
 import { appsPrefix } from './reserved.js';
 import { confirmAndUndo } from './revert.js';
@@ -21,8 +22,20 @@ const keysRead = 10000;
  * @property {object[]} instances
  * @property {{prefix: Uint8Array, revision: number}[]} changed With the last revision before the change.
  * @property {object} [failure]
+ * @property {string} [stop] What has stopped its change, according to an instance.
  * @property {string} [stall] What its change waits for, according to an instance.
  */
+
+/**
+ * The revisions of a prefix that a failed instance has applied, and the keys that it does not read, in Base64.
+ * @typedef {{prefix: Uint8Array, after: number, through: number, ignored: string[]}} Evidence
+ */
+
+/**
+ * @param {unknown} prefixes Of a status or a failure. Release 0.5.0 lists none.
+ * @param {Uint8Array} prefix
+ */
+const lists = (prefixes, prefix) => !Array.isArray(prefixes) || prefixes.includes(toBase64(prefix));
 
 /**
  * Those that have an instance or a stopped change.
@@ -32,12 +45,16 @@ const keysRead = 10000;
 export async function readApplications(signal) {
   const applications = new Map();
   const { kvs } = await readPermitted(prefixSpan(appsPrefix), { limit: keysRead }, signal);
-  for (const [key, value] of kvs.map((kv) => [fromBase64(kv.key), fromBase64(kv.value)])) {
+  for (const { key, value, mod_revision: written } of kvs.map(pairOf)) {
     const [name, kind] = keyText(key.subarray(appsPrefix.length)).split('/');
     const root = key.subarray(0, key.indexOf(0x2f, appsPrefix.length) + 1);
     if (!applications.has(name)) applications.set(name, { name, root, instances: [], changed: [] });
     const [application, record] = [applications.get(name), readRecord(value)];
-    if (kind === 'failure') application.failure = record;
+    if (kind === 'failure' && typeof record.reason === 'string') {
+      // A higher revision is from before the cluster was rebuilt.
+      application.failure = { ...record, revision: Math.min(record.revision, Number(written)) };
+    }
+    if (kind === 'stopped') application.stop = textOf(value);
     if (kind === 'stalled') application.stall = textOf(value) || 'no cause is given';
     if (kind === 'instances') application.instances.push(record);
     if (kind === 'proven' && record.isOpen) {
@@ -48,44 +65,39 @@ export async function readApplications(signal) {
 }
 
 /**
- * The record of what has stopped its change. A failure stays in the store while its fix is spreading.
+ * Why its change has stopped.
  * @param {Application} application
- * @returns {object | undefined}
+ * @returns {string | undefined}
  */
-export function obstacleOf({ instances, failure }) {
-  const affected = instances.find(({ reason }) => reason);
-  return affected || instances.length === 0 ? failure ?? affected : undefined;
+export function stopCauseOf({ instances, failure, stop }) {
+  if (stop) return stop;
+  // Only running instances of 0.8.0 or later record that. A failure stays in the store while its fix is spreading.
+  if (instances.length > 0 && !instances.some(({ reason }) => reason)) return undefined;
+  const cause = failure ?? instances.find(({ state }) => state === 'stopped');
+  return cause && `${cause.instance ?? cause.name}: ${cause.reason}`;
 }
 
 /**
- * The prefixes whose change has stopped, each with its last good revision.
  * @param {Application} application
- * @returns {{prefix: Uint8Array, revision: number}[]}
+ * @returns {Evidence[]} For each prefix whose change has stopped.
  */
-function stoppedPrefixes(application) {
-  const cause = obstacleOf(application);
-  return cause ? application.changed.filter(({ prefix }) => cause.prefixes?.includes?.(toBase64(prefix)) ?? true) : [];
-}
-
-/**
- * The revisions that the failed instance has applied, and the keys that it does not read.
- * @param {Application} application Its change has stopped.
- * @param {number} proven
- * @returns {{after: number, through: number, ignored: string[]}}
- */
-function evidenceOf({ instances, failure }, proven) {
-  // Invalid values have no failure record, and are newer than any that is left.
-  const objector = instances.find(({ reason, invalid }) => reason && (invalid || !failure));
-  return objector
-    ? { after: proven, through: objector.seen ?? Infinity, ignored: objector.ignored ?? [] }
-    : { after: Math.max(proven, failure.goodRevision ?? 0), through: failure.revision ?? Infinity, ignored: failure.ignored ?? [] };
+export function evidenceOf(application) {
+  const { instances, failure, changed } = application;
+  if (!stopCauseOf(application)) return [];
+  return changed.filter(({ revision }) => revision > 0).flatMap(({ prefix, revision: proven }) => {
+    // Invalid values have no failure record, and are newer than any that is left.
+    const objector = instances.find(({ reason, invalid, prefixes }) => reason && lists(prefixes, prefix) && (invalid || !failure));
+    if (objector) return { prefix, after: proven, through: objector.seen ?? Infinity, ignored: objector.ignored ?? [] };
+    if (!failure || !lists(failure.prefixes, prefix)) return [];
+    return { prefix, after: Math.max(proven, failure.goodRevision ?? 0), through: failure.revision, ignored: failure.ignored ?? [] };
+  });
 }
 
 /**
  * Whether the failed instance has applied this value or deletion, and it differs from the last good value.
  * @param {Uint8Array} key
  * @param {{value: Uint8Array, mod_revision: string} | null} kv
- * @param {{after: number, through: number, ignored: string[]}} evidence
+ * @param {Evidence} evidence
  * @param {AbortSignal} signal
  * @returns {Promise<boolean>}
  */
@@ -98,7 +110,7 @@ async function isSuspect(key, kv, { after, through, ignored }, signal) {
     if (!wasApplied) return false;
   }
   // A key that has its good value back is not the cause. After a compaction, that is unknown.
-  const good = after > 0 ? await readKey(key, String(after), signal).catch(() => null) : null;
+  const good = await readKey(key, String(after), signal).catch(() => null);
   return !isSame(good, kv);
 }
 
@@ -113,10 +125,9 @@ export async function readFailuresWith(key, kv, signal) {
   const subject = kv ? 'A change with this value' : 'A change that deleted this key';
   const sentences = [];
   for (const application of await readApplications(signal)) {
-    const stopped = stoppedPrefixes(application).find(({ prefix }) => startsWith(key, prefix));
-    if (!stopped || !await isSuspect(key, kv, evidenceOf(application, stopped.revision), signal)) continue;
-    const { instance, name, reason } = obstacleOf(application);
-    sentences.push(`${subject} has stopped in the application ${application.name} (${instance ?? name}: ${reason}).`);
+    const evidence = evidenceOf(application).find(({ prefix }) => startsWith(key, prefix));
+    if (!evidence || !await isSuspect(key, kv, evidence, signal)) continue;
+    sentences.push(`${subject} has stopped in the application ${application.name} (${stopCauseOf(application)}).`);
   }
   return sentences;
 }
@@ -134,16 +145,22 @@ async function retry({ root }) {
   return 'The instances try the change again.';
 }
 
+/** @param {Application} application */
+const statusCommand = ({ root }) => `kvctl rollout status --app ${shellWord(root.subarray(appsPrefix.length, -1))}`;
+
 /**
  * @param {Application} application
- * @param {Uint8Array} prefix
- * @param {number} proven
+ * @param {Evidence[]} evidence
  * @returns {Promise<string | false>}
  */
-async function undo(application, prefix, proven) {
+async function undo(application, evidence) {
   const { signal } = new AbortController();
-  const evidence = evidenceOf(application, proven);
-  return await confirmAndUndo(await readSuspects(prefix, evidence, signal), signal) > 0 && 'The change is undone.';
+  const area = {
+    name: `the application ${application.name}`,
+    includes: (key) => evidence.some(({ prefix, ignored }) => startsWith(key, prefix) && !ignored.includes(toBase64(key))),
+  };
+  const suspects = await readSuspects(evidence, statusCommand(application), signal);
+  return await confirmAndUndo(suspects, area, signal) > 0 && 'The change is undone.';
 }
 
 /**
@@ -154,7 +171,8 @@ async function undo(application, prefix, proven) {
  */
 export function applicationView(application, page, act) {
   const { name, root, instances, stall } = application;
-  const cause = obstacleOf(application);
+  const cause = stopCauseOf(application);
+  const evidence = evidenceOf(application).filter(({ prefix }) => mayRead(prefixSpan(prefix)));
   const availability = ({ available, unhealthy }) => (available ? 'yes' : unhealthy ? 'no, unhealthy or starting' : 'no');
   const hasFailures = instances.some(({ lastFailure }) => lastFailure);
   const heads = ['Instance', 'Revision', 'State', 'Available', ...(hasFailures ? ['Last failure'] : [])];
@@ -164,18 +182,16 @@ export function applicationView(application, page, act) {
   return [
     el('h2', {}, `Application ${name}`),
     cause && [
-      el('p', { class: 'failure' }, `The change was stopped by ${cause.instance ?? cause.name}: ${cause.reason}`),
+      el('p', { class: 'failure' }, `The change was stopped by ${cause}`),
       el('div', { class: 'tools' },
-        stoppedPrefixes(application).map(({ prefix, revision }) => [
-          el('a', { href: page.address('changes', { in: prefix }) }, `Recorded changes of ${keyText(prefix)}, good until revision ${revision}`),
-          mayRead(prefixSpan(prefix)) && mayWrite(prefixSpan(prefix)) && button('Undo …',
-            () => act(() => undo(application, prefix, revision)),
-            { 'aria-label': `Undo the change of ${keyText(prefix)}` }),
-        ]),
+        evidence.map(({ prefix, after }) => el('a', { href: page.address('changes', { in: prefix }) },
+          `Recorded changes of ${keyText(prefix)}, good until revision ${after}`)),
+        evidence.some(({ prefix }) => mayWrite(prefixSpan(prefix))) && button('Undo …',
+          () => act(() => undo(application, evidence)), { 'aria-label': `Undo the change of ${name}` }),
         mayWrite(prefixSpan(root)) && button('Retry', () => act(() => retry(application)))),
     ],
     stall && el('p', { class: 'warning' }, `The change has stalled: ${stall}. For the next step, run `,
-      el('code', {}, `kvctl rollout status --app ${shellWord(root.subarray(appsPrefix.length, -1))}`)),
+      el('code', {}, statusCommand(application))),
     el('div', { class: 'scroll' }, el('table', {},
       el('thead', {}, el('tr', {}, heads.map((head) => el('th', { scope: 'col' }, head)))),
       el('tbody', {}, rows.sort().map((row) => el('tr', {}, row.map((cell) => el('td', {}, cell))))))),

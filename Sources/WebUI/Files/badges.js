@@ -1,6 +1,6 @@
 // The navigation's counts of what needs attention, as far as the user may read it.
 
-import { obstacleOf, readApplications } from './applications.js';
+import { readApplications, stopCauseOf } from './applications.js';
 import { concat, fromBase64, keyText, textOf, utf8 } from './bytes.js';
 import { plural } from './dom.js';
 import { call } from './gateway.js';
@@ -20,8 +20,8 @@ async function changes() {
   const [{ pending = [] }, applications, rollouts] =
     await Promise.all([call('memory/wills'), readApplications(null), countStoppedRollouts()]);
   return [
-    [applications.filter(obstacleOf).length + rollouts, 'stopped change'],
-    [applications.filter((each) => each.stall && !obstacleOf(each)).length, 'stalled change'],
+    [applications.filter(stopCauseOf).length + rollouts, 'stopped change'],
+    [applications.filter((each) => each.stall && !stopCauseOf(each)).length, 'stalled change'],
     [pending.filter((will) => will.key_count).length, 'pending revert'],
   ];
 }

@@ -1,15 +1,13 @@
 // What people have changed, what waits for a confirmation, and which instances run what.
 
-import { keyFrom, keyText } from './bytes.js';
+import { keyFrom, keyText, startsWith } from './bytes.js';
 import { readPage } from './changelog.js';
 import { changeRows, heads } from './changetable.js';
-import { button, el, emptyHint, failure, plural, say, show } from './dom.js';
+import { attempt, button, el, emptyHint, failure, plural, say, show } from './dom.js';
 import { call } from './gateway.js';
 import { PendingList } from './pendinglist.js';
 import { confirmAndRevert, confirmAndUndo } from './revert.js';
 import { RolloutList } from './rolloutlist.js';
-import { prefixSpan } from './spans.js';
-import { readCommand } from './undo.js';
 
 const changesAtOnce = 50;
 const refreshMilliseconds = 5_000;
@@ -104,8 +102,9 @@ class ChangesView {
       show(this.rows, changeRows(changes, {
         page: this.page, signal,
         revert: (change) => this.revert((ending) => confirmAndRevert(change, ending)),
-        undo: (change) => this.revert(async (ending) =>
-          confirmAndUndo([await readCommand(change, [prefixSpan(this.folder)], ending)], ending)),
+        undo: (command) => this.revert((ending) => confirmAndUndo([command], {
+          name: keyText(this.folder), includes: (key) => startsWith(key, this.folder),
+        }, ending)),
       }));
       const count = this.#cursors.length;
       show(this.foot, changes.length === 0 && !next && count === 1
@@ -127,16 +126,11 @@ class ChangesView {
 
   /** @param {(signal: AbortSignal) => Promise<number>} dialog Returns the number of keys written. */
   async revert(dialog) {
-    show(this.problem);
-    try {
+    await attempt(this.problem, async () => {
       const count = await dialog(this.#ending.signal);
       if (count === 0) return;
       say(`Reverted ${plural(count, 'key')}.`);
-    } catch (error) {
-      if (error.name === 'AbortError') return;
-      show(this.problem, failure(error));
-      this.problem.scrollIntoView();
-    }
-    this.refreshNow();
+      this.refreshNow();
+    });
   }
 }

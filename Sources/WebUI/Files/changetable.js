@@ -123,12 +123,12 @@ function commandRow(command, context) {
     subject: el('td', { class: 'event' }, plural(command.length, 'key'), prefix.length > 0 && ` under ${keyText(prefix)}`),
   }, async () => [
     command.every((change) => mayEdit(change.key)) &&
-      el('div', { class: 'actions' }, button('Undo …', () => context.undo(command[0]))),
+      el('div', { class: 'actions' }, button('Undo …', () => context.undo(command))),
     el('table', {}, el('tbody', {}, command.map((change) => keyRow(change, command, context)))),
   ]);
 }
 
-/** `context` has the `page`, an abort `signal`, and `revert` and `undo`, which are called with a change. */
+/** `context` has the `page`, an abort `signal`, `revert` for a change, and `undo` for those of a command. */
 export const changeRows = (changes, context) => byCommand(changes).map((command) => {
   const keys = command.filter(isKey);
   const isMerged = keys.length > 1 && Boolean(command[0].note.identity);

@@ -87,6 +87,24 @@ export function failure(error, retry = null) {
 }
 
 /**
+ * Runs an action of the user. Its error stays in `place`, which no refresh may touch, until the next one.
+ * @param {HTMLElement} place
+ * @param {() => Promise<unknown>} action
+ * @returns {Promise<boolean>} False after an error.
+ */
+export async function attempt(place, action) {
+  show(place);
+  try {
+    await action();
+    return true;
+  } catch (error) {
+    if (error.name !== 'AbortError') show(place, failure(error));
+    place.scrollIntoView({ block: 'nearest' });
+    return false;
+  }
+}
+
+/**
  * Shows a dialog that holds the focus and gives it back; true if its action was chosen. `look` says what
  * the action is: `danger`, or `main` for one that destroys nothing.
  */

@@ -10,9 +10,10 @@ const progressPauseMilliseconds = 30;
  * @param {object} request A `WatchCreateRequest`.
  * @param {number} limit
  * @param {AbortSignal} signal
+ * @param {number} through The last revision to read.
  * @returns {Promise<object[] | null>}
  */
-export async function pastEvents(request, limit, signal) {
+export async function pastEvents(request, limit, signal, through = Infinity) {
   const events = [];
   let send;
   let asking;
@@ -23,8 +24,11 @@ export async function pastEvents(request, limit, signal) {
   };
   try {
     return await converse('watch', signal, opened, (answer) => {
-      for (const event of answer.events ?? []) events.push(event);
-      if (events.length > limit) return null;
+      for (const event of answer.events ?? []) {
+        if (Number(event.kv.mod_revision) > through) return events;
+        if (events.length === limit) return null;
+        events.push(event);
+      }
       if (answer.canceled && !answer.compact_revision) throw new CallError(answer.cancel_reason, codes.unavailable);
       if (answer.canceled) send({ create_request: { ...request, start_revision: answer.compact_revision } });
       // Progress is reported when nothing is left to be read.

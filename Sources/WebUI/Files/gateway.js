@@ -17,6 +17,12 @@ export class CallError extends Error {
     return [codes.unanswered, codes.deadline, codes.unavailable].includes(this.code) &&
       this.message !== 'etcdserver: no leader';
   }
+
+  /** Whether the request was rejected for its size. etcd's API identifies its errors by their messages. */
+  get isOverLimit() {
+    return this.status === 413 ||
+      /^(etcdserver: (too many operations|request is too large)|grpc: received message larger)/.test(this.message);
+  }
 }
 
 export const codes = {
@@ -116,7 +122,7 @@ async function callOnce(method, request, signal, token, reason = null, maxBytes 
   } catch (error) {
     throw unanswered(error);
   }
-  if (!response.ok) throw errorOf(body);
+  if (!response.ok) throw Object.assign(errorOf(body), { status: response.status });
   return body;
 }
 

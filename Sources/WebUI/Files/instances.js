@@ -22,11 +22,18 @@ const unescape = (text) => text.replace(/%(25|2F|3A)/g, decodeURIComponent);
 export const overrideKey = (kind, service, id) =>
   `${overrides}${escape(service, /[%/:]/g)}:${kind}:${escape(id, /[%/]/g)}`;
 
+/** A rough check, as in ServerAddress.swift. */
+function isIPv6(host) {
+  const [address] = host.split('%');
+  return /^[\da-f.:]*$/i.test(address) && (address.includes('::') || address.split(':').length === 8);
+}
+
 /** `host:port` as `{host, port}`; null for any other text. */
 function parseAddress(text) {
   const match = /^(?:https?:\/\/)?(?:\[([^\s/]+)\]|([^\s/]+)):(\d{1,5})\/*$/i.exec(text.trim());
   const port = Number(match?.[3]);
-  return port > 0 && port <= 65535 ? { host: match[1] ?? match[2], port } : null;
+  const lacksBrackets = match?.[2]?.includes(':') && !isIPv6(match[2]);
+  return port > 0 && port <= 65535 && !lacksBrackets ? { host: match[1] ?? match[2], port } : null;
 }
 
 function count(value, limit, name) {
@@ -54,9 +61,12 @@ const members = (text) => Object.fromEntries(Object.entries(JSON.parse(text))
 function readInstance(id, isHidden, value) {
   const isRecord = value.trimStart().startsWith('{');
   const record = isRecord ? members(value) : {};
-  const { host, port } = (isText(record.host) && record.host !== ''
-    ? { host: record.host, port: count(record.port ?? 0, 65535, 'port') }
-    : parseAddress(isRecord ? String(record.addr ?? record.address ?? '') : value)) ??
+  const malformed = ['host', 'addr', 'address', 'node'].find((name) => !isText(record[name] ?? ''));
+  if (malformed) throw new Error(`${malformed} is not a string`);
+  const ownPort = count(record.port ?? 0, 65535, 'port');
+  const { host, port } = (record.host
+    ? { host: record.host, port: ownPort }
+    : parseAddress(isRecord ? record.addr ?? record.address ?? '' : value)) ??
     parseAddress(id.split('/').pop()) ?? {};
   if (!host) throw new Error('it has neither host:port nor a JSON object with host or Addr');
   const applied = isObject(record.appliedoverride) ? record.appliedoverride : {};
@@ -68,10 +78,9 @@ function readInstance(id, isHidden, value) {
   }));
   return {
     address: (host.includes(':') ? `[${host}]` : host) + (port ? `:${port}` : ''),
-    node: String(record.node ?? ''),
+    node: record.node ?? '',
     zone: isText(record.zone) ? record.zone : '',
-    metadata: Object.entries([record.metadata, record.meta].find(isObject) ?? {})
-      .map(([name, text]) => [name, isText(text) ? text : JSON.stringify(text)]),
+    metadata: Object.entries([record.metadata, record.meta].find(isObject) ?? {}).filter(([, text]) => isText(text)),
     tags: list(record.tags, isText, 'tags'),
     status: isText(applied.drain) ? state(applied.registeredStatus) : hidden,
     weight: count(applied.registeredWeight ?? record.weight ?? 1, 2 ** 31 - 1, 'weight'),

@@ -1,7 +1,7 @@
 // One key: its value and what is known of it, and what can be done with it.
 
 import { isEqual, keyText, toBase64 } from './bytes.js';
-import { ask, button, el, failure, say, show, size } from './dom.js';
+import { ask, attempt, button, el, failure, say, show, size } from './dom.js';
 import { Editor, hasDraft } from './editor.js';
 import { call, converse } from './gateway.js';
 import { historyView } from './history.js';
@@ -17,6 +17,7 @@ export class KeyPane {
   #key = null;
   #kv = null;
   #news = null;
+  #problem = null;
   #editor = null;
   #status = null;
   /** Whether it only says that a key can be chosen. */
@@ -78,7 +79,7 @@ export class KeyPane {
   }
 
   /**
-   * After a revert or a promotion. An unchanged page stays, with the error of a failed action.
+   * After a revert or a promotion.
    * @param {AbortSignal} signal
    */
   async #reloadIfChanged(signal) {
@@ -116,11 +117,12 @@ export class KeyPane {
 
   #title() {
     this.#news = el('div', { class: 'news', role: 'status' });
+    this.#problem = el('div', { class: 'problem' });
     return [
       el('header', {},
         button('‹ Back', () => this.closed(), { class: 'back' }),
         el('h2', {}, keyText(this.#key))),
-      this.#news,
+      this.#news, this.#problem,
     ];
   }
 
@@ -187,22 +189,16 @@ export class KeyPane {
     const facts = `${keyText(key)}, ${size(value.length)}${lease ? ', attached to a lease' : ''}`;
     if (!await ask('Delete this key?', el('p', { class: 'names' }, facts), 'Delete')) return;
     const name = toBase64(key);
-    try {
+    await attempt(this.#problem, async () => {
       const answer = await call('kv/txn', {
         compare: [{ key: name, target: 'MOD', result: 'EQUAL', mod_revision }],
         success: [{ request_delete_range: { key: name } }],
       }, null, '');
-      if (answer.succeeded) {
-        say(`Deleted ${keyText(key)}.`);
-        this.changed(null);
-        this.closed();
-      } else {
-        say('Nothing was deleted: the key has changed. This is its current value.');
-        this.read();
-      }
-    } catch (error) {
-      show(this.#news, failure(error));
-    }
+      if (!answer.succeeded) throw new Error('Nothing was deleted: the key has changed. Reload it first.');
+      say(`Deleted ${keyText(key)}.`);
+      this.changed(null);
+      this.closed();
+    });
   }
 
   /** True if the key on the keyboard was for this pane. */

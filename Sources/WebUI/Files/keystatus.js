@@ -27,9 +27,10 @@ export class KeyStatus {
     this.key = key;
     this.kv = kv;
     this.signal = signal;
-    const changed = () => {
+    const changed = (hasSucceeded) => {
       this.refresh();
-      acted();
+      // Reloading the page would remove the error.
+      if (hasSucceeded) acted();
     };
     this.pending = new PendingList(el('h3', {}, 'Awaits confirmation'), changed);
     this.control = new RolloutControl(changed);

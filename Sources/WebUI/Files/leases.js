@@ -1,7 +1,7 @@
 // The leases: how long each still has, and which keys go with it.
 
 import { fromBase64, keyFrom, keyText } from './bytes.js';
-import { button, duration, el, emptyHint, failure, number, plural, say, show } from './dom.js';
+import { attempt, button, duration, el, emptyHint, failure, number, plural, say, show } from './dom.js';
 import { call, codes } from './gateway.js';
 import { parentOf } from './listing.js';
 import { lockTable, readLocks } from './locks.js';
@@ -62,6 +62,7 @@ class LeasesView {
     this.page = page;
     this.rows = el('tbody');
     this.foot = el('div', { class: 'foot' }, 'Loading …');
+    this.problem = el('div', { class: 'problem' });
     this.locks = el('section');
     this.filter = el('input', {
       id: 'filter', type: 'search', placeholder: 'Lease ID or key prefix', spellcheck: 'false',
@@ -69,7 +70,7 @@ class LeasesView {
     });
     const heads = ['Lease', 'Remaining', 'TTL', 'Keys', ''];
     place.append(el('h1', {}, 'Leases'),
-      el('div', { class: 'tools' }, el('label', { for: 'filter' }, 'Filter'), this.filter),
+      el('div', { class: 'tools' }, el('label', { for: 'filter' }, 'Filter'), this.filter), this.problem,
       el('div', { class: 'scroll' }, el('table', { class: 'leases' }, el('thead', {}, el('tr', {},
         heads.map((head) => el('th', { scope: 'col' }, head)))), this.rows)), this.foot, this.locks);
     this.ticking = setInterval(() => this.tick(), 1_000);
@@ -161,12 +162,10 @@ class LeasesView {
   }
 
   async end(ID) {
-    try {
+    await attempt(this.problem, async () => {
       if (!await confirmAndRevoke(ID, `Revoke lease ${hexadecimal(ID)}?`)) return;
       say('The lease is revoked.');
       this.read();
-    } catch (error) {
-      this.foot.replaceChildren(failure(error, () => this.read()));
-    }
+    });
   }
 }

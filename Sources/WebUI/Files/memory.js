@@ -2,14 +2,11 @@
 // and why, and what was there before.
 
 import { fromBase64, isEqual, keyText, prefixRange, toBase64 } from './bytes.js';
-import { call, codes, newChangeID } from './gateway.js';
+import { call, codes } from './gateway.js';
 
 const pairsAtOnce = '1000';
 /** More keys at once are for `kvctl rollback`. */
 const mostKeys = 20_000;
-/** As many conditions and changes as a transaction takes at any server, and bytes of values. */
-const changesAtOnce = 60;
-const bytesAtOnce = 500_000;
 
 const revisionOf = (number) => Number(number ?? 0);
 
@@ -139,57 +136,4 @@ export async function wayBack(prefix, revision, signal = null) {
   })).filter(({ now, then }) => !now?.lease && !then?.lease &&
     !(now && then && isEqual(now.value, then.value)));
   return { steps, unknown: unknown.map((name) => keyText(fromBase64(name))), ...gaps };
-}
-
-/** The steps that fit into a transaction each; one without any if there are none. */
-export function partsOf(steps) {
-  const parts = [[]];
-  let bytes = 0;
-  for (const step of steps) {
-    const size = step.then?.value.length ?? 0;
-    const last = parts.at(-1);
-    if (last.length > 0 && (last.length === changesAtOnce || bytes + size > bytesAtOnce)) {
-      parts.push([step]);
-      bytes = size;
-    } else {
-      last.push(step);
-      bytes += size;
-    }
-  }
-  return parts;
-}
-
-/**
- * Changes keys, unless somebody has changed one of them since they were read. Each transaction has the
- * conditions `also.compare`, and the last one does `also.success`, too. They are one change in the history; for an
- * undo, `also.reverts` is a revision of the change that it reverts.
- */
-export async function carryOut(steps, reason, also = {}) {
-  const { compare = [], success = [], reverts = 0 } = also;
-  const parts = partsOf(steps);
-  const after = parts.length > 1 ? (await call('kv/txn')).header.revision : 0;
-  const id = newChangeID();
-  let start = 0;
-  for (const part of parts) {
-    const end = start + part.length;
-    const identity = { id, after, reverts, finished: Number(reverts > 0 && end === steps.length) };
-    const answer = await call('kv/txn', {
-      compare: [...compare, ...part.map(({ key, now }) => ({
-        key: toBase64(key), target: 'MOD', result: 'EQUAL', mod_revision: now?.mod_revision ?? '0',
-      }))],
-      success: [...part.map(({ key, now, then }) => (then
-        ? { request_put: {
-          key: toBase64(key), value: toBase64(then.value),
-          // A key that comes and goes with a process goes on doing so.
-          ignore_lease: Number(now?.lease ?? 0) > 0,
-        } }
-        : { request_delete_range: { key: toBase64(key) } })),
-      ...(end === steps.length ? success : [])],
-    }, null, { reason, identity });
-    if (!answer.succeeded) {
-      throw new Error('A key was modified concurrently. ' + (start
-        ? `${start} of ${steps.length} keys were changed.` : 'Nothing was changed.'));
-    }
-    start = end;
-  }
 }

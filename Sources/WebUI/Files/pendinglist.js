@@ -1,7 +1,7 @@
 // Changes that await confirmation, and last wills, with the actions that end them.
 
 import { fromBase64, keyText } from './bytes.js';
-import { button, duration, el, failure, number, say, show } from './dom.js';
+import { attempt, button, duration, el, number, say, show } from './dom.js';
 import { call } from './gateway.js';
 import { noteView } from './notes.js';
 import { confirmAndRevoke } from './revoke.js';
@@ -10,7 +10,7 @@ import { mayConfirm, readLease } from './wills.js';
 export class PendingList {
   /**
    * @param {HTMLElement} title Shown above the list unless it is empty.
-   * @param {() => void} changed Called after an action.
+   * @param {(hasSucceeded: boolean) => void} changed Called after an action.
    */
   constructor(title, changed) {
     this.title = title;
@@ -54,13 +54,7 @@ export class PendingList {
 
   /** @param {() => Promise<void>} action */
   async act(action) {
-    show(this.problem);
-    try {
-      await action();
-    } catch (error) {
-      show(this.problem, failure(error));
-    }
-    this.changed();
+    this.changed(await attempt(this.problem, action));
   }
 }
 

@@ -2,20 +2,25 @@
 
 import { keyText, toBase64 } from './bytes.js';
 import { readChanges, revisionsText, truncationText } from './changelog.js';
+import { shellWord } from './commands.js';
 import { ask, el, failure, plural, show } from './dom.js';
 import { effectsLabel, effectsOf, effectsView } from './effects.js';
 import { call } from './gateway.js';
 import { parentOf } from './listing.js';
-import { carryOut, pairOf, wayBack } from './memory.js';
+import { pairOf, wayBack } from './memory.js';
 import { authorOf } from './notes.js';
 import { mayEdit, mayRead, mayWrite } from './permissions.js';
 import { classify, nameOf } from './reserved.js';
 import { prefixSpan } from './spans.js';
-import { isRevertible, isSame, knowsOldValue, readCommand } from './undo.js';
+import { commitSteps } from './transaction.js';
+import { isRevertible, isSame, knowsOldValue, readCommand, undoCommand } from './undo.js';
 
 /** Of a revision, to decide whether to offer all of it. */
 const keysSampled = 1000;
 const keysPerRead = 50;
+const keysNamed = 5;
+
+/** @typedef {{name: string, includes: (key: Uint8Array) => boolean}} Area The keys that the user is looking at. */
 
 async function presentPairs(changes, signal) {
   const pairs = [];
@@ -46,17 +51,31 @@ async function planFor(changes, signal) {
 }
 
 /**
- * As `kvctl undo`, it writes all of a command's keys or none.
- * @param {object[]} command
- * @param {AbortSignal | null} signal
+ * The plan for all keys of a change's command.
+ * @param {object} change
+ * @param {AbortSignal} signal
  */
-async function planUndo(command, signal) {
-  const plan = await planFor(command, signal);
+async function planCommand(change, signal) {
+  const plan = await planFor(await readCommand(change, signal), signal);
+  return { ...plan, mayBePartial: !mayRead(prefixSpan(new Uint8Array())) };
+}
+
+/**
+ * As `kvctl undo`, it writes all of a command's keys or none.
+ * @param {object} change
+ * @param {Area} area
+ * @param {AbortSignal} signal
+ */
+async function planUndo(change, area, signal) {
+  const plan = await planCommand(change, signal);
   if (plan.overwritten > 0) {
     throw new Error(`Later changes have written ${plural(plan.overwritten, 'key')} of it. Undo those first.`);
   }
   if (plan.unknown > 0) throw new Error(`The old value of ${plural(plan.unknown, 'key')} is not retained.`);
-  return plan;
+  const outside = plan.steps.filter(({ key }) => !area.includes(key)).map(({ key }) => nameOf(key));
+  const names = outside.slice(0, keysNamed).join(', ') + (outside.length > keysNamed ? ', …' : '');
+  const caution = outside.length > 0 && `This also reverts ${plural(outside.length, 'key')} outside ${area.name}: ${names}`;
+  return { ...plan, caution };
 }
 
 /**
@@ -67,17 +86,20 @@ async function planUndo(command, signal) {
 const prefixScope = (prefix, revision, signal) => ({
   label: `All keys under ${keyText(prefix)}, including later changes`,
   reason: `revert to before revision ${revision}`,
+  command: `kvctl rollback ${shellWord(prefix)} --to ${revision - 1}`,
   plan: async () => {
     const { unknown, ...plan } = await wayBack(prefix, revision - 1, signal);
     return { ...plan, unknown: unknown.length };
   },
 });
 
-/** `{label, plan, reason, reverts}`, narrowest first. The whole store is never offered. */
+/** `{label, plan, reason, command, reverts}`, narrowest first. The whole store is never offered. */
 async function scopesOf(change, signal) {
   const { key, revision } = change;
-  const undo = { reason: `revert revision ${revision}`, reverts: revision };
-  const scopes = [{ ...undo, label: `Only ${nameOf(key)}`, plan: () => planFor([change], signal) }];
+  const undo = { reason: `revert revision ${revision}`, reverts: revision, command: undoCommand(revision) };
+  const scopes = [{
+    ...undo, label: `Only ${nameOf(key)}`, command: `${undo.command} ${shellWord(key)}`, plan: () => planFor([change], signal),
+  }];
   const { changes } = await readChanges([], { revision: String(revision) },
     { limit: keysSampled, keysOnly: true, oldest: revision }, signal);
   const changed = changes.filter((other) => other.revision === revision && isRevertible(other));
@@ -85,7 +107,7 @@ async function scopesOf(change, signal) {
   if ((changed.length > 1 || hasBatches) && changed.every((other) => mayEdit(other.key))) {
     scopes.push({
       ...undo, label: change.note.identity ? 'All keys of this change' : `All keys changed in revision ${revision}`,
-      plan: async () => planFor(await readCommand(change, [], signal), signal),
+      plan: () => planCommand(change, signal),
     });
   }
   const prefix = parentOf(key);
@@ -96,11 +118,13 @@ async function scopesOf(change, signal) {
   return scopes;
 }
 
-function planView({ steps, unknown, leased, overwritten, isCompacted, truncated = [] }) {
+function planView({ steps, unknown, leased, overwritten, isCompacted, truncated = [], caution, mayBePartial }) {
   return [
     steps.length === 0 && el('p', {}, isCompacted ? 'No recorded change is left to revert.' : 'There is nothing to revert.'),
     isCompacted && el('p', {}, 'That revision is compacted, so keys that an application has deleted since stay missing.'),
     truncated.map((revision) => el('p', { class: 'bad' }, `${truncationText(revision)} Only a backup has the others.`)),
+    caution && el('p', { class: 'warning' }, caution),
+    mayBePartial && el('p', { class: 'warning' }, 'This may be only a part of the change, because you may not read all keys.'),
     effectsView(effectsOf(steps)),
     overwritten > 0 && el('p', { class: 'bad' }, `This also overwrites later changes of ${plural(overwritten, 'key')}.`),
     unknown > 0 && el('p', {}, `Skips ${plural(unknown, 'key')} whose old value is not retained.`),
@@ -113,18 +137,21 @@ export const confirmAndRevert = async (change, signal) =>
   confirmScope(`Revert to before revision ${change.revision}?`, await scopesOf(change, signal));
 
 /**
- * The same for one of some commands, newest first.
- * @param {object[][]} commands
- * @param {AbortSignal | null} signal
+ * The same for one of some commands. A command is undone as a whole, because a part of it can be a state that
+ * nobody has ever run.
+ * @param {object[][]} commands The changes of each within the area.
+ * @param {Area} area
+ * @param {AbortSignal} signal
  * @returns {Promise<number>}
  */
-export function confirmAndUndo(commands, signal) {
-  const scopes = commands.filter((command) => command.length > 0).map((command) => {
+export function confirmAndUndo(commands, area, signal) {
+  const scopes = commands.map((command) => {
     const [{ key, revision, note }] = command;
     const keys = command.length === 1 ? nameOf(key) : plural(command.length, 'key');
     return {
       label: `${keys}, ${revisionsText(command)}, by ${authorOf(note) || 'an application'}`,
-      reason: `undo ${revisionsText(command)}`, reverts: revision, plan: () => planUndo(command, signal),
+      reason: `undo ${revisionsText(command)}`, reverts: revision, command: undoCommand(revision),
+      plan: () => planUndo(command[0], area, signal),
     };
   });
   if (scopes.length === 0) throw new Error('The history no longer has that change. Write corrected values.');
@@ -133,7 +160,7 @@ export function confirmAndUndo(commands, signal) {
 
 /**
  * @param {string} title
- * @param {{label: string, plan: Function, reason: string, reverts?: number}[]} scopes
+ * @param {{label: string, plan: Function, reason: string, command: string, reverts?: number}[]} scopes
  * @returns {Promise<number>}
  */
 async function confirmScope(title, scopes) {
@@ -167,6 +194,6 @@ async function confirmScope(title, scopes) {
     el('div', {}, choices, preview, el('label', { for: 'reason' }, 'Reason'), reason), 'Revert');
   choose(scopes[0]);
   if (!await answer) return 0;
-  await carryOut(steps, reason.value || reason.placeholder, { reverts: chosen.reverts });
+  await commitSteps(steps, { reason: reason.value || reason.placeholder, command: chosen.command, reverts: chosen.reverts });
   return steps.length;
 }

@@ -2,7 +2,7 @@
 
 import { prose } from './bidi.js';
 import { keyText } from './bytes.js';
-import { ask, button, el, failure, plural, say, show } from './dom.js';
+import { ask, attempt, button, el, plural, say } from './dom.js';
 import { effectsOf, effectsView } from './effects.js';
 import { abort, isAppliedAnywhere, mayEnd, mayWiden, promote, stepsToAll, widen, withAllValues } from './rollouts.js';
 
@@ -12,7 +12,7 @@ import { abort, isAppliedAnywhere, mayEnd, mayWiden, promote, stepsToAll, widen,
 export const rolloutName = ({ prefix }) => keyText(prefix) || 'all keys';
 
 export class RolloutControl {
-  /** @param {() => void} changed Called after an action. */
+  /** @param {(hasSucceeded: boolean) => void} changed Called after an action. */
   constructor(changed) {
     this.changed = changed;
     /** The error of the last action. */
@@ -89,16 +89,13 @@ export class RolloutControl {
    */
   async decide(action, outcome, prepare) {
     const reason = el('input', { id: 'reason', autocomplete: 'off', dir: 'auto' });
-    show(this.problem);
-    try {
+    const hasSucceeded = await attempt(this.problem, async () => {
       const { title, content, act } = await prepare();
       if (!await ask(title, el('div', {}, content, el('label', { for: 'reason' }, 'Reason'), reason), action)) return;
       await act(reason.value);
       say(outcome);
-    } catch (error) {
-      show(this.problem, failure(error));
-    }
+    });
     document.activeElement?.blur();
-    this.changed();
+    this.changed(hasSucceeded);
   }
 }

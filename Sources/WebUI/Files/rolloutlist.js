@@ -2,7 +2,7 @@
 
 import { applicationView, readApplications } from './applications.js';
 import { keyText } from './bytes.js';
-import { el, failure, number, plural, say, show } from './dom.js';
+import { attempt, el, number, plural, say, show } from './dom.js';
 import { parentOf } from './listing.js';
 import { RolloutControl, rolloutName } from './rolloutcontrol.js';
 import { readReports, readRollouts } from './rollouts.js';
@@ -44,13 +44,10 @@ export class RolloutList {
 
   /** @param {() => Promise<string | false>} action */
   async #act(action) {
-    show(this.control.problem);
-    try {
+    await attempt(this.control.problem, async () => {
       const result = await action();
       if (result) say(result);
-    } catch (error) {
-      show(this.control.problem, failure(error));
-    }
+    });
     this.changed();
   }
 

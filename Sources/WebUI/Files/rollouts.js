@@ -4,12 +4,15 @@
 import {
   concat, fromBase64, isEqual, keyText, prefixRange, startsWith, textOf, toBase64, utf8,
 } from './bytes.js';
+import { shellWord } from './commands.js';
 import { call, codes } from './gateway.js';
 import { readKey } from './listing.js';
-import { carryOut, pairs, partsOf, stateAt } from './memory.js';
+import { pairs, stateAt } from './memory.js';
 import { mayEdit, mayRead, mayWrite, mayWriteKey } from './permissions.js';
 import { instancesPrefix, reserved, rolloutsPrefix } from './reserved.js';
 import { prefixSpan } from './spans.js';
+import { covers, parseTarget, requireTarget } from './targets.js';
+import { commitSteps } from './transaction.js';
 import { willsOf } from './wills.js';
 
 const { rollout: records, staged: newValues } = reserved;
@@ -66,7 +69,7 @@ export async function readRolloutOf(key, signal) {
     call('kv/range', { ...prefixRange(concat(newValues, prefix)), count_only: true, revision: String(revision) }, signal),
   ]);
   const [rollout] = rolloutsIn([record, ...refused.found, ...(staged ? [staged] : [])], revision);
-  return rollout ? { ...rollout, stagedCount: Number(count) } : null;
+  return { ...rollout, stagedCount: Number(count) };
 }
 
 /**
@@ -87,14 +90,16 @@ function rolloutsIn(found, readAt) {
     instance: keyText(key.subarray(key.lastIndexOf(slash[0]) + 1)), ...readRecord(value),
   }));
   return below(found, records).map(({ key: prefix, value, mod_revision: revision }) => {
-    const record = readRecord(value);
+    const stored = readRecord(value);
+    // No subscriber gets the values of an unreadable record, and it must be aborted.
+    const record = parseTarget(stored.to) ? stored : { to: '0%', isDraft: true };
     const current = refused.filter(({ rollout }) => String(rollout) === revision);
     const own = values.filter(({ key }) => startsWith(key, prefix));
     return {
       prefix, record, revision, readAt, refusals: current, values: own, stagedCount: own.length,
       isStopped: current.length > 0 && !record.goesOn,
     };
-  }).filter(({ record }) => record.to);
+  });
 }
 
 /** @param {{prefix: Uint8Array}} rollout */
@@ -135,25 +140,6 @@ export async function countStoppedRollouts() {
   return rolloutsIn(parts.flatMap(({ found }) => found), 0).filter(({ isStopped }) => isStopped).length;
 }
 
-/** Who is meant by `10%` or `region=eu,tier=canary`, as it is stored. */
-function targetOf(text) {
-  const share = text.match(/^\s*(\d+(?:\.\d+)?)\s*%\s*$/);
-  if (share && share[1] > 0 && share[1] <= 100) return `${share[1]}%`;
-  const labels = text.split(',').map((label) => label.split(/=(.*)/s).map((side) => side.trim()));
-  const names = new Set(labels.map(([name]) => name));
-  if (share || names.has('') || names.size < labels.length || labels.some((label) => label.length < 2)) {
-    throw new Error(`“${text}” is not a valid target. Enter 10%, or region=eu,tier=canary.`);
-  }
-  return labels.map(([name, value]) => `${name}=${value}`).join(',');
-}
-
-/** Whether nobody who gets values by another target goes without. */
-function covers(target, former) {
-  if (target.endsWith('%')) return parseFloat(target) >= (former.endsWith('%') ? parseFloat(former) : 100);
-  const labels = new Set(former.split(','));
-  return target.split(',').every((label) => labels.has(label));
-}
-
 const unchanged = ({ prefix, revision }) => ({
   key: toBase64(concat(records, prefix)), target: 'MOD', result: 'EQUAL', mod_revision: revision,
 });
@@ -175,7 +161,7 @@ async function change(txn, reason) {
 export async function startRollout(txn, to, reason) {
   const { key, value } = txn.success[0].request_put;
   const prefix = fromBase64(key);
-  const target = targetOf(to);
+  const target = requireTarget(to);
   const other = (await readRollouts()).find((rollout) =>
     startsWith(rollout.prefix, prefix) || startsWith(prefix, rollout.prefix));
   if (other) {
@@ -187,7 +173,7 @@ export async function startRollout(txn, to, reason) {
     ...txn, compare: [...txn.compare, unchanged({ prefix, revision: '0' })],
     success: [
       { request_put: { key: toBase64(concat(newValues, prefix)), value } },
-      putRecord(prefix, { to: target, salt: salt.join(''), ...(reason && { reason }) }),
+      putRecord(prefix, { to: target.text, salt: salt.join(''), ...(reason && { reason }) }),
     ],
   }, null, reason);
   const found = answer.responses[0].response_range?.kvs?.[0];
@@ -200,14 +186,14 @@ export async function startRollout(txn, to, reason) {
 /** Gives the new values to others, or to the same once more after a refusal. */
 export async function widen(rollout, to, reason) {
   const { prefix, record } = rollout;
-  const target = targetOf(to);
+  const target = requireTarget(to);
   // Nobody has them while it is stopped.
-  if (!rollout.isStopped && !covers(target, record.to)) {
+  if (!rollout.isStopped && !covers(target, parseTarget(record.to))) {
     throw new Error(`The rollout already targets ${record.to}, and some subscribers would lose the staged values. ` +
       'To withdraw them from all, abort it.');
   }
   await change({
-    compare: [unchanged(rollout)], success: [putRecord(prefix, { ...record, to: target })],
+    compare: [unchanged(rollout)], success: [putRecord(prefix, { ...record, to: target.text })],
   }, reason);
 }
 
@@ -263,14 +249,10 @@ export async function stepsToAll({ prefix, values }) {
   return steps;
 }
 
-/** Makes the new values everybody's, and ends the rollout behind that. */
+/** Makes the new values everybody's, and ends the rollout. */
 export async function promote(rollout, steps, reason) {
-  let compare = [unchanged(rollout), ...unopposed(rollout)];
-  if (partsOf(steps).length > 1) {
-    // No instance is to see a part of them: first all get the whole, whatever one of them says meanwhile.
-    const record = { ...rollout.record, to: '100%', goesOn: true };
-    const revision = await change({ compare, success: [putRecord(rollout.prefix, record)] }, reason);
-    compare = [unchanged({ ...rollout, revision })];
-  }
-  await carryOut(steps, reason, { compare, success: ending(rollout) });
+  await commitSteps(steps, {
+    reason, command: `kvctl rollout promote ${shellWord(rollout.prefix)}`,
+    compare: [unchanged(rollout), ...unopposed(rollout)], success: ending(rollout),
+  });
 }

@@ -5,10 +5,17 @@ import { byCommand, readChanges, truncationText } from './changelog.js';
 import { plural } from './dom.js';
 import { pastEvents } from './events.js';
 import { changeOf } from './memory.js';
+import { readableParts } from './permissions.js';
 import { prefixSpan, toRange } from './spans.js';
 
 /** The most records that the page reads for one dialog. */
 const maxRecords = 2000;
+
+/** @param {number} revision */
+export const undoCommand = (revision) => `kvctl undo --revision ${revision}`;
+
+/** @param {string} command */
+const tooManyRecords = (command) => new Error(`That involves over ${plural(maxRecords, 'key')}. Run: ${command}`);
 
 /**
  * @param {{value: Uint8Array} | null} left
@@ -26,31 +33,54 @@ export const isRevertible = ({ key }) => !keyText(key).startsWith('martlet/rollo
 /**
  * The records from one revision back to another.
  * @param {object[]} spans
- * @param {{newest?: number, oldest: number, keysOnly?: boolean}} options
+ * @param {{newest?: number, oldest: number, keysOnly?: boolean, command: string}} options `command` is for too many.
  * @param {AbortSignal | null} signal
  * @returns {Promise<object[]>}
  */
-async function readRecords(spans, { newest = 0, oldest, keysOnly }, signal) {
+async function readRecords(spans, { newest = 0, oldest, keysOnly, command }, signal) {
   const { changes, next } = await readChanges(spans, { revision: String(newest) }, { limit: maxRecords, keysOnly, oldest }, signal);
-  if (next) throw new Error(`That involves over ${plural(maxRecords, 'key')}. Use kvctl undo --revision.`);
+  if (next) throw tooManyRecords(command);
   return changes.filter(({ revision }) => revision >= oldest);
 }
 
 /**
- * All readable records of a change's command within some spans, or without any in the whole store.
- * @param {{revision: number, note: object}} change
+ * The same, merged with the revision history, which also has the writes of applications. Oldest first.
  * @param {object[]} spans
- * @param {AbortSignal | null} signal
+ * @param {{newest?: number, oldest: number, command: string}} options
+ * @param {AbortSignal} signal
  * @returns {Promise<object[]>}
  */
-export async function readCommand({ revision, note }, spans, signal) {
+async function readBothHistories(spans, options, signal) {
+  const merged = new Map();
+  for (const span of spans) {
+    const request = { ...toRange(span), start_revision: String(options.oldest), prev_kv: true };
+    const events = await pastEvents(request, maxRecords, signal, options.newest);
+    if (!events) throw tooManyRecords(options.command);
+    for (const change of [...events.map(changeOf), ...await readRecords([span], options, signal)]) {
+      const place = `${change.revision} ${toBase64(change.key)}`;
+      merged.set(place, { ...change, before: change.before ?? merged.get(place)?.before ?? null });
+    }
+  }
+  return [...merged.values()].sort((left, right) => left.revision - right.revision);
+}
+
+/**
+ * All readable records of a change's command, in the whole store.
+ * @param {{revision: number, note: object}} change
+ * @param {AbortSignal} signal
+ * @returns {Promise<object[]>}
+ */
+export async function readCommand({ revision, note }, signal) {
+  const command = undoCommand(revision);
   const after = Number(note.identity?.after);
-  const commandIn = (records) => byCommand(records).find((group) => group.some((each) => each.revision === revision)) ?? [];
-  const listed = after < revision ? commandIn(await readRecords(spans, { oldest: after + 1, keysOnly: true }, signal)) : [];
-  const bounds = { newest: listed[0]?.revision ?? revision, oldest: listed.at(-1)?.revision ?? revision };
-  const command = commandIn(await readRecords(spans, bounds, signal));
-  if (command.some(({ isTruncated }) => isTruncated)) throw new Error(`${truncationText(revision)} Use kvctl undo --revision.`);
-  return command.filter(isRevertible);
+  const ownOf = (records) => byCommand(records).find((group) => group.some((each) => each.revision === revision)) ?? [];
+  const listed = after < revision ? ownOf(await readRecords([], { oldest: after + 1, keysOnly: true, command }, signal)) : [];
+  const options = { newest: listed[0]?.revision ?? revision, oldest: listed.at(-1)?.revision ?? revision, command };
+  const isManual = Boolean(note.time) && !note.automatic;
+  const records = ownOf(await (isManual ? readRecords([], options, signal)
+    : readBothHistories(readableParts(prefixSpan(new Uint8Array())), options, signal)));
+  if (records.some(({ isTruncated }) => isTruncated)) throw new Error(`${truncationText(revision)} Run: ${command}`);
+  return records.filter(isRevertible);
 }
 
 /**
@@ -69,27 +99,19 @@ function inEffect(changes) {
 }
 
 /**
- * The commands that a failed instance has applied, as in kvctl's SuspectChanges.swift.
- * @param {Uint8Array} prefix
- * @param {{after: number, through: number, ignored: string[]}} evidence
+ * The changes that a failed instance has applied, by command. The command that failed first comes first.
+ * @param {import('./applications.js').Evidence[]} evidence
+ * @param {string} command Lists them if there are too many.
  * @param {AbortSignal} signal
  * @returns {Promise<object[][]>}
  */
-export async function readSuspects(prefix, { after, through, ignored }, signal) {
-  const span = prefixSpan(prefix);
-  const events = await pastEvents({ ...toRange(span), start_revision: String(after + 1), prev_kv: true }, maxRecords, signal);
-  if (!events) throw new Error(`There are over ${plural(maxRecords, 'change')}. Use kvctl rollout status.`);
-  const merged = new Map();
-  for (const change of [...events.map(changeOf), ...await readRecords([span], { oldest: after + 1 }, signal)]) {
-    const place = `${change.revision} ${toBase64(change.key)}`;
-    merged.set(place, { ...change, before: change.before ?? merged.get(place)?.before ?? null });
+export async function readSuspects(evidence, command, signal) {
+  const byKey = new Map();
+  for (const { prefix, after, through, ignored } of evidence) {
+    const changes = await readBothHistories([prefixSpan(prefix)], { oldest: after + 1, command }, signal);
+    const applied = changes.filter(({ key, revision }) => revision <= through && !ignored.includes(toBase64(key)));
+    for (const [name, own] of Map.groupBy(applied, ({ key }) => toBase64(key))) byKey.set(name, own);
   }
-  const isRead = ({ key }) => !ignored.includes(toBase64(key));
-  const changes = [...merged.values()].filter(isRead).sort((left, right) => left.revision - right.revision);
-  const byKey = Map.groupBy(changes.filter(({ revision }) => revision <= through), ({ key }) => toBase64(key));
-  const suspects = new Set([...byKey.values()].flatMap(inEffect));
-  const commands = byCommand(changes.reverse()).filter((command) => command.some((change) => suspects.has(change)));
-  // The first batches of a command may precede the last good revision.
-  return Promise.all(commands.map(async (command) =>
-    (Number(command[0].note.identity?.after) < after ? (await readCommand(command[0], [span], signal)).filter(isRead) : command)));
+  const suspects = [...byKey.values()].flatMap(inEffect).sort((left, right) => right.revision - left.revision);
+  return byCommand(suspects).sort((left, right) => left.at(-1).revision - right.at(-1).revision);
 }

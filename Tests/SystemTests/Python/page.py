@@ -752,7 +752,7 @@ def knows_a_truncated_change(page: browser.Page) -> None:
     page.click("Revert …")
     page.shows("dialog", "All keys changed in revision")
     page.all("dialog [type=radio]")[1].click()
-    page.shows("dialog", "keys. Use kvctl undo --revision.")
+    page.shows("dialog", "keys. Run: kvctl undo --revision ")
     page.all("dialog [type=radio]")[2].click()
     page.shows("dialog", "Only a backup has the others.")
 

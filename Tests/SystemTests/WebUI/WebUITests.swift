@@ -72,6 +72,19 @@ struct WebUIKeyPageTests {
     }
 }
 
+@Suite("Writes of the web UI", .serialized, .needs(.browser, .pythonClients))
+struct WebUIWritingTests {
+    @Test("an action writes all of its keys or none, once, and byte for byte")
+    func writing() async throws {
+        try expectOK([], try await webCluster(size: 1), script: "webui/writing.py")
+    }
+
+    @Test("the web UI and kvctl agree on one file of cases")
+    func agreement() async throws {
+        try expectOK([], try await webCluster(size: 1), script: "webui/agreement.py")
+    }
+}
+
 /// A cluster with the zone and priority that the scripts expect. Cheap password hashes save time.
 private func webCluster(size: Int = 3) async throws -> ProcessCluster {
     let cluster = try await ProcessCluster.started(
@@ -85,9 +98,12 @@ private func webCluster(size: Int = 3) async throws -> ProcessCluster {
 private func expectOK(
     _ behaviours: [String], _ cluster: ProcessCluster, script: String = "page.py"
 ) throws {
+    var environment: [String: String] = PythonScript.environment
+    environment["KVCTL"] = ProcessCluster.program("kvctl").path
     let result = try run(
         PythonScript.interpreter,
         [PythonScript.path(script), "\(cluster.clientPorts[0])"] + behaviours,
-        environment: PythonScript.environment, limitSeconds: scriptLimitSeconds)
+        environment: environment, limitSeconds: scriptLimitSeconds)
     #expect(result.output == "ok\n", "\(result.errors)")
+    withExtendedLifetime(cluster) {}
 }

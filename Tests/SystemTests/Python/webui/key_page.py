@@ -526,7 +526,7 @@ def count_failures(page: Page, prefix: str, names: list[str]) -> list[int]:
 def repairs_a_stopped_rolling_change(page: Page) -> None:
     revision = int(call("kv/txn", writes(**{"/cart/port": "80"}))["header"]["revision"])
     bob_writes("/cart/port", "none", "a slip")
-    failed = int(call("kv/txn", writes(**{"/cart/mode": "bad", "/cart/prod": "kept"}))["header"]["revision"])
+    failed = int(call("kv/txn", writes(**{"/cart/mode": "bad", "/cart/prod": "unread"}))["header"]["revision"])
     failure = {"instance": "web2", "reason": "exit code 3", "revision": failed, "ignored": [b64("/cart/prod")]}
     bob_writes("/cart/later", "kept", "a bystander")
     call("kv/deleterange", {"key": b64("martlet/apps/"), "range_end": b64("martlet/apps0")})
@@ -544,14 +544,16 @@ def repairs_a_stopped_rolling_change(page: Page) -> None:
     page.click("Undo …", ".applications")
     page.shows("dialog", f"/cart/mode, revision {failed}, by an application")
     assert len(page.all("dialog [type=radio]")) == 2
-    page.all("dialog [type=radio]")[1].click()
+    page.shows("dialog", "This may be only a part of the change")
     page.click("Change 1 key")
     page.until("the old value", lambda: get("/cart/port") == b"80")
     page.shows(".change-log", "undo revision")
     page.click("Undo …", ".applications")
-    page.click("Delete 1 key")
+    page.until("the dialog", lambda: page.all("dialog [type=radio]"))[-1].click()
+    page.shows("dialog", "also reverts 1 key outside the application cart: /cart/prod")
+    page.click("Delete 2 keys")
     page.until("the deletion", lambda: get("/cart/mode") is None)
-    assert get("/cart/prod") == get("/cart/later") == b"kept"
+    assert get("/cart/prod") is None and get("/cart/later") == b"kept"
     page.click("Retry", ".applications")
     page.until("the retry", lambda: get("martlet/apps/cart/failure") is None)
 

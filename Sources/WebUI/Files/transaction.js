@@ -1,0 +1,42 @@
+// Writes the keys of an action in one transaction, or not at all.
+
+import { toBase64 } from './bytes.js';
+import { call, newChangeID } from './gateway.js';
+
+/** @typedef {{key: Uint8Array, now: object | null, then: {value: Uint8Array} | null}} Step */
+
+/** @param {Step} step */
+const isUnchanged = ({ key, now }) =>
+  ({ key: toBase64(key), target: 'MOD', result: 'EQUAL', mod_revision: now?.mod_revision ?? '0' });
+
+/**
+ * A key that is attached to a lease stays attached.
+ * @param {Step} step
+ */
+const operationOf = ({ key, now, then }) => (then
+  ? { request_put: { key: toBase64(key), value: toBase64(then.value), ignore_lease: Boolean(now?.lease) } }
+  : { request_delete_range: { key: toBase64(key) } });
+
+/**
+ * Fails if a key has changed since it was read. The API does not reveal a member's limits, so the member decides
+ * whether the transaction is too large.
+ * @param {Step[]} steps
+ * @param {object} options
+ * @param {string} options.reason
+ * @param {string} options.command The kvctl command that does the same in batches.
+ * @param {number} [options.reverts] For an undo, a revision of the change that it reverts.
+ * @param {object[]} [options.compare] More conditions.
+ * @param {object[]} [options.success] More operations.
+ */
+export async function commitSteps(steps, { reason, command, reverts = 0, compare = [], success = [] }) {
+  const txn = { compare: [...compare, ...steps.map(isUnchanged)], success: [...steps.map(operationOf), ...success] };
+  const identity = { id: newChangeID(), reverts, finished: Number(reverts > 0) };
+  const { succeeded } = await call('kv/txn', txn, null, { reason, identity }).catch((error) => {
+    if (error.isOverLimit) {
+      throw new Error(`Nothing was changed, because this is too large for one transaction (${error.message}). Run: ${command}`);
+    }
+    if (error.leavesDoubt) error.message += ` The outcome is unknown: all keys were written, or none. Try again, or run: ${command}`;
+    throw error;
+  });
+  if (!succeeded) throw new Error('A key was modified concurrently. Nothing was changed.');
+}

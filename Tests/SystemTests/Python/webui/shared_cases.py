@@ -1,0 +1,62 @@
+"""Cases for the rules that both kvctl and the web UI implement. agreement.py runs them through both."""
+
+# What is typed, and what is stored, or None if it is rejected.
+TARGETS = [
+    ("10%", "10%"), (" 12.50 % ", "12.5%"), (".5%", "0.5%"), ("1e1%", "10%"), ("100%", "100%"),
+    ("0%", None), ("101%", None), ("%", None), ("10", None), ("load=50%", None),
+    ("tier=canary, region = eu", "region=eu,tier=canary"), ("a=b,", "a=b"), ("a=b=c", "a=b=c"), ("a=", "a="),
+    ("=b", None), ("a=1,a=2", None), ("a=1, ,b=2", None), (",", None),
+]
+
+# A rollout's target, the next one, and whether it can be widened to that.
+WIDENINGS = [
+    ("10%", "10%", True), ("10%", "9.5%", False), ("a=1", "100%", True), ("a=1", "99%", False), ("10%", "a=1", False),
+    ("a=1, b=2", "b=2", True), ("a=1", "a=1,b=2", False), ("a=1", "a=2", False),
+]
+
+SUBSCRIBERS = {"web-1": {"region": "eu"}, "web-2": {"region": "eu", "tier": "a"}, "web-3": {}, "wéb": {"tier": "a"}}
+# A target, a salt, and the subscribers that they select.
+SELECTIONS = [
+    ("30%", "a", ["web-3", "wéb"]), ("60%", "a", ["web-2", "web-3", "wéb"]),
+    ("30%", "b", ["web-2", "wéb"]), ("60%", "b", ["web-1", "web-2", "wéb"]),
+    ("region=eu", "a", ["web-1", "web-2"]), ("region=eu,tier=a", "a", ["web-2"]), ("region=", "a", []),
+]
+
+# A rollout's record, how much older the record was that a subscriber has failed with, and the rollout's state.
+ROLLOUTS = [
+    ('{"to":"10%"}', 0, "stopped"), ('{"to":"10%"}', 1, "running"), ('{"to":"10%","goesOn":true}', 0, "running"),
+    ('{"to":"10%","isDraft":true}', 1, "draft"), ('{"to":"some"}', 1, "draft"), ('{"to":10}', 1, "draft"),
+    ("{", 1, "draft"),
+]
+
+DRAINED = ('{"Addr":"h:80","status":"maintenance","weight":7,'
+           '"appliedOverride":{"drain":"","weight":7,"registeredStatus":"warning","registeredWeight":3}}')
+# Keys under the service prefix, and the address, status, weight and metadata of the instances of web.
+INSTANCES = [
+    ({"web/a": "http://h:80/", "web/b": "[::1]:80\n", "web/c": "::1:80", "web/h:81": "up"},
+     ["h:80 passing 1", "[::1]:80 passing 1", "[::1]:80 passing 1", "h:81 passing 1"]),
+    ({"web/a": "12:30:45", "web/b": "h", "web/c": "h:0", "web/d": "::1", "web/e": "ftp://h:21"}, []),
+    ({"web/a": '{"HOST":"h","port":"80","weight":0,"node":null,"Metadata":{"a":"1","b":2}}'}, ["h:80 passing 0 a=1"]),
+    ({"web/a": '{"Addr":"h:80","node":5}', "web/b": '{"Addr":"h:80","port":70000}', "web/h:80": '{"host":1}',
+      "web/c": '{"Addr":"h:80","tags":[1]}', "web/d": '{"Addr":"h:80","status":"great"}'}, []),
+    ({".critical/web/a": "h:80"}, ["h:80 critical 1"]),
+    ({"web/a/1": "h:80", ".override:web:drain:a%2F1": "", ".override:web:weight:a%2F1": "5\n"}, ["h:80 maintenance 5"]),
+    ({"web/a": "h:80", ".override:web:weight:a": "70000"}, ["h:80 passing 1"]),
+    ({".critical/web/a": DRAINED}, ["h:80 warning 3"]),
+]
+
+HELD = {"state": "stopped", "reason": "invalid"}
+CRASH = {"goodRevision": 0, "revision": 3, "prefixes": ["a/"]}
+# The changes 1, 2, ... of an application that reads a/ and b/. Every key holds "good" at 0, the proven revision.
+CHANGES = [{"a/x": "1", "a/dev": "1"}, {"b/x": "1"}, {"a/y": None}, {"a/z": "1"}, {"a/z": "good"}, {"a/test": "1"}]
+# The instances' statuses, the failure record, why the change has stopped, and the changes to undo.
+APPLICATIONS = [
+    ([], CRASH, "web: crash", [1, 3]),
+    ([HELD], {**CRASH, "prefixes": ["a/", "b/"]}, "web: crash", [1, 2, 3]),
+    ([HELD], {**CRASH, "goodRevision": 1}, "web: crash", [3]),
+    ([HELD], {**CRASH, "revision": 6, "ignored": ["a/dev", "a/test"]}, "web: crash", [1, 3]),
+    ([{"state": "updating"}], CRASH, None, []),
+    ([{"state": "unready", "reason": "crash"}], None, None, []),
+    ([{**HELD, "invalid": True, "seen": 2, "prefixes": ["b/"]}], None, "web: invalid", [2]),
+    ([{**HELD, "invalid": True, "seen": 2, "prefixes": ["b/"]}], CRASH, "web: crash", [1, 2, 3]),
+]
