@@ -70,6 +70,9 @@ static const unsigned char follow_js[] = {
 static const unsigned char gateway_js[] = {
 #embed "Files/gateway.js"
 };
+static const unsigned char gestures_js[] = {
+#embed "Files/gestures.js"
+};
 static const unsigned char history_js[] = {
 #embed "Files/history.js"
 };
@@ -216,6 +219,7 @@ static const martlet_web_asset assets[] = {
     ASSET(events, js),
     ASSET(follow, js),
     ASSET(gateway, js),
+    ASSET(gestures, js),
     ASSET(history, js),
     ASSET(instances, js),
     ASSET(keypane, js),

@@ -29,8 +29,20 @@ const present = (children) =>
 /** Puts these in place of what a node holds. */
 export const show = (node, ...children) => node.replaceChildren(...present(children));
 
-export const button = (label, action, attributes = {}) =>
-  el('button', { type: 'button', click: action, ...attributes }, label);
+/** It ignores clicks until its action has finished. */
+export function button(label, action, attributes = {}) {
+  let isBusy = false;
+  async function click(event) {
+    if (isBusy) return;
+    isBusy = true;
+    try {
+      await action(event);
+    } finally {
+      isBusy = false;
+    }
+  }
+  return el('button', { type: 'button', click, ...attributes }, label);
+}
 
 export const number = (value) => Number(value).toLocaleString('en-US');
 
@@ -111,11 +123,16 @@ export async function attempt(place, action) {
 export function ask(title, content, action = null, look = 'danger') {
   return new Promise((resolve) => {
     const close = (result) => () => dialog.close(result);
-    const dialog = el('dialog', { 'aria-labelledby': 'dialog-title' },
+    const submit = action && button(action, close('yes'), { class: look });
+    function keydown(event) {
+      if (event.key !== 'Enter' || event.isComposing || !event.target.matches('input')) return;
+      // Otherwise the same key would press the button that gets the focus back.
+      event.preventDefault();
+      submit?.click();
+    }
+    const dialog = el('dialog', { 'aria-labelledby': 'dialog-title', keydown },
       el('h2', { id: 'dialog-title' }, title), content,
-      el('div', { class: 'actions' },
-        action && button(action, close('yes'), { class: look }),
-        button(action ? 'Cancel' : 'Close', close(''), { autofocus: true })));
+      el('div', { class: 'actions' }, submit, button(action ? 'Cancel' : 'Close', close(''), { autofocus: true })));
     dialog.addEventListener('close', () => {
       dialog.remove();
       resolve(dialog.returnValue === 'yes');

@@ -34,6 +34,7 @@ export class Editor {
     const draft = drafts.get(draftName(key));
     this.key = key;
     this.kv = draft ? draft.kv : kv;
+    this.saving = draft?.saving ?? new Saving();
     this.cautions = cautions;
     this.rebased = rebased;
     this.finished = finished;
@@ -70,8 +71,8 @@ export class Editor {
   get target() { return this.key ?? keyFrom(this.name.value); }
 
   keepDraft() {
-    const { kv, typing, text, name } = this;
-    drafts.set(draftName(this.key), { kv, typing, text: text.value, name: name?.value });
+    const { kv, typing, saving, text, name } = this;
+    drafts.set(draftName(this.key), { kv, typing, saving, text: text.value, name: name?.value });
   }
 
   /** Shows the text field, to begin with or again. */
@@ -134,7 +135,6 @@ export class Editor {
     this.problem = el('div', {});
     this.saveButton = button('Save', () => this.save(), { class: 'main', title: 'Ctrl-S' });
     this.labelSave();
-    this.saving ??= new Saving();
     this.saving.offerFor(this.target);
     const heading = el('h3', { tabindex: -1 }, title);
     show(this.node, heading, remarks, this.cautions,

@@ -53,8 +53,8 @@ function ask(authenticate) {
     el('label', {}, 'User name ', name), el('label', {}, 'Password ', password), trouble,
     el('div', { class: 'actions' }, el('button', {}, 'Log in')));
     const dialog = el('dialog', { class: 'login', 'aria-labelledby': 'login-title',
-      // Without a user the page has nothing to show.
-      cancel: (event) => event.preventDefault() },
+      // Every request waits for the login. A browser lets a page cancel only the first Escape.
+      cancel: (event) => event.preventDefault(), close: () => dialog.isConnected && dialog.showModal() },
     el('h2', { id: 'login-title' }, 'Log in to Martlet'), form);
     document.body.append(dialog);
     dialog.showModal();

@@ -4,6 +4,7 @@
 import { concat, fromBase64, keyFrom, keyText, startsWith, toBase64, utf8 } from './bytes.js';
 import { ask, button, el, emptyHint, failure, number, plural, say, show } from './dom.js';
 import { call } from './gateway.js';
+import { defaultPrefix as servicePrefix } from './instances.js';
 import { parentOf, readKey } from './listing.js';
 import { pairOf, pairs } from './memory.js';
 import { mayEditSome, mayRead, mayWrite, notPermitted, readableParts, readPermitted } from './permissions.js';
@@ -41,6 +42,17 @@ async function breakers(found, signal) {
     start += Number(checked);
   }
   return broken;
+}
+
+/**
+ * @param {Uint8Array} prefix
+ * @returns {Promise<boolean>}
+ */
+function confirmBroadRule(prefix) {
+  const scope = prefix.length > 0 ? `all keys under ${keyText(prefix)}` : 'all keys';
+  return ask(`Apply this rule to ${scope}?`,
+    el('p', {}, 'That includes service registrations and locks. They fail unless their values satisfy the rule.'),
+    `Apply to ${scope}`);
 }
 
 class RulesView {
@@ -117,6 +129,8 @@ class RulesView {
       el('label', { for: 'reason' }, 'Reason'), reason, problem);
     while (await ask(rule ? 'Edit the rule' : 'New rule', content, 'Save', 'main')) {
       const start = rule?.prefix ?? keyFrom(prefix.value);
+      const gainsPrefix = !exact.checked && (rule?.isExact ?? true);
+      if (gainsPrefix && startsWith(servicePrefix, start) && !await confirmBroadRule(start)) continue;
       const key = toBase64(concat(rules, start));
       try {
         const { succeeded } = await call('kv/txn', {

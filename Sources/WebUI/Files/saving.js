@@ -25,11 +25,12 @@ export class Saving {
     el('label', { for: 'way' }, 'Apply'), this.#way, this.#who];
 
   /**
-   * Offers a rollout only if the user may start one for the key.
+   * Offers a rollout only if the user may start one for the key. A chosen one stays, and the server refuses it:
+   * removing the option would select an immediate write.
    * @param {Uint8Array} key
    */
   offerFor(key) {
-    if (!mayStartRollout(key)) this.#canary.remove();
+    if (!mayStartRollout(key) && !this.#canary.selected) this.#canary.remove();
     else if (!this.#canary.parentNode) this.#way.append(this.#canary);
     this.#showTarget();
   }

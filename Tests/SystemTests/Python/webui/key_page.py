@@ -315,6 +315,17 @@ def shows_distant_edits_as_two_hunks(page: Page) -> None:
     page.click("Discard")
 
 
+def keeps_asking_for_the_login(page: Page) -> None:
+    put("/login", "1")
+    edit(page, "/login", "2")
+    page.evaluate("() => sessionStorage.removeItem('martlet-token')")
+    for keys in [Keys.ESCAPE], [Keys.ESCAPE], ["root", Keys.TAB, "secret", Keys.ENTER]:
+        page.until("the login", lambda: page.all("dialog[open] [name=name]"))
+        page.press(*keys)
+    save(page)
+    page.until("the write", lambda: get("/login") == b"2")
+
+
 def warns_of_broken_documents(page: Page) -> None:
     put("/syntax/app.yaml", "a: 1\n")
     edit(page, "/syntax/app.yaml", "a: 1\nb: c: d\n")
@@ -663,5 +674,5 @@ run([
     shows_a_stopped_rolling_change, repairs_a_stopped_rolling_change, undoes_an_import, masks_secrets,
     hides_reserved_keys_in_live, finds_leases_and_critical_instances, blames_a_deletion_and_a_repeated_value,
     reloads_the_list_with_the_key, shows_a_stalled_rolling_change, merges_as_intended_or_asks,
-    shows_distant_edits_as_two_hunks,
+    shows_distant_edits_as_two_hunks, keeps_asking_for_the_login,
 ], globals())

@@ -5,7 +5,9 @@ Usage: writing.py PORT [BEHAVIOUR...]
 
 import json
 
-from browser import Page
+from selenium.webdriver.common.keys import Keys
+
+from browser import AIM, Page
 from page_harness import b64, call, default_headers, get, put, run, writes
 
 
@@ -79,6 +81,68 @@ def keeps_an_error_through_refreshes(page: Page) -> None:
     assert "modified concurrently" in page.text(".failure")
 
 
+def edit(page: Page, key: str, value: bytes) -> None:
+    put(key, value)
+    page.open(f"#/keys?key={key}")
+    page.click("Edit")
+
+
+def does_one_thing_for_one_gesture(page: Page) -> None:
+    def second_click(label: str) -> None:
+        point = page.until(label, lambda: page.evaluate(AIM, "button", label))
+        page.evaluate("() => aim.abort()")
+        for kind in "mousePressed", "mouseReleased":
+            page.driver.execute_cdp_cmd("Input.dispatchMouseEvent", {
+                "type": kind, "button": "left", "clickCount": 2, **point})
+
+    edit(page, "/gesture", b"1")
+    page.write("2")
+    page.click("Review")
+    second_click("Save")
+    page.driver.execute_cdp_cmd("Input.dispatchKeyEvent", {
+        "type": "keyDown", "key": "Enter", "text": "\r", "windowsVirtualKeyCode": 13, "autoRepeat": True})
+    page.click("Discard")
+    assert get("/gesture") == b"1"
+
+    lease = call("lease/grant", {"TTL": 3600})["ID"]
+    call("memory/provisional", {"lease": lease, "txn": writes(**{"/gesture": "2"})}, "")
+    page.open("#/changes?in=/gesture")
+    second_click("Confirm")
+    page.click("Revert now …")
+    page.click("Change 1 key")
+    page.until("the revert", lambda: get("/gesture") == b"1")
+
+
+def asks_before_a_rule_for_all_keys(page: Page) -> None:
+    page.open("#/rules")
+    page.click("New rule …")
+    page.all("#rule")[0].send_keys("integer")
+    for typed, question in ("", "to all keys?"), ("/", "to all keys under /?"):
+        page.until("the form", lambda: page.all("#rule-prefix"))[0].send_keys(typed, Keys.ENTER)
+        page.shows("dialog", question)
+        page.press(Keys.ENTER)
+    page.until("the form", lambda: page.all("#rule-prefix"))[0].send_keys("port", Keys.ENTER)
+    page.shows("#notice", "The rule is saved.")
+    assert [get("martlet/rules/" + prefix) for prefix in ("", "/", "/port")] == [None, None, b"integer"]
+    assert not page.all("dialog")
+
+
+def keeps_a_canary_and_its_reason(page: Page) -> None:
+    edit(page, "/draft", b"1")
+    page.write("2")
+    page.click("Review")
+    page.all("#reason")[0].send_keys("carefully")
+    page.all("#way [value=some]")[0].click()
+    page.click("Rules")
+    page.shows("h1", "Validation rules")
+    page.driver.back()
+    page.click("Review")
+    page.click("Save")
+    page.shows(".rollout", "carefully")
+    assert get("/draft") == b"1"
+
+
 run([
     undoes_all_keys_or_none, promotes_all_keys_or_none, keeps_an_error_through_refreshes,
+    does_one_thing_for_one_gesture, asks_before_a_rule_for_all_keys, keeps_a_canary_and_its_reason,
 ], globals())
