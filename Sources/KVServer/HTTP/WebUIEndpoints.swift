@@ -16,9 +16,10 @@ struct WebUIEndpoints {
 
     func register(at router: HTTPRouter) {
         router.on("/ui") { _, exchange in
+            // A relative location keeps a proxy's path prefix.
             exchange.respond(
                 .permanentRedirect, type: "text/plain; charset=utf-8", "the web UI is at /ui/\n",
-                headers: [("location", Self.root)])
+                headers: [("location", "ui/")])
         }
         router.homePage = "/ui"
         for file in WebAsset.all {

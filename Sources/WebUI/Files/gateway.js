@@ -3,6 +3,8 @@
 import { logIn, token } from './login.js';
 
 const answerLimitMilliseconds = 10_000;
+/** A proxy may publish the member under a path prefix. */
+const gatewayURL = new URL('../v3/', location.href).href;
 
 /** A call that failed, with etcd's code for it. */
 export class CallError extends Error {
@@ -26,8 +28,8 @@ export class CallError extends Error {
 }
 
 export const codes = {
-  unanswered: -1, tooLarge: -2, deadline: 4, permissionDenied: 7, outOfRange: 11, unavailable: 14,
-  unauthenticated: 16,
+  unanswered: -1, tooLarge: -2, refusedByProxy: -3, deadline: 4, permissionDenied: 7, outOfRange: 11,
+  unavailable: 14, unauthenticated: 16,
 };
 
 /** Whether nobody knows who calls. */
@@ -39,10 +41,21 @@ async function authenticate(name, password) {
 }
 
 const errorOf = (body) => {
-  const inner = typeof body.error === 'object' ? body.error : body;
+  const inner = body.error instanceof Object ? body.error : body;
   const detail = (inner.details ?? []).map((part) => part.detail ?? '').join(' ');
   return new CallError(inner.message ?? String(body.error), inner.code, detail);
 };
+
+/**
+ * For a response that no member has written. After a 5xx, the member may have got the request.
+ * @param {Response} response
+ * @returns {CallError}
+ */
+function proxyError({ type, status, statusText }) {
+  const text = type === 'opaqueredirect' ? 'a redirect, perhaps to its login. Open this page in a new tab'
+    : `HTTP ${status} ${statusText}`.trim();
+  return new CallError(`A proxy responded with ${text}.`, status >= 500 ? codes.unanswered : codes.refusedByProxy);
+}
 
 function unanswered(error) {
   if (error.name === 'AbortError' || error instanceof CallError) return error;
@@ -107,8 +120,9 @@ async function callOnce(method, request, signal, token, reason = null, maxBytes 
   let response;
   let body;
   try {
-    response = await fetch(`/v3/${method}`, {
+    response = await fetch(gatewayURL + method, {
       method: 'POST',
+      redirect: 'manual',
       // No form of another site can send this header.
       headers: {
         'content-type': 'application/json', 'x-martlet-request': '1',
@@ -118,12 +132,14 @@ async function callOnce(method, request, signal, token, reason = null, maxBytes 
       body: JSON.stringify(request),
       signal: signal ? AbortSignal.any([signal, limit]) : limit,
     });
-    body = await readBody(response, maxBytes);
+    if (response.headers.get('content-type')?.includes('json')) body = await readBody(response, maxBytes);
   } catch (error) {
     throw unanswered(error);
   }
-  if (!response.ok) throw Object.assign(errorOf(body), { status: response.status });
-  return body;
+  if (response.ok && body) return body;
+  const error = errorOf(body ?? {});
+  const hasGRPCCode = error.code <= codes.unauthenticated;
+  throw Object.assign(hasGRPCCode ? error : proxyError(response), { status: response.status });
 }
 
 /**
@@ -134,13 +150,14 @@ async function callOnce(method, request, signal, token, reason = null, maxBytes 
 export async function converse(method, signal, opened, received) {
   signal.throwIfAborted();
   // Browsers send no headers of ours with these, but names of protocols.
-  const socket = new WebSocket(`${location.origin.replace(/^http/, 'ws')}/v3/${method}`,
+  const socket = new WebSocket(gatewayURL.replace(/^http/, 'ws') + method,
     token() ? ['Bearer', token()] : []);
   try {
     return await new Promise((resolve, reject) => {
       signal.addEventListener('abort', () => reject(signal.reason));
       socket.onopen = () => opened((message) => socket.send(JSON.stringify(message)));
-      socket.onclose = () => reject(unanswered({}));
+      socket.onclose = () => reject(new CallError(
+        'The WebSocket is closed: the member is unreachable, or a proxy does not forward it.', codes.unanswered));
       socket.onmessage = ({ data }) => {
         const message = JSON.parse(data);
         try {

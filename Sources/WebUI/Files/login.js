@@ -2,8 +2,10 @@
 
 import { el } from './dom.js';
 
-const storage = 'martlet-token';
-const nameStorage = 'martlet-user';
+/** A proxy may publish several clusters under one origin. None gets another's token. */
+const pathPrefix = new URL('..', location.href).pathname.slice(0, -1);
+const storage = `martlet-token${pathPrefix}`;
+const nameStorage = `martlet-user${pathPrefix}`;
 /** One dialog for all calls that found out at once. */
 let asking = null;
 

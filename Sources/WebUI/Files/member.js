@@ -72,7 +72,8 @@ export class Member extends EventTarget {
     if (this.error) {
       const since = this.heardAt
         ? ` The data shown is from ${this.heardAt.toLocaleTimeString()}.` : '';
-      return `${this.name || 'This member'} is unreachable.${since} Retrying …`;
+      const refusal = this.error.status ? ` ${this.error.message}` : '';
+      return `${this.name || 'This member'} is unreachable.${refusal}${since} Retrying …`;
     }
     if (!this.status) return '';
     const errors = this.status.errors ?? [];

@@ -85,6 +85,14 @@ struct WebUIWritingTests {
     }
 }
 
+@Suite("The web UI behind a proxy", .needs(.browser, .nginx, .pythonClients))
+struct WebUIProxyTests {
+    @Test("the guide's nginx example works, and refusals are named")
+    func nginx() async throws {
+        try expectOK([], try await webCluster(size: 1), script: "webui/proxy.py")
+    }
+}
+
 /// A cluster with the zone and priority that the scripts expect. Cheap password hashes save time.
 private func webCluster(size: Int = 3) async throws -> ProcessCluster {
     let cluster = try await ProcessCluster.started(
@@ -100,6 +108,7 @@ private func expectOK(
 ) throws {
     var environment: [String: String] = PythonScript.environment
     environment["KVCTL"] = ProcessCluster.program("kvctl").path
+    environment["NGINX"] = ForeignTool.nginxPath
     let result = try run(
         PythonScript.interpreter,
         [PythonScript.path(script), "\(cluster.clientPorts[0])"] + behaviours,
