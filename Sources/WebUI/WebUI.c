@@ -61,6 +61,9 @@ static const unsigned char editor_js[] = {
 static const unsigned char effects_js[] = {
 #embed "Files/effects.js"
 };
+static const unsigned char encodings_js[] = {
+#embed "Files/encodings.js"
+};
 static const unsigned char events_js[] = {
 #embed "Files/events.js"
 };
@@ -96,6 +99,9 @@ static const unsigned char leases_js[] = {
 };
 static const unsigned char linediff_js[] = {
 #embed "Files/linediff.js"
+};
+static const unsigned char lineends_js[] = {
+#embed "Files/lineends.js"
 };
 static const unsigned char listing_js[] = {
 #embed "Files/listing.js"
@@ -190,6 +196,9 @@ static const unsigned char valuecheck_js[] = {
 static const unsigned char valuescan_js[] = {
 #embed "Files/valuescan.js"
 };
+static const unsigned char whitespace_js[] = {
+#embed "Files/whitespace.js"
+};
 static const unsigned char wills_js[] = {
 #embed "Files/wills.js"
 };
@@ -216,6 +225,7 @@ static const martlet_web_asset assets[] = {
     ASSET(dom, js),
     ASSET(editor, js),
     ASSET(effects, js),
+    ASSET(encodings, js),
     ASSET(events, js),
     ASSET(follow, js),
     ASSET(gateway, js),
@@ -228,6 +238,7 @@ static const martlet_web_asset assets[] = {
     ASSET(keystatus, js),
     ASSET(leases, js),
     ASSET(linediff, js),
+    ASSET(lineends, js),
     ASSET(listing, js),
     ASSET(listvalues, js),
     ASSET(live, js),
@@ -259,6 +270,7 @@ static const martlet_web_asset assets[] = {
     ASSET(value, js),
     ASSET(valuecheck, js),
     ASSET(valuescan, js),
+    ASSET(whitespace, js),
     ASSET(wills, js),
 };
 

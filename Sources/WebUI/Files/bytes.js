@@ -20,8 +20,10 @@ export function textOf(bytes) {
 const escaped = (bytes) =>
   Array.from(bytes, (byte) => '\\x' + byte.toString(16).padStart(2, '0')).join('');
 
-/** A key as people read it. */
-export function keyText(bytes) {
+/** A key as people read it. A space is invisible at either end of a path segment, and after another one. */
+export const keyText = (bytes) => escapeHidden(bytes).replace(/(?<=^|[ /]) | (?=$|\/)/g, '\\x20');
+
+function escapeHidden(bytes) {
   const whole = textOf(bytes);
   if (whole !== null && !hidden.test(whole)) return whole;
   let text = '';

@@ -1,10 +1,11 @@
 // An edit that met a concurrent change: who made that change, and how the two combine.
 
-import { utf8 } from './bytes.js';
 import { el } from './dom.js';
+import { encodingOf } from './encodings.js';
 import { merge } from './merge.js';
 import { noteView, readNotes } from './notes.js';
 import { comparison, inspect, valueView } from './value.js';
+import { markWhitespace } from './whitespace.js';
 
 /** @typedef {{value: Uint8Array, mod_revision: string}} Pair */
 
@@ -36,7 +37,7 @@ function choice(name, title, options) {
 function lineChoice({ mine, theirs, line, isInsertion }, index) {
   const option = (label, lines) => ({
     label, result: lines,
-    view: lines.length ? el('pre', { class: 'value' }, lines.join('\n')) : el('p', { class: 'quiet' }, 'No lines'),
+    view: lines.length ? el('pre', { class: 'value' }, markWhitespace(lines.join('\n'), true)) : el('p', { class: 'quiet' }, 'No lines'),
   });
   return choice(`conflict-${index}`, `Line ${line}`, [option('Keep theirs', theirs), option('Keep mine', mine),
     ...(isInsertion ? [option('Keep both', [...theirs, ...mine])] : [])]);
@@ -63,15 +64,16 @@ export class Conflict {
   constructor(key, base, mine, theirs) {
     this.title = !theirs ? 'The key was deleted concurrently'
       : base ? 'The key was modified concurrently' : 'This key already exists';
-    const texts = base && theirs ? [base.value, mine, theirs.value].map((bytes) => inspect(bytes).text) : [null];
-    const merged = texts.includes(null) ? null : merge(...texts);
+    const values = base && theirs && [base.value, mine, theirs.value];
+    const encoding = values && encodingOf(...values);
+    const merged = encoding && merge(...values.map(encoding.decode));
     if (!merged || merged.filter((part) => !Array.isArray(part)).length > maxChoices) {
       this.choices = [valueChoice(mine, theirs)];
       this.result = this.choices[0].result;
     } else {
       const parts = merged.map((part, index) => (Array.isArray(part) ? part : lineChoice(part, index)));
       this.choices = parts.filter((part) => !Array.isArray(part));
-      this.result = () => utf8(parts.flatMap((part) => (Array.isArray(part) ? part : part.result())).join('\n'));
+      this.result = () => encoding.encode(parts.flatMap((part) => (Array.isArray(part) ? part : part.result())).join('\n'));
     }
     const authors = el('ul', { class: 'authors' });
     /** The other change, with its authors. */

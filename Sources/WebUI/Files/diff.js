@@ -2,6 +2,7 @@
 
 import { button, el, plural } from './dom.js';
 import { hunksOf } from './linediff.js';
+import { markWhitespace } from './whitespace.js';
 
 /** Lines shown around each change. */
 const context = 3;
@@ -40,20 +41,23 @@ function rowsOf(old, now) {
   return parts.flat();
 }
 
-/** @param {Row} row */
-function rowView({ tag, text, old, now, omitted }) {
+/**
+ * @param {Row} row
+ * @param {boolean} marksReturns
+ */
+function rowView({ tag, text, old, now, omitted }, marksReturns) {
   if (omitted) return el('div', { class: 'gap' }, plural(omitted, 'unchanged line'));
-  return el(tag, { 'data-old': old, 'data-new': now }, el('span', { class: 'sign' }, signs[tag]), text);
+  return el(tag, { 'data-old': old, 'data-new': now }, el('span', { class: 'sign' }, signs[tag]), markWhitespace(text, marksReturns));
 }
 
 /**
  * The changes with the lines around them.
  * @param {string} before
  * @param {string} after
- * @param {{isNumbered?: boolean}} options Reformatted text has other lines than the stored value.
+ * @param {{isNumbered?: boolean, marksReturns?: boolean}} options Reformatted text has other lines than the stored value.
  * @returns {HTMLElement}
  */
-export function diffView(before, after, { isNumbered = false } = {}) {
+export function diffView(before, after, { isNumbered = false, marksReturns = false } = {}) {
   // A line end that both have at their ends is no line.
   const isWhole = [before, after].every((text) => text === '' || text.endsWith('\n'));
   const [old, now] = [before, after].map((text) =>
@@ -65,7 +69,7 @@ export function diffView(before, after, { isNumbered = false } = {}) {
   view.style.setProperty('--digits', String(lineCount).length);
   function showMore() {
     view.lastChild?.remove();
-    view.append(...rows.splice(0, rowsAtOnce).map(rowView));
+    view.append(...rows.splice(0, rowsAtOnce).map((row) => rowView(row, marksReturns)));
     if (rows.length > 0) view.append(el('div', { class: 'gap' }, `${plural(rows.length, 'more line')} `, button('Show more', showMore)));
   }
   showMore();

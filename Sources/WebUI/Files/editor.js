@@ -8,7 +8,7 @@ import { ask, button, el, failure, say, show } from './dom.js';
 import { mayEdit } from './permissions.js';
 import { Saving } from './saving.js';
 import { Validation } from './validation.js';
-import { comparison, indented, jsonFault, typing } from './value.js';
+import { comparison, hiddenTraits, indented, jsonFault, typing } from './value.js';
 import { expectedFormat } from './valuecheck.js';
 
 /** What was typed and not saved, by key: going elsewhere and back finds it again. */
@@ -58,8 +58,9 @@ export class Editor {
       key: this.target, value: this.typing.bytes(this.text.value), former: this.kv?.value,
     }), () => this.step === 'write' || this.write(), () => {
       this.labelSave();
-      this.offerFormat();
+      this.describeValue();
     });
+    this.traits = el('span', { class: 'quiet' });
     this.formatPlace = el('span');
     this.formatButton = button('Format JSON', () => this.format());
     for (const input of [this.name, this.text]) input?.addEventListener('input', () => this.validation.schedule());
@@ -81,23 +82,42 @@ export class Editor {
     this.problem = el('div', {});
     show(this.node, this.cautions,
       this.name && [el('label', { for: 'new-key' }, 'Key'), this.name],
-      el('label', { for: 'new-value' }, this.typing.isText ? 'Value' : 'Value, in hexadecimal'),
+      el('label', { for: 'new-value' }, this.typing.isText ? 'Value' : 'Value, in hexadecimal', this.traits),
       this.validation.rule, this.field.node, this.validation.problem, this.problem,
       el('div', { class: 'actions' },
         button('Review', () => this.review(), { class: 'main', title: 'Ctrl-S' }),
         button('Cancel', () => this.leave(), { title: 'Esc' }),
-        this.formatPlace));
+        this.formatPlace, this.typing.hasReturns && this.lineEndChoice()));
     const place = this.name && !this.name.value.trim().match(/[^/]$/) ? this.name : this.text;
     place.focus();
-    this.offerFormat();
+    this.describeValue();
     this.field.refresh();
     this.validation.check();
     if (place === this.name) place.setSelectionRange(place.value.length, place.value.length);
   }
 
-  offerFormat() {
-    const isJSON = this.typing.isText &&
-      expectedFormat(this.target, this.typing.bytes(this.text.value), this.kv?.value) === 'JSON';
+  lineEndChoice() {
+    const change = ({ target }) => {
+      this.typing.newLineEnd = target.value;
+      this.keepDraft();
+      this.validation.check();
+    };
+    const choices = [['', 'Keep the line ends'], ['\n', 'Convert to LF'], ['\r\n', 'Convert to CRLF']];
+    return el('select', { id: 'line-ends', 'aria-label': 'Line ends', change },
+      choices.map(([value, name]) => el('option', { value, selected: value === this.typing.newLineEnd }, name)));
+  }
+
+  /** Names what the text field hides, and offers to format JSON. */
+  describeValue() {
+    let value;
+    try {
+      value = this.typing.bytes(this.text.value);
+    } catch {
+      // The review reports it.
+      return;
+    }
+    show(this.traits, hiddenTraits(value).map((trait) => `, ${trait}`));
+    const isJSON = this.typing.isText && expectedFormat(this.target, value, this.kv?.value) === 'JSON';
     if (isJSON !== this.formatPlace.hasChildNodes()) show(this.formatPlace, isJSON && this.formatButton);
   }
 
@@ -126,7 +146,7 @@ export class Editor {
     if (this.kv && isEqual(this.value, this.kv.value)) {
       return this.complain(new Error('Nothing was changed.'));
     }
-    this.compare(this.name ? `New key ${this.name.value}` : 'Review the change');
+    this.compare(this.name ? `New key ${keyText(this.target)}` : 'Review the change');
   }
 
   compare(title, ...remarks) {
@@ -236,7 +256,7 @@ export class Editor {
   }
 
   async leave() {
-    const isChanged = this.text.value !== typing(this.kv?.value ?? new Uint8Array()).text;
+    const isChanged = this.typing.newLineEnd || this.text.value !== typing(this.kv?.value ?? new Uint8Array()).text;
     if (isChanged && !await ask('Discard your edits?', '', 'Discard')) return;
     this.end(null);
   }

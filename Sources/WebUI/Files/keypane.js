@@ -10,7 +10,7 @@ import { readKey } from './listing.js';
 import { hexadecimal } from './member.js';
 import { mayEdit, mayRead, notPermitted } from './permissions.js';
 import { keySpan } from './spans.js';
-import { inspect, valueView } from './value.js';
+import { hiddenTraits, inspect, valueView } from './value.js';
 
 export class KeyPane {
   node = el('section', { class: 'pane', 'aria-label': 'Key' });
@@ -146,7 +146,7 @@ export class KeyPane {
 
   #facts(kv, { kind }) {
     return [
-      ['type', kind], ['size', size(kv.value.length)], ['revision', kv.mod_revision],
+      ['type', [kind, ...hiddenTraits(kv.value)].join(', ')], ['size', size(kv.value.length)], ['revision', kv.mod_revision],
       ['version', kv.version], ['created at revision', kv.create_revision],
       ...(kv.lease ? [['lease', el('a', { href: this.page.address('leases') },
         hexadecimal(kv.lease))]] : []),

@@ -3,6 +3,7 @@
 import { keyText } from './bytes.js';
 import { button, el, size } from './dom.js';
 import { printableText } from './value.js';
+import { markWhitespace } from './whitespace.js';
 
 const maxCharacters = 160;
 const maxLines = 3;
@@ -44,7 +45,7 @@ export function preview(key, value) {
   const text = printableText(value);
   if (text === null) return `${size(value.length)}, binary`;
   const start = text.split('\n', maxLines).join('\n').slice(0, maxCharacters);
-  return masked(keyText(key), start, start.length < text.trimEnd().length ? start + ' …' : start);
+  return masked(keyText(key), start, start.length < text.trimEnd().length ? start + ' …' : markWhitespace(start, false));
 }
 
 /**

@@ -1,11 +1,12 @@
 // What a value is, and how it is shown and typed: as text where nothing is lost by that, else in
 // hexadecimal digits.
 
-import { textOf, utf8 } from './bytes.js';
 import { diffView } from './diff.js';
 import { button, el, show, size } from './dom.js';
+import { encodingOf, latin1 } from './encodings.js';
+import { lineEnd, lineEndsOf, withLineEndsOf } from './lineends.js';
+import { markWhitespace } from './whitespace.js';
 
-const unprintable = /[\x00-\x08\x0b\x0c\x0e-\x1f\x7f]/;
 /** Bytes of a binary value that are shown at first. */
 const firstBinaryBytes = 16_384;
 const bytesPerLine = 16;
@@ -14,9 +15,21 @@ const bytesPerLine = 16;
  * @param {Uint8Array} bytes
  * @returns {string | null} Null for a binary value.
  */
-export function printableText(bytes) {
-  const text = textOf(bytes);
-  return text === null || unprintable.test(text) ? null : text;
+export const printableText = (bytes) => encodingOf(bytes)?.decode(bytes) ?? null;
+
+/**
+ * What a look at a text value does not reveal.
+ * @param {Uint8Array} bytes
+ * @returns {string[]}
+ */
+export function hiddenTraits(bytes) {
+  const encoding = encodingOf(bytes);
+  const text = encoding?.decode(bytes) ?? '';
+  const ends = lineEndsOf(text);
+  return [
+    encoding === latin1 && encoding.name, ends !== 'LF' && `${ends} line ends`,
+    /[\p{Zs}\t]$/u.test(text) && 'ends with a space', /^.*\r?\n$/.test(text) && 'ends with a newline',
+  ].filter(Boolean);
 }
 
 /** `{kind, text}`; a binary value has no text. */
@@ -86,7 +99,7 @@ export function valueView(bytes, { kind, text }) {
   if (bytes.length === 0) return el('p', { class: 'quiet' }, 'The value is empty.');
   const place = el('pre', { class: 'value', tabindex: 0, 'aria-label': `Value, ${kind}` });
   const shown = kind === 'binary' ? dump(bytes.subarray(0, firstBinaryBytes)) : kind === 'JSON' ? indented(text) : text;
-  show(place, shown);
+  show(place, kind === 'binary' ? shown : markWhitespace(shown, lineEndsOf(shown) !== 'CRLF'));
   // The style sheet lets a long value shrink, but not below its first lines.
   place.style.setProperty('--lines', shown.trimEnd().split('\n').length);
   if (kind !== 'binary' || bytes.length <= firstBinaryBytes) return place;
@@ -98,21 +111,19 @@ export function valueView(bytes, { kind, text }) {
 }
 
 /**
- * How a value is typed: `text` to begin with, and `bytes` to make a value of what was typed. A text
- * field has one kind of line end, so a value that mixes them is typed as digits.
+ * How a value is typed: `text` to begin with, and `bytes` to make a value of what was typed. Its line
+ * ends stay as they are, unless `newLineEnd` is set.
  */
 export function typing(bytes) {
-  const { kind, text } = inspect(bytes);
-  const returns = text?.split('\r').length - 1;
-  const isDOS = returns > 0 && returns === text.split('\r\n').length - 1 &&
-    returns === text.split('\n').length - 1;
-  if (kind !== 'binary' && (returns === 0 || isDOS)) {
-    return {
-      isText: true, text: text.replaceAll('\r\n', '\n'),
-      bytes: (typed) => utf8(isDOS ? typed.replaceAll('\n', '\r\n') : typed),
-    };
-  }
-  return { isText: false, text: digitLines(bytes), bytes: fromDigits };
+  const encoding = encodingOf(bytes);
+  if (!encoding) return { isText: false, text: digitLines(bytes), bytes: fromDigits };
+  const original = encoding.decode(bytes);
+  return {
+    isText: true, text: original.replace(lineEnd, '\n'), hasReturns: original.includes('\r'), newLineEnd: '',
+    bytes(typed) {
+      return encoding.encode(this.newLineEnd ? typed.replaceAll('\n', this.newLineEnd) : withLineEndsOf(original, typed));
+    },
+  };
 }
 
 function digitLines(bytes) {
@@ -143,5 +154,10 @@ export function comparison(before, after) {
     const [left, right] = [indented(old.text), indented(now.text)];
     if (left !== right) return diffView(left, right);
   }
-  return diffView(old.text, now.text, { isNumbered: true });
+  const marksReturns = [old, now].some(({ text }) => text && lineEndsOf(text) !== 'CRLF');
+  const view = diffView(old.text, now.text, { isNumbered: true, marksReturns });
+  const [from, to] = [encodingOf(before), encodingOf(after)];
+  const isRecoded = from !== to && [before, after].every((bytes) => bytes.some((byte) => byte > 0x7f));
+  if (isRecoded) view.prepend(el('div', { class: 'gap' }, `The encoding changes from ${from.name} to ${to.name}.`));
+  return view;
 }

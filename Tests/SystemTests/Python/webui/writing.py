@@ -142,7 +142,42 @@ def keeps_a_canary_and_its_reason(page: Page) -> None:
     assert get("/draft") == b"1"
 
 
+def keeps_untouched_bytes(page: Page) -> None:
+    def save() -> None:
+        page.click("Review")
+        page.click("Save")
+        page.shows("#notice", "Saved at revision")
+
+    for stored, trait, typed, expected in [
+        (b"a\r\nb\nc\rd\r\ne", "mixed line ends", "new\na\nB\nc\ne\nf", b"new\r\na\r\nB\nc\re\r\nf"),
+        (b"caf\xe9 \x80\r\n1", "Latin-1, CRLF line ends", "café €\nü", b"caf\xe9 \x80\r\n\xfc"),
+        (b"host ", "ends with a space", "host", b"host"),
+    ]:
+        edit(page, "/bytes", stored)
+        page.shows("[for=new-value]", trait)
+        page.write(typed)
+        save()
+        assert get("/bytes") == expected, get("/bytes")
+
+    edit(page, "/bytes", b"\xe9 \r\nb\r\n")
+    page.press("ł")
+    page.click("Review")
+    page.shows(".failure", "Latin-1, which has no “ł”")
+    page.all("textarea")[0].send_keys(Keys.BACKSPACE)
+    page.all("#line-ends option")[1].click()
+    page.click("Review")
+    assert len(page.all("del [data-code=CR]")) == len(page.all(".diff .space")) == 2
+    page.click("Back to editing")
+    save()
+    assert get("/bytes") == b"\xe9 \nb\n"
+
+    call("kv/txn", writes(**{f"/spaces/{name}": "" for name in (" a", "a ", "a  b", "a /b", "a b")}))
+    page.open("#/keys?in=/spaces/")
+    page.until("the names", lambda: page.texts(".entries .name") == [r"\x20a", r"a\x20", r"a \x20b", r"a\x20/", "a b"])
+
+
 run([
     undoes_all_keys_or_none, promotes_all_keys_or_none, keeps_an_error_through_refreshes,
     does_one_thing_for_one_gesture, asks_before_a_rule_for_all_keys, keeps_a_canary_and_its_reason,
+    keeps_untouched_bytes,
 ], globals())
