@@ -8,13 +8,23 @@ import { prefixSpan, toRange, union, within } from './spans.js';
 
 /** A response may be short or empty. One page follows at most this many of them. */
 const maxRequests = 200;
-/** A larger command continues on the next page. */
-const maxCommandKeys = 2000;
+/** The server's limit for one response. */
+const maxChangesAtOnce = 1000;
 /** All keys but the bookkeeping of rollouts, for which their records stand. */
 const listed = [
   { start: Uint8Array.of(0), end: instancesPrefix }, { start: prefixEnd(instancesPrefix), end: rolloutsPrefix },
   prefixSpan(reserved.rollout), { start: prefixEnd(rolloutsPrefix), end: null },
 ];
+
+/** One response of `readChanges`. */
+async function readResponse(spans, cursor, { limit, keysOnly }, signal) {
+  const answer = await call('memory/changes', { ...cursor, ranges: spans.map(toRange), limit: String(limit), keys_only: keysOnly }, signal);
+  const truncated = (answer.truncated_revisions ?? []).map(Number);
+  return {
+    changes: (answer.changes ?? []).map(changeOf).map((change) => ({ ...change, isTruncated: truncated.includes(change.revision) })),
+    next: answer.next_revision ? { revision: answer.next_revision, from_key: answer.next_key } : null,
+  };
+}
 
 /**
  * Reads up to `limit` changes of some spans, from `cursor` on: `{changes, next}`. A cursor is
@@ -25,14 +35,9 @@ export async function readChanges(spans, cursor, { limit, keysOnly = false, olde
   const changes = [];
   let next = cursor;
   for (let count = 0; next && changes.length < limit && count < maxRequests; count += 1) {
-    const answer = await call('memory/changes', {
-      ...next, ranges: spans.map(toRange), limit: String(limit - changes.length), keys_only: keysOnly,
-    }, signal);
-    const truncated = (answer.truncated_revisions ?? []).map(Number);
-    changes.push(...(answer.changes ?? []).map(changeOf)
-      .map((change) => ({ ...change, isTruncated: truncated.includes(change.revision) })));
-    const hasMore = Number(answer.next_revision) >= oldest;
-    next = hasMore ? { revision: answer.next_revision, from_key: answer.next_key } : null;
+    const page = await readResponse(spans, next, { limit: limit - changes.length, keysOnly }, signal);
+    changes.push(...page.changes);
+    next = Number(page.next?.revision) >= oldest ? page.next : null;
   }
   return { changes, next };
 }
@@ -77,35 +82,51 @@ export function revisionsText(command) {
 }
 
 /**
- * Extends a page that ends within a command.
- * @param {{changes: object[], next: object | null}} page
+ * Reads the changes of so many rows. The ordinary keys of a command share one row. A change `isAbridged` if the
+ * rest of its revision was skipped.
  * @param {object[]} spans
+ * @param {object} cursor
+ * @param {number} rowCount
  * @param {AbortSignal | null} signal
+ * @returns {Promise<{changes: object[], next: object | null}>}
  */
-async function completeLastCommand(page, spans, signal) {
-  const last = page.changes.at(-1);
-  if (!page.next || !last?.note.identity) return page;
-  const oldest = Math.min(Number(last.note.identity.after ?? Infinity) + 1, last.revision);
-  if (Number(page.next.revision) < oldest) return page;
-  const rest = await readChanges(spans, page.next, { limit: maxCommandKeys, keysOnly: true, oldest }, signal);
-  const count = rest.changes.findLastIndex((change) => commandOf(change) === commandOf(last)) + 1;
-  if (count === 0) return page;
-  const { revision, key } = rest.changes[count - 1];
-  const next = { revision: String(revision), from_key: toBase64(concat(key, Uint8Array.of(0))) };
-  return { changes: [...page.changes, ...rest.changes.slice(0, count)], next };
+async function readRows(spans, cursor, rowCount, signal) {
+  const changes = [];
+  const rows = new Set();
+  let next = cursor;
+  for (let count = 0; next && count < maxRequests; count += 1) {
+    const limit = Math.min(rowCount + 1 + changes.length, maxChangesAtOnce);
+    const page = await readResponse(spans, next, { limit, keysOnly: true }, signal);
+    for (const change of page.changes) {
+      const { key, revision, note } = change;
+      const { kind } = classify(key);
+      rows.add(note.identity && kind === 'key' ? commandOf(change) : change);
+      // The keys of a promotion tell its record from that of an abort.
+      const endsPromotion = kind === 'rollout' && revision === changes.at(-1)?.revision;
+      if (rows.size > rowCount && !endsPromotion) return { changes, next: { revision: String(revision), from_key: toBase64(key) } };
+      changes.push(change);
+    }
+    next = page.next;
+    const [first] = page.changes;
+    const isHugeRevision = limit === maxChangesAtOnce && first?.note.identity && first.revision === Number(next?.revision);
+    if (isHugeRevision) {
+      first.isAbridged = true;
+      next = { revision: String(first.revision - 1) };
+    }
+  }
+  return { changes, next };
 }
 
 export const truncationText = (revision) =>
   `Revision ${revision} changed too many keys for the change history, which lists only some of them.`;
 
 /** One page for the keys, rules and rollouts under a prefix. Only rollout records have values. */
-export async function readPage(prefix, cursor, limit, signal) {
+export async function readPage(prefix, cursor, rowCount, signal) {
   const spans = union([
     ...within(listed, prefixSpan(prefix)),
     ...[reserved.rule, reserved.retention, reserved.rollout].map((start) => prefixSpan(concat(start, prefix))),
   ]);
-  const start = await readChanges(spans, cursor, { limit, keysOnly: true }, signal);
-  const page = await completeLastCommand(start, spans, signal);
+  const page = await readRows(spans, cursor, rowCount, signal);
   const isRollout = ({ key }) => classify(key).kind === 'rollout';
   const records = page.changes.filter(isRollout);
   if (records.length === 0) return page;

@@ -9,7 +9,7 @@ import { PendingList } from './pendinglist.js';
 import { confirmAndRevert, confirmAndUndo } from './revert.js';
 import { RolloutList } from './rolloutlist.js';
 
-const changesAtOnce = 50;
+const rowsAtOnce = 50;
 const refreshMilliseconds = 5_000;
 const typingPauseMilliseconds = 300;
 const nothing = new Uint8Array();
@@ -97,7 +97,7 @@ class ChangesView {
     const { signal } = this.#reading;
     show(this.foot, 'Loading …');
     try {
-      const { changes, next } = await readPage(this.folder, this.#cursors.at(-1), changesAtOnce, signal);
+      const { changes, next } = await readPage(this.folder, this.#cursors.at(-1), rowsAtOnce, signal);
       signal.throwIfAborted();
       show(this.rows, changeRows(changes, {
         page: this.page, signal,

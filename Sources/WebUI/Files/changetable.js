@@ -14,6 +14,7 @@ import { comparison } from './value.js';
 
 export const heads = ['Time', 'Author', 'Change', 'Key', 'Reason', 'Revision', ''];
 const stagedShown = 20;
+const keysShown = 1000;
 const nothing = new Uint8Array();
 
 /** What happened to a rollout; null for the draft that precedes its start. */
@@ -118,13 +119,16 @@ function commandRow(command, context) {
   const prefix = key.subarray(0, key.findLastIndex((byte, index) => byte === 0x2f && isCommon(key.subarray(0, index + 1))) + 1);
   const events = new Set(command.map((change) => eventOf(change, command)));
   const title = revisionsText(command);
+  const count = plural(command.length, 'key');
+  const isAbridged = command.some((change) => change.isAbridged);
   return row({
     note, title, event: events.size === 1 ? [...events][0] : 'changed', revisions: title.replace(/^\S+ /, ''),
-    subject: el('td', { class: 'event' }, plural(command.length, 'key'), prefix.length > 0 && ` under ${keyText(prefix)}`),
+    subject: el('td', { class: 'event' }, isAbridged ? `Over ${count}` : [count, prefix.length > 0 && ` under ${keyText(prefix)}`]),
   }, async () => [
     command.every((change) => mayEdit(change.key)) &&
       el('div', { class: 'actions' }, button('Undo …', () => context.undo(command))),
-    el('table', {}, el('tbody', {}, command.map((change) => keyRow(change, command, context)))),
+    el('table', {}, el('tbody', {}, command.slice(0, keysShown).map((change) => keyRow(change, command, context)))),
+    command.length > keysShown && el('p', { class: 'quiet' }, 'To see its other keys, enter a longer key prefix.'),
   ]);
 }
 

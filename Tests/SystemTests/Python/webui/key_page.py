@@ -606,9 +606,7 @@ def undoes_an_import(page: Page) -> None:
     put("/import/a1", "v")
     page.click("Undo …", ".change-log")
     page.click("Delete 128 keys")
-    page.until("its row", lambda: rows() == ["128 keys under /import/"])
-    page.click("Older")
-    page.until("the next page", lambda: rows()[:1] == ["/import/beside-b"])
+    page.until("its row", lambda: rows()[:2] == ["128 keys under /import/", "/import/beside-b"])
     assert [get(f"/import/{name}") for name in ("a1", "b1", "beside-a")] == [None, None, b"kept"]
 
 

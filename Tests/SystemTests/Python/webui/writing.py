@@ -176,8 +176,25 @@ def keeps_untouched_bytes(page: Page) -> None:
     page.until("the names", lambda: page.texts(".entries .name") == [r"\x20a", r"a\x20", r"a \x20b", r"a\x20/", "a b"])
 
 
+def fills_a_page_with_rows(page: Page) -> None:
+    def subjects() -> list[str]:
+        return [text.removesuffix(" under /rows/") for text in page.texts(".change-log .event")]
+
+    for count in [60] * 50 + [3000]:
+        import_keys("/rows/" + str(revision()), ["1"] * count)
+    default_headers["grpc-metadata-martlet-change"] = "id=2"
+    call("kv/deleterange", {"key": b64("/rows/"), "range_end": b64("/rows0")}, "clean up")
+    default_headers.clear()
+    page.open("#/changes?in=/rows/")
+    page.until("50 rows", lambda: subjects()[1:] == ["3,000 keys"] + ["60 keys"] * 48)
+    assert subjects()[0].startswith("Over ")
+    page.click("Older")
+    page.until("the rest", lambda: subjects() == ["60 keys"] * 2)
+
+
 run([
     undoes_all_keys_or_none, promotes_all_keys_or_none, keeps_an_error_through_refreshes,
     does_one_thing_for_one_gesture, asks_before_a_rule_for_all_keys, keeps_a_canary_and_its_reason,
     keeps_untouched_bytes,
+    fills_a_page_with_rows,
 ], globals())
