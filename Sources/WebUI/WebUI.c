@@ -142,6 +142,9 @@ static const unsigned char permissions_js[] = {
 static const unsigned char preview_js[] = {
 #embed "Files/preview.js"
 };
+static const unsigned char readers_js[] = {
+#embed "Files/readers.js"
+};
 static const unsigned char reserved_js[] = {
 #embed "Files/reserved.js"
 };
@@ -174,6 +177,12 @@ static const unsigned char services_js[] = {
 };
 static const unsigned char spans_js[] = {
 #embed "Files/spans.js"
+};
+static const unsigned char subscribers_js[] = {
+#embed "Files/subscribers.js"
+};
+static const unsigned char targetfield_js[] = {
+#embed "Files/targetfield.js"
 };
 static const unsigned char targets_js[] = {
 #embed "Files/targets.js"
@@ -252,6 +261,7 @@ static const martlet_web_asset assets[] = {
     ASSET(pendinglist, js),
     ASSET(permissions, js),
     ASSET(preview, js),
+    ASSET(readers, js),
     ASSET(reserved, js),
     ASSET(revert, js),
     ASSET(revoke, js),
@@ -263,6 +273,8 @@ static const martlet_web_asset assets[] = {
     ASSET(search, js),
     ASSET(services, js),
     ASSET(spans, js),
+    ASSET(subscribers, js),
+    ASSET(targetfield, js),
     ASSET(targets, js),
     ASSET(transaction, js),
     ASSET(undo, js),

@@ -118,13 +118,14 @@ async function isSuspect(key, kv, { after, through, ignored }, signal) {
  * One sentence for each application that has failed with this value of a key, or with its deletion.
  * @param {Uint8Array} key
  * @param {{value: Uint8Array, mod_revision: string} | null} kv
+ * @param {Application[]} applications
  * @param {AbortSignal} signal
  * @returns {Promise<string[]>}
  */
-export async function readFailuresWith(key, kv, signal) {
+export async function readFailuresWith(key, kv, applications, signal) {
   const subject = kv ? 'A change with this value' : 'A change that deleted this key';
   const sentences = [];
-  for (const application of await readApplications(signal)) {
+  for (const application of applications) {
     const evidence = evidenceOf(application).find(({ prefix }) => startsWith(key, prefix));
     if (!evidence || !await isSuspect(key, kv, evidence, signal)) continue;
     sentences.push(`${subject} has stopped in the application ${application.name} (${stopCauseOf(application)}).`);

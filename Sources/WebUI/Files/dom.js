@@ -49,6 +49,15 @@ export const number = (value) => Number(value).toLocaleString('en-US');
 export const plural = (count, one, many = one + 's') =>
   `${number(count)} ${Number(count) === 1 ? one : many}`;
 
+/**
+ * Such as `a, b and 3 more`.
+ * @param {string[]} names
+ * @param {number} limit
+ * @returns {string}
+ */
+export const nameList = (names, limit) =>
+  names.slice(0, limit).join(', ') + (names.length > limit ? ` and ${number(names.length - limit)} more` : '');
+
 export function size(byteCount) {
   const units = ['kB', 'MB', 'GB', 'TB'];
   let value = Number(byteCount);

@@ -1,15 +1,17 @@
 // What a key's page shows besides the value: its last author, its rule, a stopped rolling change, a
-// Consul lock, a pending confirmation and a rollout. The last four are refreshed while the page is open.
+// Consul lock, a pending confirmation, a rollout and its readers. The last five are refreshed while the page is open.
 
-import { readFailuresWith } from './applications.js';
+import { readApplications, readFailuresWith } from './applications.js';
 import { el, failure, show } from './dom.js';
 import { describeRule } from './keyrule.js';
 import { describeLock, readLockOf } from './locks.js';
 import { noteView, readNotes } from './notes.js';
 import { PendingList } from './pendinglist.js';
 import { mayWriteKey } from './permissions.js';
+import { ReaderList, readersOf } from './readers.js';
 import { RolloutControl, rolloutName } from './rolloutcontrol.js';
 import { readRolloutOf } from './rollouts.js';
+import { readReports } from './subscribers.js';
 import { comparison } from './value.js';
 import { checkValue } from './valuecheck.js';
 import { willsOf } from './wills.js';
@@ -35,13 +37,14 @@ export class KeyStatus {
     this.pending = new PendingList(el('h3', {}, 'Awaits confirmation'), changed);
     this.control = new RolloutControl(changed);
     this.rollout = el('section', { class: 'rollout', 'aria-label': 'Rollout' });
+    this.readers = new ReaderList(key, kv);
     this.trouble = el('div');
     const [author, rule, fault] = ['last-change', 'quiet applied-rule', 'fault'].map((name) => el('div', { class: name }));
     this.lock = el('div', { class: 'lock' });
     this.stopped = el('div', { class: 'stopped-change' });
     this.drawnFailures = '';
     this.facts = [author, rule, fault, this.stopped, this.lock];
-    this.activity = [this.trouble, this.pending.node, this.control.problem, this.rollout];
+    this.activity = [this.trouble, this.pending.node, this.control.problem, this.rollout, this.readers.node];
     /** What the user should know before saving an edit. */
     this.cautions = el('div', { class: 'warning cautions' });
     this.round = 0;
@@ -85,10 +88,11 @@ export class KeyStatus {
     this.round += 1;
     const { round } = this;
     try {
-      const [wills, rollout, lock, failures] = await Promise.all([
+      const [wills, rollout, lock, applications, reports] = await Promise.all([
         willsOf([this.key], this.signal), readRolloutOf(this.key, this.signal), readLockOf(this.key, this.signal),
-        readFailuresWith(this.key, this.kv, this.signal),
+        readApplications(this.signal), readReports(this.signal),
       ]);
+      const failures = await readFailuresWith(this.key, this.kv, applications, this.signal);
       if (round !== this.round) return;
       show(this.lock, lock && describeLock(lock));
       this.showFailures(failures);
@@ -98,10 +102,11 @@ export class KeyStatus {
         rollout?.values.length > 0 && el('p', {}, `A rollout stages another value for ${rollout.record.to}. ` +
           'Saving does not change the staged value, and prevents its promotion.'));
       await this.pending.show(wills, this.signal);
+      await this.readers.show(readersOf(this.key, reports, applications, rollout), this.signal);
       show(this.trouble);
     } catch (error) {
       if (this.signal.aborted) return;
-      show(this.trouble, el('p', { class: 'failure' }, `Locks, confirmations and rollouts could not be read. ${error.message}`));
+      show(this.trouble, el('p', { class: 'failure' }, `Locks, confirmations, rollouts and instances could not be read. ${error.message}`));
     }
     if (round === this.round) this.timer = setTimeout(() => this.refresh(), refreshMilliseconds);
   }

@@ -3,7 +3,7 @@
 import { keyText, toBase64 } from './bytes.js';
 import { readChanges, revisionsText, truncationText } from './changelog.js';
 import { shellWord } from './commands.js';
-import { ask, el, failure, plural, show } from './dom.js';
+import { ask, el, failure, nameList, plural, show } from './dom.js';
 import { effectsLabel, effectsOf, effectsView } from './effects.js';
 import { call } from './gateway.js';
 import { parentOf } from './listing.js';
@@ -73,7 +73,7 @@ async function planUndo(change, area, signal) {
   }
   if (plan.unknown > 0) throw new Error(`The old value of ${plural(plan.unknown, 'key')} is not retained.`);
   const outside = plan.steps.filter(({ key }) => !area.includes(key)).map(({ key }) => nameOf(key));
-  const names = outside.slice(0, keysNamed).join(', ') + (outside.length > keysNamed ? ', …' : '');
+  const names = nameList(outside, keysNamed);
   const caution = outside.length > 0 && `This also reverts ${plural(outside.length, 'key')} outside ${area.name}: ${names}`;
   return { ...plan, caution };
 }

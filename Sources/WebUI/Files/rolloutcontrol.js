@@ -4,7 +4,9 @@ import { prose } from './bidi.js';
 import { keyText } from './bytes.js';
 import { ask, attempt, button, el, plural, say } from './dom.js';
 import { effectsOf, effectsView } from './effects.js';
-import { abort, isAppliedAnywhere, mayEnd, mayWiden, promote, stepsToAll, widen, withAllValues } from './rollouts.js';
+import { abort, mayEnd, mayWiden, promote, stepsToAll, widen, withAllValues } from './rollouts.js';
+import { hasApplied, readReports } from './subscribers.js';
+import { TargetField } from './targetfield.js';
 
 /** @typedef {{prefix: Uint8Array, record: object, refusals: object[], isStopped: boolean, stagedCount: number}} Rollout */
 
@@ -43,24 +45,27 @@ export class RolloutControl {
 
   /** @param {Rollout} rollout */
   widen(rollout) {
-    const to = el('input', {
-      id: 'to', value: rollout.record.to, autocomplete: 'off', spellcheck: 'false', autofocus: true,
+    return this.decide('Apply', 'The rollout is updated.', async () => {
+      const target = new TargetField(rollout.record);
+      target.input.autofocus = true;
+      await target.load((await withAllValues(rollout)).values.map(({ key }) => key));
+      return {
+        title: `Subscribers for the rollout of ${rolloutName(rollout)}`, content: target.node,
+        act: (reason) => widen(rollout, target.input.value, reason),
+      };
     });
-    return this.decide('Apply', 'The rollout is updated.', async () => ({
-      title: `Subscribers for the rollout of ${rolloutName(rollout)}`,
-      content: [el('label', { for: 'to' }, 'A percentage such as 50%, or labels such as region=eu'), to],
-      act: (reason) => widen(rollout, to.value, reason),
-    }));
   }
 
   /** @param {Rollout} rollout */
   promote(rollout) {
     return this.decide('Promote', 'The rollout is promoted.', async () => {
-      const steps = await stepsToAll(await withAllValues(rollout));
+      const whole = await withAllValues(rollout);
+      const steps = await stepsToAll(whole);
+      const isTested = (await readReports()).some((report) => hasApplied(report, whole));
       return {
         title: `Promote the rollout of ${rolloutName(rollout)}?`,
         content: [el('p', {}, 'The staged values become the stable values for all clients, and the rollout ends.'),
-          !await isAppliedAnywhere(rollout) && el('p', { class: 'warning' },
+          !isTested && el('p', { class: 'warning' },
             'No subscriber that you can see has applied the staged values, so they may be untested.'),
           effectsView(effectsOf(steps))],
         act: (reason) => promote(rollout, steps, reason || String(rollout.record.reason ?? '')),

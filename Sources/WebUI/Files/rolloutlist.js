@@ -5,7 +5,8 @@ import { keyText } from './bytes.js';
 import { attempt, el, number, plural, say, show } from './dom.js';
 import { parentOf } from './listing.js';
 import { RolloutControl, rolloutName } from './rolloutcontrol.js';
-import { readReports, readRollouts } from './rollouts.js';
+import { readRollouts } from './rollouts.js';
+import { readReports } from './subscribers.js';
 
 const keysNamed = 10;
 
@@ -37,7 +38,7 @@ export class RolloutList {
     show(this.#list, rollouts.map((rollout) => this.#entry(rollout)),
       reports.length > 0 && el('details', { open: isOpen },
         el('summary', {}, `Status of ${plural(reports.length, 'subscriber')}`),
-        el('ul', { class: 'names' }, reports.map((report) => el('li', {}, `${report.name}: ` +
+        el('ul', { class: 'names' }, reports.map((report) => el('li', {}, `${report.title}: ` +
           (report.refusal ? `failed: ${report.refusal}` : `revision ${report.revision}`) +
           (report.inRollout ? ', with staged values' : ''))))));
   }

@@ -9,7 +9,7 @@ import { call, codes } from './gateway.js';
 import { readKey } from './listing.js';
 import { pairs, stateAt } from './memory.js';
 import { mayEdit, mayRead, mayWrite, mayWriteKey } from './permissions.js';
-import { instancesPrefix, reserved, rolloutsPrefix } from './reserved.js';
+import { reserved, rolloutsPrefix } from './reserved.js';
 import { prefixSpan } from './spans.js';
 import { covers, parseTarget, requireTarget } from './targets.js';
 import { commitSteps } from './transaction.js';
@@ -29,7 +29,7 @@ export function readRecord(bytes) {
 }
 
 /** Keys that begin so, and when they were read. Not everybody who looks at changes may see these. */
-async function readBelow(prefix, signal) {
+export async function readBelow(prefix, signal) {
   if (!mayRead(prefixSpan(prefix))) return { found: [] };
   try {
     return await pairs(prefix, 0, signal);
@@ -117,20 +117,6 @@ export const mayEnd = ({ prefix }) => mayWiden({ prefix }) && mayRead(prefixSpan
 export const mayStartRollout = (key) => mayRead(prefixSpan(rolloutsPrefix)) &&
   mayWiden({ prefix: key }) && mayWriteKey(concat(newValues, key));
 
-/** What instances say that they run: `{name, revision, refusal, inRollout}`. */
-export async function readReports(signal = null) {
-  return below((await readBelow(instancesPrefix, signal)).found, instancesPrefix)
-    .map(({ key, value }) => ({ name: keyText(key), ...readRecord(value) }));
-}
-
-/**
- * Whether a subscriber reports that it runs the staged values.
- * @param {{revision: string}} rollout
- * @returns {Promise<boolean>}
- */
-export const isAppliedAnywhere = async ({ revision }) => (await readReports()).some(({ refusal, rollouts }) =>
-  !refusal && Array.isArray(rollouts) && rollouts.includes(Number(revision)));
-
 /**
  * Reads no staged values.
  * @returns {Promise<number>}
@@ -158,7 +144,7 @@ async function change(txn, reason) {
  * Begins one with a single new value, for its key alone: with the one that `txn` would put, if its
  * condition holds that the key is still what the value was compared with.
  */
-export async function startRollout(txn, to, reason) {
+export async function startRollout(txn, { to, salt }, reason) {
   const { key, value } = txn.success[0].request_put;
   const prefix = fromBase64(key);
   const target = requireTarget(to);
@@ -168,12 +154,11 @@ export async function startRollout(txn, to, reason) {
     throw new Error(`A rollout of ${keyText(other.prefix) || 'all keys'} is already in progress. End it ` +
       'first, under Changes.');
   }
-  const salt = Array.from(crypto.getRandomValues(new Uint8Array(8)), (byte) => byte.toString(36));
   const answer = await call('kv/txn', {
     ...txn, compare: [...txn.compare, unchanged({ prefix, revision: '0' })],
     success: [
       { request_put: { key: toBase64(concat(newValues, prefix)), value } },
-      putRecord(prefix, { to: target.text, salt: salt.join(''), ...(reason && { reason }) }),
+      putRecord(prefix, { to: target.text, salt, ...(reason && { reason }) }),
     ],
   }, null, reason);
   const found = answer.responses[0].response_range?.kvs?.[0];

@@ -3,6 +3,8 @@
 import { el } from './dom.js';
 import { call } from './gateway.js';
 import { mayStartRollout, startRollout } from './rollouts.js';
+import { TargetField } from './targetfield.js';
+import { newSalt } from './targets.js';
 
 const ways = [
   ['stay', 'Immediately', ''],
@@ -16,13 +18,12 @@ export class Saving {
   #way = el('select', { id: 'way', change: () => this.#showTarget() },
     ways.map(([value, name]) => el('option', { value }, name)));
   #canary = this.#way.querySelector('[value=some]');
-  #target = el('input', { id: 'to', value: '10%', autocomplete: 'off', spellcheck: 'false' });
-  #who = el('p', { hidden: true }, el('label', { for: 'to' },
-    'Subscribers: a percentage such as 10%, or labels such as region=eu '), this.#target);
+  #target = new TargetField({ to: '10%', salt: newSalt() });
+  #key = null;
 
   /** What is asked before a change is saved. */
   fields = [el('label', { for: 'reason' }, 'Reason'), this.#reason,
-    el('label', { for: 'way' }, 'Apply'), this.#way, this.#who];
+    el('label', { for: 'way' }, 'Apply'), this.#way, this.#target.node];
 
   /**
    * Offers a rollout only if the user may start one for the key. A chosen one stays, and the server refuses it:
@@ -30,12 +31,17 @@ export class Saving {
    * @param {Uint8Array} key
    */
   offerFor(key) {
+    this.#key = key;
     if (!mayStartRollout(key) && !this.#canary.selected) this.#canary.remove();
     else if (!this.#canary.parentNode) this.#way.append(this.#canary);
     this.#showTarget();
   }
 
-  #showTarget() { this.#who.hidden = this.#way.value !== 'some'; }
+  #showTarget() {
+    const isCanary = this.#way.value === 'some';
+    this.#target.node.hidden = !isCanary;
+    if (isCanary) this.#target.load([this.#key]);
+  }
 
   /** What is to be done next, for whoever has saved it. */
   get remark() { return ways[this.#way.selectedIndex][2]; }
@@ -45,7 +51,7 @@ export class Saving {
     const reason = this.#reason.value;
     const way = this.#way.value;
     if (way === 'stay') return call('kv/txn', txn, null, reason);
-    if (way === 'some') return startRollout(txn, this.#target.value, reason);
+    if (way === 'some') return startRollout(txn, { to: this.#target.input.value, salt: this.#target.salt }, reason);
     const { ID: lease } = await call('lease/grant', { TTL: way });
     return call('memory/provisional', { lease, txn }, null, reason);
   }

@@ -65,3 +65,6 @@ export function percentileOf(name, salt) {
 export const selects = ({ percentage, labels }, subscriber, salt) => (labels
   ? [...labels].every(([name, value]) => subscriber.labels?.[name] === value)
   : percentileOf(subscriber.name, salt) < percentage);
+
+/** Each rollout has its own, so that the canaries are not always the same subscribers. */
+export const newSalt = () => Array.from(crypto.getRandomValues(new Uint8Array(8)), (byte) => byte.toString(36)).join('');

@@ -526,11 +526,12 @@ def shows_a_stalled_rolling_change(page: Page) -> None:
 
 def count_failures(page: Page, prefix: str, names: list[str]) -> list[int]:
     return page.evaluate("""async (prefix, names) => {
-        const { readFailuresWith } = await import('./applications.js');
+        const { readApplications, readFailuresWith } = await import('./applications.js');
         const { readKey } = await import('./listing.js');
         const { signal } = new AbortController();
+        const applications = await readApplications(signal);
         return Promise.all(names.map((name) => new TextEncoder().encode(prefix + name)).map(async (key) =>
-            (await readFailuresWith(key, await readKey(key, '0', signal), signal)).length));
+            (await readFailuresWith(key, await readKey(key, '0', signal), applications, signal)).length));
     }""", prefix, names)
 
 

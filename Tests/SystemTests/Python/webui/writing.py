@@ -4,6 +4,7 @@ Usage: writing.py PORT [BEHAVIOUR...]
 """
 
 import json
+import re
 
 from selenium.webdriver.common.keys import Keys
 
@@ -192,9 +193,53 @@ def fills_a_page_with_rows(page: Page) -> None:
     page.until("the rest", lambda: subjects() == ["60 keys"] * 2)
 
 
+def shows_who_runs_a_value(page: Page) -> None:
+    def report(place: str, applied: int, **fields: object) -> None:
+        put(f"martlet/instances/{place}", json.dumps({"revision": applied, **fields}))
+
+    def shows_readers(*lines: str) -> None:
+        page.open("#/keys?key=/who/key")
+        page.until(str(lines), lambda: page.texts(".readers dl > *") == list(lines))
+
+    old = revision() + 1
+    for value in "old", "new", "new":
+        call("kv/txn", writes(**{"/who/key": value}), "")
+    report("web-1//who/", old + 1, labels={"region": "eu"})
+    report("web-2//who/key (templates)", old + 2, isKey=True, reader="templates")
+    report("web-3//who/", old)
+    report("other//who/k", old, isKey=True)
+    for name, state, prefix in ("web-3", "stopped", "/who/"), ("job", "ready", "/who/"), ("far", "ready", "/far/"):
+        put(f"martlet/apps/who/instances/{name}", json.dumps({
+            "name": name, "state": state, "revision": old, "seen": old + 2, "prefixes": [b64(prefix)]}))
+    behind = f"Version 1, revision {old}", "web-3"
+    shows_readers("This value", "job, web-1, web-2", *behind)
+    call("kv/compaction", {"revision": revision()})
+    shows_readers("This value", "job, web-1, web-2", *behind)
+
+    page.click("Edit")
+    page.write("staged")
+    page.click("Review")
+    page.all("#way [value=some]")[0].click()
+
+    def reach(target: str, text: str) -> str:
+        page.all("#to")[0].clear()
+        page.all("#to")[0].send_keys(target)
+        page.shows(".reach", text)
+        return page.text(".reach")
+
+    reach("region=eu", "Reaches 1 of 3 subscribers: web-1")
+    smallest = re.search(r"\d+%", reach("region=us", "Reaches none of 3 subscribers"))[0]
+    promised = reach(smallest, "of 3 subscribers: web-")
+    page.click("Save")
+    page.click("Widen …")
+    page.until("the same selection", lambda: page.text("dialog .reach") == promised)
+    page.click("Cancel")
+    report("web-1//who/", revision(), inRollout=True, rollouts=[revision()])
+    shows_readers("The staged value", "web-1", "This value", "job, web-2", *behind)
+
+
 run([
     undoes_all_keys_or_none, promotes_all_keys_or_none, keeps_an_error_through_refreshes,
     does_one_thing_for_one_gesture, asks_before_a_rule_for_all_keys, keeps_a_canary_and_its_reason,
-    keeps_untouched_bytes,
-    fills_a_page_with_rows,
+    keeps_untouched_bytes, fills_a_page_with_rows, shows_who_runs_a_value,
 ], globals())

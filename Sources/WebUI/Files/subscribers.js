@@ -1,0 +1,60 @@
+// The statuses that subscribers report, as in SubscriberStatus.swift.
+
+import { isEqual, keyText, startsWith, textOf, utf8 } from './bytes.js';
+import { mayRead } from './permissions.js';
+import { instancesPrefix } from './reserved.js';
+import { readBelow, readRecord } from './rollouts.js';
+import { prefixSpan } from './spans.js';
+
+/**
+ * A subscriber has one for each key or prefix that it reads.
+ * @typedef {object} Report
+ * @property {string} name
+ * @property {string} title The name with the range.
+ * @property {Uint8Array} range
+ * @property {number} revision The one that it has applied, or 0.
+ * @property {boolean} [isKey]
+ * @property {boolean} [inRollout]
+ * @property {number[]} [rollouts] The revisions of the records of those that it has applied.
+ * @property {string} [refusal]
+ * @property {object} [labels]
+ */
+
+export const mayReadReports = () => mayRead(prefixSpan(instancesPrefix));
+
+/**
+ * @param {AbortSignal | null} signal
+ * @returns {Promise<Report[]>}
+ */
+export async function readReports(signal = null) {
+  const { found } = await readBelow(instancesPrefix, signal);
+  return found.flatMap(({ key, value }) => {
+    const path = key.subarray(instancesPrefix.length);
+    const [name, label] = (textOf(path) ?? '').split(/\/(.*)/s);
+    const record = readRecord(value);
+    if (label === undefined || !Number.isInteger(record.revision)) return [];
+    const range = record.reader ? label.slice(0, -` (${record.reader})`.length) : label;
+    return { ...record, name, title: keyText(path), range: utf8(range) };
+  });
+}
+
+/**
+ * @param {Report} report
+ * @param {Uint8Array} key
+ * @returns {boolean}
+ */
+export const reads = ({ range, isKey }, key) => (isKey ? isEqual(key, range) : startsWith(key, range));
+
+/**
+ * Whether a subscriber runs one of a rollout's staged values.
+ * @param {Report} report
+ * @param {{revision: string, values: object[]}} rollout
+ * @returns {boolean}
+ */
+export function hasApplied(report, { revision, values }) {
+  const own = values.filter(({ key }) => reads(report, key));
+  if (own.length === 0 || !report.inRollout || report.refusal) return false;
+  // Early releases do not list their rollouts.
+  return Array.isArray(report.rollouts) ? report.rollouts.includes(Number(revision))
+    : own.every((staged) => report.revision >= Number(staged.mod_revision));
+}

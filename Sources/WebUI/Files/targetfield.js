@@ -1,0 +1,59 @@
+// The field for a rollout's target, which says whom the target reaches.
+
+import { el, nameList, number, plural, show } from './dom.js';
+import { mayReadReports, readReports, reads } from './subscribers.js';
+import { parseTarget, percentileOf, selects } from './targets.js';
+
+const namesShown = 20;
+
+/** @param {string} text */
+const warning = (text) => el('span', { class: 'warning' }, text);
+
+/** @param {{name: string}[]} reports */
+const namesOf = (reports) => [...new Set(reports.map(({ name }) => name))];
+
+/**
+ * @param {import('./targets.js').Target} target
+ * @param {import('./subscribers.js').Report[]} reports Of the readers of the staged keys.
+ * @param {string} salt
+ * @returns {unknown} Children for `show`.
+ */
+function reachOf(target, reports, salt) {
+  const all = namesOf(reports);
+  if (all.length === 0) return warning('Reaches nobody: no subscriber is running, such as kvctl run --as NAME.');
+  const selected = namesOf(reports.filter((report) => selects(target, report, salt)));
+  const total = plural(all.length, 'subscriber');
+  if (selected.length > 0) return `Reaches ${number(selected.length)} of ${total}: ${nameList(selected, namesShown)}`;
+  const smallest = Math.floor(Math.min(...all.map((name) => percentileOf(name, salt)))) + 1;
+  return warning(`Reaches none of ${total}, so it tests nothing. ${smallest}% reaches the first.`);
+}
+
+export class TargetField {
+  /** @param {{to: string, salt?: string}} record */
+  constructor({ to, salt = '' }) {
+    this.salt = salt;
+    this.reports = null;
+    this.input = el('input', { id: 'to', value: to, autocomplete: 'off', spellcheck: 'false', input: () => this.showReach() });
+    this.reach = el('p', { class: 'reach', role: 'status' });
+    this.node = el('div', {},
+      el('label', { for: 'to' }, 'Subscribers: a percentage such as 10%, or labels such as region=eu '), this.input, this.reach);
+  }
+
+  /** @param {Uint8Array[]} keys Those that the rollout stages. */
+  async load(keys) {
+    this.reports = null;
+    show(this.reach);
+    try {
+      if (!mayReadReports()) throw new Error('You may not read martlet/instances/.');
+      this.reports = (await readReports()).filter((report) => keys.some((key) => reads(report, key)));
+      this.showReach();
+    } catch (error) {
+      show(this.reach, warning(`It is unknown whom this reaches. ${error.message}`));
+    }
+  }
+
+  showReach() {
+    const target = parseTarget(this.input.value);
+    if (this.reports) show(this.reach, target && reachOf(target, this.reports, this.salt));
+  }
+}
