@@ -16,14 +16,17 @@ declare -A debian=(
     [curl]="curl=curl"
     [dig]="dig=bind9-dnsutils"
     [etcdctl]="etcdctl=etcd-client"
+    [git]="git=git"
     [h2load]="h2load=nghttp2-client"
     [ip]="ip=iproute2"
+    [jq]="jq=jq"
     [linters]="python3=python3 shellcheck=shellcheck /usr/bin/eslint=eslint"
     [openssl]="openssl=openssl"
     [packaging]="dpkg-shlibdeps=dpkg-dev systemd-analyze=systemd"
     [python3]="python3=python3"
     [pythonClients]="python3=python3"
     [xz]="xz=xz-utils"
+    [zsh]="zsh=zsh"
 )
 (($#)) || set -- "${!debian[@]}" prometheus nginx
 

@@ -2,6 +2,9 @@ import ClientCommand
 import KVClient
 
 extension ExitStatus {
+    /// `import --exit-code` has found a difference.
+    static let differs: Int32 = 5
+
     /// The list of exit codes in the help.
     static let help = """
         EXIT CODES
@@ -10,6 +13,7 @@ extension ExitStatus {
           2  invalid arguments
           3  outcome unknown: a write may have been applied; stderr shows how to check
           4  the wait that --timeout allows is over
+          5  `import --exit-code` has found a difference
           `run`, `lease run`, `lock` and `elect` exit with their command's exit code,
           with 128 + N if signal N terminated it, with 126 if it cannot be executed,
           and with 127 if it is not found.

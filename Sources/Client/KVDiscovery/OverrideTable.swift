@@ -63,7 +63,7 @@ package struct OverrideTable: Sendable {
     }
 
     private static func weight(_ value: [UInt8]) -> Int? {
-        let digits: ArraySlice<UInt8> = value.dropLast(value.last == UInt8(ascii: "\n") ? 1 : 0)
+        let digits: ArraySlice<UInt8> = value[...].withoutLineEnd
         guard digits.allSatisfy((UInt8(ascii: "0")...UInt8(ascii: "9")).contains),
             let weight = Int(String(decoding: digits, as: UTF8.self)),
             weight <= InstanceOverride.maxWeight

@@ -24,8 +24,8 @@ extension KVClient {
     }
 
     /// Users may read their own roles.
-    private func readableRanges(under prefix: [UInt8]) async throws -> [KeyRange] {
-        guard let name = try configuration.user?.name ?? certificateName() else { return [] }
+    func readableRanges(under prefix: [UInt8]) async throws -> [KeyRange] {
+        guard let name = try userName() else { return [] }
         var ranges: [KeyRange] = []
         for role in try await userGet(name).roles {
             for permission in try await roleGet(role).perm
@@ -35,6 +35,9 @@ extension KVClient {
         }
         return ranges
     }
+
+    /// The name that the client authenticates with, if any.
+    func userName() throws -> String? { try configuration.user?.name ?? certificateName() }
 
     private func certificateName() throws -> String? {
         try TLSSource(configuration.tls.options(), isServer: false).current.certificate?.subject

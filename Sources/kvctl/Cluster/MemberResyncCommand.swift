@@ -40,7 +40,7 @@ extension MemberCommand {
             var progress = ProgressLine()
             defer { progress.finish() }
             let endpoints = member.clientUrls.compactMap { try? Endpoint($0) }
-            while try await hasCorruptionAlarm(member, client) {
+            while try await isInProgress(member, client) {
                 let itself = try globals.makeClient(endpoints: endpoints)
                 let responses = endpoints.isEmpty ? false : (try? await itself.status(at: 0)) != nil
                 progress.show(
@@ -51,6 +51,16 @@ extension MemberCommand {
             }
             Output.note("\(name) is repaired and serves clients again")
             globals.writeIfJSON([("resynced", .unsigned(member.id))])
+        }
+
+        private func isInProgress(_ member: Etcd.Member, _ client: KVClient) async throws -> Bool {
+            do {
+                return try await hasCorruptionAlarm(member, client)
+            } catch {
+                throw CommandFailure(
+                    "the resync of \(name) has begun, but its progress is unknown (\(error)); see `kvctl alarm list`",
+                    status: ExitStatus.outcomeUnknown)
+            }
         }
 
         private func hasCorruptionAlarm(_ member: Etcd.Member, _ client: KVClient) async throws

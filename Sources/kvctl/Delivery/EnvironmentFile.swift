@@ -1,3 +1,4 @@
+import KVClient
 import Settings
 import TextDecoding
 
@@ -22,10 +23,12 @@ enum EnvironmentFile {
         return (variable.first ?? 0) <= 0x39 ? [underscore] + variable : variable
     }
 
-    /// Strips trailing newlines, as a shell's command substitution does.
+    /// Strips trailing line ends, as a shell's command substitution does, and those of Windows too.
     static func value(_ bytes: [UInt8]) -> [UInt8] {
         guard bytes.last == 0x0a else { return bytes }
-        return Array(bytes[..<(bytes.lastIndex { $0 != 0x0a }.map { $0 + 1 } ?? 0)])
+        var value: ArraySlice<UInt8> = bytes[...]
+        while value.last == 0x0a { value = value.withoutLineEnd }
+        return Array(value)
     }
 
     /// The file, and a warning for each value that has no spelling which all readers agree on. Such

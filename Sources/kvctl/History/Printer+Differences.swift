@@ -33,7 +33,7 @@ extension Printer {
         return text.bytes
     }
 
-    private static func json(_ item: StateDifference.Item) -> JSON {
+    static func json(_ item: StateDifference.Item) -> JSON {
         JSONObject {
             $0.add("key", .base64(item.key))
             if let old = item.old { $0.add("from", json(old)) }

@@ -37,12 +37,13 @@ extension HistoryCommand {
         func run() async throws {
             guard let key else { return try await Show.show("purge", isPrefix: prefix, globals) }
             let client = try globals.makeClient(reason: reason)
+            // Read first, so that no error can follow a purge that has taken effect.
+            let hasValue = try await client.get(key.rawBytes) != nil
+            let isStaged = try await client.get(ReservedKeys.newValues + key.rawBytes) != nil
             let (count, revision) = try await writing(check: "kvctl history \(key.shellQuoted)") {
                 () throws(KVClientError) in
                 try await client.purgeHistory(of: key.rawBytes)
             }
-            let hasValue = try await client.get(key.rawBytes) != nil
-            let isStaged = try await client.get(ReservedKeys.newValues + key.rawBytes) != nil
             var remains: [String] = []
             if hasValue {
                 remains.append(

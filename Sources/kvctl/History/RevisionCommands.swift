@@ -104,11 +104,8 @@ struct RollbackCommand: AsyncParsableCommand {
         }
         let leased = Set(whole.items.map(\.key)).subtracting(difference.items.map(\.key))
         if !leased.isEmpty {
-            let names = leased.sorted { $0.lexicographicallyPrecedes($1) }.prefix(5)
-                .map(globals.printer.cell).joined(separator: ", ")
-            Output.note(
-                "kvctl: skipped keys that are attached to a lease: \(names)"
-                    + (leased.count > 5 ? " and \(leased.count - 5) more" : ""))
+            let names = leased.sorted { $0.lexicographicallyPrecedes($1) }.map(globals.printer.cell)
+            Output.note("kvctl: skipped keys that are attached to a lease: \(Words.list(names))")
         }
         await UnconfirmedChanges.warn(in: Subtree(text: key).ranges, except: nil, globals, client)
         guard !difference.items.isEmpty else {
@@ -123,7 +120,7 @@ struct RollbackCommand: AsyncParsableCommand {
                 "kvctl: nothing \(whole.unknown.isEmpty && leased.isEmpty ? "" : "else ")differs from revision "
                     + "\(target.revision)")
         }
-        try await StoredRules.check(difference.newValues, client)
+        try await StoredRules.check(difference.newValues, client, isDryRun: dryRun)
         try change.check(keyCount: difference.items.count)
         var plan = RollbackPlan(difference.items, atomicity)
         guard !dryRun else {

@@ -40,7 +40,9 @@ struct RollbackPlan {
     init(_ items: [StateDifference.Item], _ atomicity: AtomicOption) {
         // A transaction fails if one of its keys has changed since the diff was printed.
         let writes: [KeyWrite] = items.map {
-            KeyWrite(key: $0.key, value: $0.new?.value, expectedRevision: $0.old?.modRevision ?? 0)
+            KeyWrite(
+                key: $0.key, value: $0.new?.value, expectedRevision: $0.old?.modRevision ?? 0,
+                lease: $0.new?.lease ?? 0)
         }
         changeset = Changeset(writes, atomicity) { $0.key.count + ($0.value?.count ?? 0) }
     }

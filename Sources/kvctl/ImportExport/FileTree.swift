@@ -20,6 +20,7 @@ struct FileTree {
     /// Version-control metadata that was left out.
     private var excluded: [[UInt8]] = []
     private let includesVersionControl: Bool
+    private let exclusions: [PathPattern]
 
     /// In a worktree or submodule, `.git` is a file.
     static let versionControlNames: Set<[UInt8]> = Set(
@@ -42,7 +43,11 @@ struct FileTree {
         let chain: [Identity]
     }
 
-    init(_ directory: String, includesVersionControl: Bool = false) throws(CommandFailure) {
+    init(
+        _ directory: String, includesVersionControl: Bool = false,
+        excluding exclusions: [PathPattern] = []
+    ) throws(CommandFailure) {
+        self.exclusions = exclusions
         self.includesVersionControl = includesVersionControl
         let root = directory.rawBytes
         var status = stat()
@@ -62,10 +67,12 @@ struct FileTree {
         var path: [UInt8] = []
         return components.contains { name in
             path = Self.join(path, name)
-            return skipped.contains(path)
+            return skipped.contains(path) || isExcluded(path)
                 || !includesVersionControl && Self.versionControlNames.contains(name)
         }
     }
+
+    private func isExcluded(_ path: [UInt8]) -> Bool { exclusions.contains { $0.matches(path) } }
 
     /// A note about the skipped version-control metadata; nil if there was none.
     var exclusionNote: String? {
@@ -94,6 +101,7 @@ struct FileTree {
         _ name: [UInt8], of directory: Directory, at path: [UInt8], _ waiting: inout [Directory]
     ) {
         let child = Self.join(directory.path, name)
+        guard !isExcluded(child) else { return }
         guard includesVersionControl || !Self.versionControlNames.contains(name) else {
             return excluded.append(child)
         }
@@ -142,14 +150,20 @@ struct FileTree {
     }
 }
 
-/// The flag of commands that read a directory.
+/// The flags of commands that read a directory.
 struct FileTreeOptions: ParsableArguments {
     @Flag(help: "Also read version-control metadata, such as .git.")
     var includeVcs: Bool = false
 
+    @Option(
+        help: ArgumentHelp(
+            "Skip the files and directories that match, as in .gitignore but without \"!\". Can be repeated.",
+            valueName: "glob"))
+    var exclude: [PathPattern] = []
+
     /// Lists a directory, and reports what was left out.
     func read(_ directory: String) throws(CommandFailure) -> FileTree {
-        let tree = try FileTree(directory, includesVersionControl: includeVcs)
+        let tree = try FileTree(directory, includesVersionControl: includeVcs, excluding: exclude)
         if let note = tree.exclusionNote { Output.note("kvctl: \(note)") }
         for failure in tree.failures { Output.printError(failure) }
         return tree

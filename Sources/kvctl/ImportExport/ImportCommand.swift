@@ -17,8 +17,8 @@ struct ImportCommand: AsyncParsableCommand {
             followed. A prefix that ends in a letter or digit gets a trailing slash: "config" \
             means "config/". If any value fails validation, nothing is written.
 
-              kvctl import ./config --prefix config/ --dry-run
-              kvctl import ./config --prefix config/ --prune --atomic
+              kvctl import ./config --prefix config/ --dry-run --diff
+              kvctl import ./config --prefix config/ --prune --atomic --exclude '*.md'
 
             File names that export has escaped are decoded. Version-control metadata, such as \
             .git, is skipped.
@@ -33,10 +33,16 @@ struct ImportCommand: AsyncParsableCommand {
     @Flag(help: "Print the diff and what the server would reject, without writing.")
     var dryRun = false
 
+    @Flag(help: "Also print the changed lines, which may contain secrets.")
+    var diff: Bool = false
+
+    @Flag(help: "With --dry-run, exit with 5 if the import would change a key.")
+    var exitCode: Bool = false
+
     @Flag(
         help: """
-            Delete the keys under the prefix that have no file, except reserved keys and keys \
-            attached to a lease.
+            Delete the keys under the prefix that have no file, except excluded keys, reserved \
+            keys and keys attached to a lease.
             """)
     var prune: Bool = false
 
@@ -53,21 +59,23 @@ struct ImportCommand: AsyncParsableCommand {
 
     func validate() throws {
         guard prune || !force else { throw ValidationError("--force requires --prune") }
+        guard dryRun || !exitCode else { throw ValidationError("--exit-code requires --dry-run") }
     }
 
     func run() async throws {
         let client = try globals.makeClient(reason: change.reason)
         let tree = try files.read(folder)
-        let plan: ImportPlan = try await plan(tree, client)
+        let (plan, difference) = try await plan(tree, client)
         try await StoredRules.check(
             plan.changes.lazy.compactMap { change in
                 (try? plan.write(for: change).value).map { (change.key, [UInt8]($0)) }
-            }, client)
+            }, client, isDryRun: dryRun)
         try change.check(keyCount: plan.changes.count)
         // A dry run needs no lease for a confirmed commit.
         let changes = dryRun ? ChangeWriter(client) : try await ChangeWriter(client, change)
         let writer = ImportWriter(changes, timeout: globals.connection.commandTimeout.duration)
         let written: [ImportPlan.Change] = try await apply(plan, writer)
+        let findings: ImportWriter.Findings = writer.findings
         let failureCount =
             tree.failures.count + plan.failures.count + plan.changes.count - written.count
         let deleted: [ImportPlan.Change] = written.filter(\.isDeletion)
@@ -78,6 +86,7 @@ struct ImportCommand: AsyncParsableCommand {
                 + (prune ? "\(deleted.count) deleted, " : "")
                 + "\(plan.unchangedCount) unchanged, "
                 + "\(tree.skipped.count) skipped (not a regular file), \(failureCount) failed")
+        note(findings, about: written, under: plan.prefix)
         if globals.writeOut == .json {
             let printer = globals.printer
             var members: [(String, JSON)] = Self.json(written)
@@ -87,6 +96,10 @@ struct ImportCommand: AsyncParsableCommand {
                 ("skipped", .integer(Int64(tree.skipped.count))),
                 ("failed", .integer(Int64(failureCount))), ("dry_run", .bool(dryRun)),
             ]
+            if let revision = findings.revision { members.append(("revision", .integer(revision))) }
+            if let difference {
+                members.append(("changes", .array(difference.items.map(Printer.json))))
+            }
             Output.write(
                 (written.isEmpty ? printer : printer.awaitingConfirmation(of: changes))
                     .jsonLine(.object(members)))
@@ -99,14 +112,36 @@ struct ImportCommand: AsyncParsableCommand {
             await UnconfirmedChanges.warn(
                 in: [.prefix(plan.prefix.bytes)], except: changes.lease, globals, client)
         }
+        if let error = findings.unknownOutcome {
+            throw CommandFailure.outcomeUnknown(error, check: "the same command with --dry-run")
+        }
         if failureCount > 0 {
             let noun: String = prune ? "change" : "file"
             throw CommandFailure("could not import \(Words.count(failureCount, noun))")
         }
+        if exitCode, !written.isEmpty { throw CommandFailure("", status: ExitStatus.differs) }
+    }
+
+    private func note(
+        _ findings: ImportWriter.Findings, about written: [ImportPlan.Change],
+        under prefix: DirectoryPrefix
+    ) {
+        if findings.isRehearsalDenied {
+            Output.note(
+                "kvctl: could not check that the server accepts the change and its size, because "
+                    + "you may not write all of its keys")
+        }
+        guard let revision = findings.revision else { return }
+        let scope: String = WholeChange.scope(
+            of: written.map { Data($0.key) }, preferring: [Data(prefix.bytes)])
+        let command: String = UndoCommand.advice(revision: revision, under: scope, globals)
+        Output.note("kvctl: wrote revision \(revision); to revert it: \(command)")
     }
 
     /// Compares the directory with the store, and prints the diff.
-    private func plan(_ tree: FileTree, _ client: KVClient) async throws -> ImportPlan {
+    private func plan(_ tree: FileTree, _ client: KVClient) async throws -> (
+        ImportPlan, StateDifference?
+    ) {
         var plan = ImportPlan(directory: folder.rawBytes, prefix: DirectoryPrefix(prefix.rawBytes))
         try await plan.compare(tree.files, with: client)
         for failure in plan.failures { Output.printError(failure) }
@@ -118,11 +153,17 @@ struct ImportCommand: AsyncParsableCommand {
         }
         let pruning: PrunePlan? = prune ? try await PrunePlan(tree, plan.prefix, client) : nil
         plan.delete(pruning?.stale ?? [])
-        Self.show(plan.changes, globals.printer)
+        let difference: StateDifference? = diff ? try await plan.difference(client) : nil
+        if let difference, globals.writeOut != .json {
+            Output.write(globals.printer.difference(difference))
+        } else {
+            Self.show(plan.changes, globals.printer)
+        }
+        await OverwriteNotes.print(for: plan, client, globals.printer)
         if plan.unchangedCount == 0 { await SlashHint.note(for: plan.prefix.bytes, client) }
         pruning?.noteExemptions(globals.printer)
         if !force { try pruning?.checkPlausible(directory: folder) }
-        return plan
+        return (plan, difference)
     }
 
     /// The new and the changed keys.

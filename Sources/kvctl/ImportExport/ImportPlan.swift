@@ -10,8 +10,7 @@ struct ImportPlan {
         enum Kind: Equatable {
             case new
             case changed
-            /// The key has no file, and was last modified at this revision.
-            case deleted(revision: Int64)
+            case deleted
         }
 
         let key: [UInt8]
@@ -20,8 +19,10 @@ struct ImportPlan {
         var file: [UInt8]?
         /// The size of the value.
         var byteCount: Int = 0
+        /// The revision of the stored value, or 0.
+        var storedRevision: Int64 = 0
 
-        var isDeletion: Bool { kind != .new && kind != .changed }
+        var isDeletion: Bool { kind == .deleted }
     }
 
     /// A file with its key.
@@ -85,7 +86,8 @@ struct ImportPlan {
                     result.changes.append(
                         Change(
                             key: source.key, kind: present == nil ? .new : .changed,
-                            file: source.file.path, byteCount: content.count))
+                            file: source.file.path, byteCount: content.count,
+                            storedRevision: present?.modRevision ?? 0))
                 }
             } catch {
                 result.failures.append(error.text)
@@ -97,15 +99,35 @@ struct ImportPlan {
     /// Adds deletions, after the other changes.
     mutating func delete(_ pairs: [Etcd.KeyValue]) {
         changes += pairs.map {
-            Change(key: [UInt8]($0.key), kind: .deleted(revision: $0.modRevision))
+            Change(key: [UInt8]($0.key), kind: .deleted, storedRevision: $0.modRevision)
         }
+    }
+
+    /// Reads the old and the new values of all changes.
+    func difference(_ client: KVClient) async throws -> StateDifference {
+        var items: [StateDifference.Item] = []
+        for batch in Batches.of(changes, byteCount: \.byteCount) {
+            let writes: [KeyWrite] = try batch.map { try write(for: $0) }
+            let stored: [Data: Etcd.KeyValue] = try await client.pairs(of: writes.map(\.key))
+            for write in writes {
+                var new = Etcd.KeyValue()
+                new.key = write.key
+                new.value = write.value ?? Data()
+                items.append(
+                    StateDifference.Item(
+                        key: write.key, old: stored[write.key], new: write.value == nil ? nil : new)
+                )
+            }
+        }
+        return StateDifference(
+            items: items.sorted { $0.key.lexicographicallyPrecedes($1.key) }, unknown: [])
     }
 
     /// Reads a change's file. A deletion applies only if the key is unchanged, because another
     /// client may have claimed it since.
     func write(for change: Change) throws(CommandFailure) -> KeyWrite {
         var write = KeyWrite(key: Data(change.key))
-        if case .deleted(let revision) = change.kind { write.expectedRevision = revision }
+        if change.isDeletion { write.expectedRevision = change.storedRevision }
         if let file = change.file {
             write.value = Data(try FileIO.read(FileTree.join(directory, file)))
         }

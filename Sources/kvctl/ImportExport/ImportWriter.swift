@@ -3,9 +3,10 @@ import EtcdWire
 import FoundationEssentials
 import KVClient
 import Settings
+import Synchronization
 
 /// Writes the changes of an import, in one transaction or in concurrent batches.
-struct ImportWriter: Sendable {
+final class ImportWriter: Sendable {
     /// A change, and its error message if it failed.
     typealias Result = (change: ImportPlan.Change, failure: String?)
 
@@ -17,6 +18,15 @@ struct ImportWriter: Sendable {
         var condition: (compare: KVTransaction.Condition, otherwise: String)?
     }
 
+    /// What the transactions so far have shown.
+    struct Findings: Sendable {
+        /// The last revision that is known to be written.
+        var revision: Int64?
+        /// The error of a write that may have been applied.
+        var unknownOutcome: KVClientError?
+        var isRehearsalDenied: Bool = false
+    }
+
     private typealias Pair = (change: ImportPlan.Change, write: KeyWrite)
 
     /// The number of attempts for a batch that fails transiently or has an unknown outcome.
@@ -25,6 +35,9 @@ struct ImportWriter: Sendable {
     private let writer: ChangeWriter
     private let timeout: Duration
     private let destination: Destination
+    private let state: Mutex<Findings> = Mutex(Findings())
+
+    var findings: Findings { state.withLock { $0 } }
 
     init(
         _ writer: ChangeWriter, timeout: Duration, to destination: Destination = Destination()
@@ -44,7 +57,13 @@ struct ImportWriter: Sendable {
     /// Throws what the server would answer to `writeTogether`, without writing.
     func rehearse(_ changes: [ImportPlan.Change], of plan: ImportPlan) async throws {
         let writes: [KeyWrite] = try changes.map { try write(for: $0, of: plan) }
-        _ = try await writer.txn(KVTransaction(rehearsing: writes).request)
+        do throws(KVClientError) {
+            _ = try await writer.txn(KVTransaction(rehearsing: writes).request)
+        } catch {
+            // A user who may only read can still preview the change.
+            guard error.kind == .refused(.permissionDenied) else { throw error }
+            state.withLock { $0.isRehearsalDenied = true }
+        }
     }
 
     /// Deletions come last, and only if all files were written: a file may have been renamed.
@@ -56,7 +75,9 @@ struct ImportWriter: Sendable {
         for isDeletion in [false, true] where !hasFailed {
             let changes: [ImportPlan.Change] = plan.changes.filter { $0.isDeletion == isDeletion }
             try await Batches.forEach(Batches.of(changes, byteCount: \.byteCount)) { changes in
-                await ChangeScope.$identity.withValue(identity) { await write(changes, of: plan) }
+                await ChangeScope.$identity.withValue(identity) {
+                    await self.write(changes, of: plan)
+                }
             } take: { results in
                 hasFailed = hasFailed || results.contains { $0.failure != nil }
                 for result in results { done(result) }
@@ -108,28 +129,52 @@ struct ImportWriter: Sendable {
         let transaction = KVTransaction(
             writes, if: destination.condition.map { [$0.compare] } ?? [])
         var tries = 1
+        var unknown: KVClientError?
         while true {
             do throws(KVClientError) {
-                if tries > 1 {
-                    let stored = try await writer.client.pairs(of: writes.map(\.key))
-                    if writes.allSatisfy({ stored[$0.key]?.value == $0.value }),
-                        stored.values.allSatisfy({ $0.lease == 0 })
-                    {
-                        return nil
-                    }
+                if unknown != nil, try await recordIfApplied(writes) { return nil }
+                let response: Etcd.TxnResponse = try await writer.txn(transaction.request)
+                if response.succeeded {
+                    record(response.header.revision)
+                    return nil
                 }
-                if try await writer.txn(transaction.request).succeeded { return nil }
+                // The earlier attempt may have been applied just now, and have broken the condition.
+                if unknown != nil, try await recordIfApplied(writes) { return nil }
                 return destination.condition?.otherwise
                     ?? "another client changed a key that --prune would delete; import again"
             } catch {
+                if error.kind == .outcomeUnknown { unknown = error }
                 let isHopeless =
                     error.isRequestRejected || error.matches(.noSpace)
-                guard error.isRetryable, !isHopeless, tries < Self.maxAttempts else { throw error }
+                guard error.isRetryable, !isHopeless, tries < Self.maxAttempts else {
+                    guard let unknown else { throw error }
+                    state.withLock { $0.unknownOutcome = unknown }
+                    throw unknown
+                }
                 tries += 1
             }
             // Give a transient failure, such as an election, time to pass.
             try? await Task.sleep(for: timeout / 10)
         }
+    }
+
+    private func record(_ revision: Int64) {
+        state.withLock { $0.revision = max($0.revision ?? 0, revision) }
+    }
+
+    /// Returns whether the store shows the writes whose response was lost.
+    private func recordIfApplied(_ writes: [KeyWrite]) async throws(KVClientError) -> Bool {
+        let stored: [Data: Etcd.KeyValue] = try await writer.client.pairs(of: writes.map(\.key))
+        guard writes.allSatisfy({ stored[$0.key]?.value == $0.value }),
+            stored.values.allSatisfy({ $0.lease == 0 })
+        else { return false }
+        var log = ChangeLog(writer.client, ranges: [.key([UInt8](writes[0].key))], keysOnly: true)
+        if let revision = stored.values.map(\.modRevision).min() {
+            record(revision)
+        } else if let deletion = try? await log.nextRevision()?.first, deletion.newValue == nil {
+            record(deletion.kv.modRevision)
+        }
+        return true
     }
 
     /// Finds the files that the server would reject even on their own. It rehearses them, largest

@@ -1,7 +1,7 @@
 /// Converts arguments into the form that the parser accepts. As in etcdctl, global flags can
 /// precede the command, and boolean flags can be written `--prefix=true`.
 enum ArgumentRewriting {
-    private static let globalsWithValue: Set<String> = [
+    static let globalsWithValue: Set<String> = [
         "--endpoints", "--dial-timeout", "--command-timeout", "--write-out", "-w",
         "--cacert", "--cert", "--key",
         "--user", "--password", "--profile",
@@ -15,6 +15,7 @@ enum ArgumentRewriting {
         "--skip-hash-check", "--mark-compacted", "--without-users", "--summary", "--watch",
         "--insecure-skip-tls-verify",
         "--no-password", "--detail", "--atomic", "--prune", "--wait", "--require-applied",
+        "--diff", "--exit-code", "--print-id-only",
     ]
 
     static func rewrite(_ arguments: [String]) -> [String] {
@@ -40,6 +41,21 @@ enum ArgumentRewriting {
         // lists, so it gets a second one as their boundary.
         if own.dropFirst(position).first == "run", end < arguments.endIndex { moved.append("--") }
         return own[position...] + moved + arguments[end...]
+    }
+
+    /// The global flags among the arguments, with their values.
+    static func globals(in arguments: [String]) -> [String] {
+        var rest: ArraySlice<String> = plainFlags(Array(arguments.prefix { $0 != "--" }))[...]
+        var found: [String] = []
+        while let argument = rest.popFirst() {
+            let name = String(argument.prefix { $0 != "=" })
+            guard globalFlags.contains(name) || globalsWithValue.contains(name) else { continue }
+            found.append(argument)
+            if globalsWithValue.contains(argument), let value = rest.popFirst() {
+                found.append(value)
+            }
+        }
+        return found
     }
 
     /// `--flag=true` becomes `--flag`, `--flag=false` is dropped, and `-w=json` and `-wjson` become

@@ -10,11 +10,14 @@ struct KeyWrite: Sendable {
     var expectedRevision: Int64?
     /// Whether the key, which must exist, stays attached to its lease.
     var keepsLease: Bool = false
+    /// Otherwise, the lease to attach it to, or 0.
+    var lease: Int64 = 0
 
     fileprivate var operation: KVTransaction.Operation {
         guard let value else { return .delete(.key(Array(key))) }
         var put: KVTransaction.Operation = .put(key, value)
         put.request.requestPut.ignoreLease = keepsLease
+        put.request.requestPut.lease = lease
         return put
     }
 

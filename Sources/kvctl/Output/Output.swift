@@ -60,9 +60,13 @@ enum Output {
                 var waiting = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
                 _ = poll(&waiting, 1, -1)
             } else if errno != EINTR {
-                // The reader has exited, as in `kvctl get … | head`. A closed stderr does not stop
-                // the command.
+                // A closed stderr does not stop the command.
                 guard descriptor == STDOUT_FILENO else { return }
+                // A reader may exit early, as in `kvctl get … | head`.
+                if errno != EPIPE {
+                    let cause: String = FileIO.failure("cannot write to", "standard output").text
+                    printError("\(cause); any change that this command has made stays in effect")
+                }
                 exit(ExitStatus.failure)
             }
         }

@@ -48,16 +48,7 @@ struct RollingChange {
     /// Adds what has changed if the change has stopped, and the command that releases it.
     func explained(_ client: KVClient, _ globals: GlobalOptions) async -> RollingChange {
         var result: RollingChange = self
-        for prefix in prefixes where state.stopReason != nil {
-            guard let suspects = SuspectChanges(under: prefix, state) else { continue }
-            do {
-                result.causes += try await suspects.read(client, globals)
-            } catch {
-                let name: String = String(rawBytes: prefix).shellQuoted
-                Output.note("kvctl: cannot list the changes of \(name): \(error)")
-            }
-        }
-        result.causes.sort { $0.revision > $1.revision }
+        result.causes = await SuspectChanges.explain(state, under: prefixes, client, globals)
         if state.stopReason != nil || stall != nil {
             let option: String = skipsUnready ? " --skip-unready" : ""
             result.retryCommand = globals.connection.suggestion(

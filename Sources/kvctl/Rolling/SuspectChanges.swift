@@ -1,6 +1,8 @@
+import ClientCommand
 import FoundationEssentials
 import KVClient
 import RollingCore
+import Settings
 
 /// Selects the changes under one prefix that a failed instance has applied.
 struct SuspectChanges {
@@ -11,17 +13,17 @@ struct SuspectChanges {
     private let ignored: Set<Data>
 
     /// Nil if the prefix has no part in what has stopped the application's change.
-    init?(under prefix: Application.Prefix, _ state: Application) {
+    private init?(under prefix: Application.Prefix, _ state: Application) {
         guard let proven = state.startingPoint(of: prefix)?.revision, proven > 0 else { return nil }
         self.prefix = prefix
-        let objectors: [Application.Instance] = state.statuses.filter {
+        let held: [Application.Instance] = state.statuses.filter {
             $0.reason != nil && $0.reads(prefix)
         }
         // Invalid values have no failure record, and are newer than any that is left.
-        if let objector = objectors.first(where: { $0.invalid == true || state.failure == nil }) {
+        if let instance = held.first(where: { $0.invalid == true || state.failure == nil }) {
             after = proven
-            through = objector.seen ?? state.revision
-            ignored = Set(objector.ignored ?? [])
+            through = instance.seen ?? state.revision
+            ignored = Set(instance.ignored ?? [])
         } else if let failure = state.failure, failure.prefixes?.contains(prefix) != false {
             after = max(proven, failure.goodRevision)
             through = failure.revision
@@ -31,24 +33,40 @@ struct SuspectChanges {
         }
     }
 
-    func read(_ client: KVClient, _ globals: GlobalOptions) async throws -> [FailedChange] {
-        let all: [KeyChanges.Change] = try await KeyChanges.read(client, .prefix([UInt8](prefix)))
-            .changes
-        let suspects: [Data: Set<Int64>] = Dictionary(
-            grouping: all.filter(wasApplied), by: \.pair.key
-        )
-        .mapValues(Self.revisionsInEffect)
-        return KeyChanges.commands(in: all).flatMap { command -> [FailedChange] in
-            let own: [KeyChanges.Change] = command.filter {
-                suspects[$0.pair.key]?.contains($0.pair.modRevision) == true
+    /// The changes that may have stopped an application, in the order in which to revert them.
+    static func explain(
+        _ state: Application, under prefixes: [Application.Prefix], _ client: KVClient,
+        _ globals: GlobalOptions
+    ) async -> [FailedChange] {
+        guard state.stopReason != nil else { return [] }
+        let selections: [SuspectChanges] = prefixes.compactMap { SuspectChanges(under: $0, state) }
+        var suspects: [KeyChanges.Change] = []
+        for selection in selections {
+            do {
+                suspects += try await selection.read(client)
+            } catch {
+                let name: String = String(rawBytes: selection.prefix).shellQuoted
+                Output.note("kvctl: cannot list the changes of \(name): \(error)")
             }
-            guard !own.isEmpty else { return [] }
-            // One import can also change the file of another environment, which must stay.
-            guard command.contains(where: { ignored.contains($0.pair.key) }) else {
-                return [FailedChange(own, under: prefix, globals)]
-            }
-            return own.map { FailedChange([$0], under: $0.pair.key, globals) }
         }
+        suspects.sort { $0.pair.modRevision < $1.pair.modRevision }
+        let ignored: Set<Data> = Set(selections.flatMap(\.ignored))
+        var changes: [FailedChange] = []
+        for command in KeyChanges.commands(in: suspects) {
+            let change = await FailedChange(command, under: prefixes, client, globals) { key in
+                !ignored.contains(key) && state.proven.keys.contains { key.starts(with: $0) }
+            }
+            changes.append(change)
+        }
+        return FailedChange.inUndoOrder(changes)
+    }
+
+    private func read(_ client: KVClient) async throws -> [KeyChanges.Change] {
+        let applied: [KeyChanges.Change] = try await KeyChanges.read(
+            client, .prefix([UInt8](prefix))
+        )
+        .changes.filter(wasApplied)
+        return Dictionary(grouping: applied, by: \.pair.key).values.flatMap(Self.inEffect)
     }
 
     private func wasApplied(_ change: KeyChanges.Change) -> Bool {
@@ -57,7 +75,7 @@ struct SuspectChanges {
     }
 
     /// Omits those of one key's changes that a later one has taken back, and that later one.
-    private static func revisionsInEffect(_ changes: [KeyChanges.Change]) -> Set<Int64> {
+    private static func inEffect(_ changes: [KeyChanges.Change]) -> [KeyChanges.Change] {
         var inEffect: [KeyChanges.Change] = []
         for change in changes {
             inEffect.append(change)
@@ -66,6 +84,6 @@ struct SuspectChanges {
             }
             if let start { inEffect.removeSubrange(start...) }
         }
-        return Set(inEffect.map(\.pair.modRevision))
+        return inEffect
     }
 }

@@ -56,6 +56,9 @@ extension RolloutCommand {
             guard [value, file, from].count(where: { $0 != nil }) == 1 else {
                 throw ValidationError("give exactly one of a value, --file and --from")
             }
+            guard from != nil || files.exclude.isEmpty else {
+                throw ValidationError("--exclude requires --from")
+            }
             guard from != nil || !prefix.isEmpty && !prefix.hasSuffix("/") else {
                 throw ValidationError(
                     "a value needs a key; for the keys under a prefix, use --from DIRECTORY")
@@ -128,6 +131,7 @@ extension RolloutCommand {
                         + "started")
             }
             ImportCommand.show(plan.changes, globals.printer)
+            await OverwriteNotes.print(for: plan, client, globals.printer)
             if plan.unchangedCount > 0 {
                 await UnconfirmedChanges.warn(
                     in: [.prefix(rollout.prefix)], except: nil, globals, client)

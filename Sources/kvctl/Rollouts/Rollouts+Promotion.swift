@@ -71,12 +71,13 @@ extension Rollouts {
                 }
                 count += batch.count
             }
-        } catch let error as CommandFailure where count > 0 {
+        } catch {
+            let error: CommandFailure = error as? CommandFailure ?? CommandFailure("\(error)")
             let prefix: String = String(rawBytes: entry.rollout.prefix).shellQuoted
             throw CommandFailure(
                 lines: error.lines + [
-                    "  At least \(count) of \(changeset.items.count) values are already promoted. "
-                        + "To resume: kvctl rollout promote \(prefix). To revert: kvctl rollout "
+                    "  At least \(count) of \(changeset.items.count) values are already promoted, "
+                        + "and all subscribers get the staged ones. To resume: kvctl rollout promote \(prefix). To revert: kvctl rollout "
                         + "abort \(prefix), which names the undo of those values"
                 ], status: error.status)
         }

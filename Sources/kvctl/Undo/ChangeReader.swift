@@ -8,6 +8,8 @@ import Settings
 struct ChangeReader {
     let client: KVClient
     let subtree: Subtree
+    /// Whether to search all of the subtree's history for what is left of a compacted write.
+    var acceptsRemains: Bool = true
 
     /// Returns nil if the change has no key there that the caller may read.
     func change(containing revision: Int64) async throws -> StoredChange? {
@@ -22,9 +24,26 @@ struct ChangeReader {
         } else if let events = try await events(at: revision) {
             records = events
         } else {
-            records = try await remains(ofCompacted: revision)
+            records = acceptsRemains ? try await remains(ofCompacted: revision) : []
         }
         return records.isEmpty ? nil : StoredChange(records, note: note)
+    }
+
+    /// Nil also if the histories have lost a part of it.
+    func knownChange(containing revision: Int64) async throws -> StoredChange? {
+        do {
+            return try await change(containing: revision)
+        } catch is CommandFailure {
+            return nil
+        }
+    }
+
+    /// Whether a key was put after a change, or the number of keys has changed.
+    func hasWrites(after change: StoredChange) async throws(KVClientError) -> Bool {
+        for range in try await HistoryReader.readable(subtree.ranges, by: client).0 {
+            if try await client.differs(range, from: change.revisions.upperBound) { return true }
+        }
+        return false
     }
 
     /// The change history silently omits the keys that the caller may not read.

@@ -13,6 +13,9 @@ struct Reversal {
         case keep
     }
 
+    private let isManual: Bool
+    /// The leases of old values that have expired since. Those values would be gone by now.
+    private var endedLeases: Set<Int64> = []
     private var items: [StateDifference.Item] = []
     /// Such keys belong to a running process.
     private(set) var leasedCount: Int = 0
@@ -22,8 +25,13 @@ struct Reversal {
     var count: Int { items.count }
 
     init(of change: StoredChange, laterChanges: LaterChanges, _ reader: ChangeReader) async throws {
+        isManual = change.isManual
         let effects: [Etcd.ChangeRecord] = change.effects.filter {
             !$0.kv.key.starts(with: ReservedKeys.rollouts)
+        }
+        let oldLeases: Set<Int64> = Set(effects.filter(isManualPut).map(\.prevKv.lease))
+        for lease in oldLeases where lease != 0 {
+            if try await reader.client.leaseTimeToLive(lease).ttl < 0 { endedLeases.insert(lease) }
         }
         // A later command's result stays, even if it equals that of the change.
         let rewritten: Set<Data> =
@@ -39,12 +47,19 @@ struct Reversal {
         }
     }
 
+    /// Such as `put --ttl`, or an import over it. Other leased keys belong to a process.
+    private func isManualPut(_ record: Etcd.ChangeRecord) -> Bool {
+        isManual && record.newValue != nil
+    }
+
     private mutating func add(
         _ record: Etcd.ChangeRecord, now: Etcd.KeyValue?, isRewritten: Bool,
         _ laterChanges: LaterChanges
     ) throws(CommandFailure) {
         var name: String { String(rawBytes: record.kv.key).shellQuoted }
         if record.knowsOldValue, record.keptValue || now?.value == record.oldValue { return }
+        let hasExpired: Bool = endedLeases.contains(record.prevKv.lease)
+        if hasExpired, now == nil { return }
         guard now?.value == record.newValue, !isRewritten else {
             guard laterChanges == .keep else {
                 throw CommandFailure(
@@ -59,12 +74,14 @@ struct Reversal {
                 "the previous value of \(name) is not retained, so nothing was changed; kvctl "
                     + "history \(name) shows the known values")
         }
-        guard now?.lease ?? 0 == 0, record.prevKv.lease == 0 else {
+        let isPermanent: Bool = now?.lease ?? 0 == 0 && record.prevKv.lease == 0
+        guard isPermanent || isManualPut(record) && now?.lease == record.kv.lease else {
             leasedCount += 1
             return
         }
         items.append(
             StateDifference.Item(
-                key: record.kv.key, old: now, new: record.hasPrevKv ? record.prevKv : nil))
+                key: record.kv.key, old: now,
+                new: record.hasPrevKv && !hasExpired ? record.prevKv : nil))
     }
 }

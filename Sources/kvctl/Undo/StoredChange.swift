@@ -3,7 +3,7 @@ import KVClient
 import KVCore
 
 /// What one command has written under a prefix: one revision, or several if it wrote in batches.
-struct StoredChange {
+struct StoredChange: Equatable {
     /// Newest revision first, and each revision by key.
     let records: [Etcd.ChangeRecord]
     /// Nil for an application's write that the change history does not retain.
@@ -18,6 +18,8 @@ struct StoredChange {
     var revisions: ClosedRange<Int64> {
         records[records.count - 1].kv.modRevision...records[0].kv.modRevision
     }
+
+    var isManual: Bool { note?.automatic == false }
 
     var name: String { Self.name(of: revisions) }
 

@@ -63,9 +63,9 @@ struct UndoCommand: AsyncParsableCommand {
 
     @OptionGroup var globals: GlobalOptions
 
-    private var printer: Printer { globals.printer }
+    var printer: Printer { globals.printer }
 
-    private var subtree: Subtree { Subtree(text: prefix) }
+    var subtree: Subtree { Subtree(text: prefix) }
 
     /// The command that reverts one change, for a message.
     static func advice(revision: Int64, under prefix: String, _ globals: GlobalOptions) -> String {
@@ -88,11 +88,19 @@ struct UndoCommand: AsyncParsableCommand {
         let asks: Bool =
             !yes && !dryRun && !difference.items.isEmpty && Output.isTerminal(STDIN_FILENO)
         if globals.writeOut != .json || dryRun { Output.write(printer.difference(difference)) }
-        try await StoredRules.check(difference.newValues, client)
+        try await warnIfPartial(target.change, client)
+        try await StoredRules.check(difference.newValues, client, isDryRun: dryRun)
         try change.check(keyCount: difference.items.count)
         var plan = RollbackPlan(difference.items, atomicity)
         if dryRun || asks { try await plan.rehearse(client) }
-        guard !dryRun else { return Output.note("kvctl: dry run; nothing was changed") }
+        let result: String =
+            difference.items.isEmpty
+            ? "already reverted \(target.change.name): no key was left"
+            : "reverted \(target.change.name): \(difference.summary)"
+        guard !dryRun else {
+            if difference.items.isEmpty { Output.note("kvctl: \(result)") }
+            return Output.note("kvctl: dry run; nothing was changed")
+        }
         if asks { try ask(difference) }
 
         var reason: ReasonOption = change.reason
@@ -103,8 +111,7 @@ struct UndoCommand: AsyncParsableCommand {
         let written: Int64 = try await write(&plan, reverting: target.change, marker, writer)
         Output.write(
             printer.awaitingConfirmation(of: writer).result(
-                "reverted \(target.change.name): "
-                    + (difference.items.isEmpty ? "no key was left" : difference.summary),
+                result,
                 [
                     ("revision", .integer(written)),
                     ("undone_revision", .integer(target.change.revisions.upperBound)),
@@ -116,19 +123,9 @@ struct UndoCommand: AsyncParsableCommand {
     }
 
     private func chooseTarget(_ reader: ChangeReader) async throws -> Target {
-        if try await !reader.mayReadSubtree() {
-            let doubt: String = "the change may also have keys that you may not read"
-            guard revision == nil else {
-                throw CommandFailure(
-                    "\(doubt), so nothing was reverted; name a prefix that you may read")
-            }
-            Output.note("kvctl: warning: \(doubt), and those are not reverted")
-        }
         do {
             if let revision { return .named(try await namedChange(revision, reader)) }
-            return try await UndoChoice(
-                reader: reader, globals: globals, resumes: resume, isDryRun: dryRun
-            ).choose()
+            return try await latestTarget(reader)
         } catch let error as KVClientError where error.kind == .refused(.unimplemented) {
             throw CommandFailure(
                 "this server has no change history; name the change with --revision")
@@ -179,6 +176,23 @@ struct UndoCommand: AsyncParsableCommand {
         return reversal.difference
     }
 
+    private func warnIfPartial(_ part: StoredChange, _ client: KVClient) async throws {
+        let revision: Int64 = part.revisions.upperBound
+        let whole = try await WholeChange(containing: revision, client)
+        let keys: [Data] = whole.effects.map(\.kv.key)
+        let covered: Set<Data> = Set(part.records.map(\.kv.key))
+        let others: [String] = keys.filter { !covered.contains($0) }.map(printer.cell)
+        if !others.isEmpty {
+            let command: String = Self.advice(
+                revision: revision, under: WholeChange.scope(of: keys), globals)
+            Output.note(
+                "kvctl: warning: this undo is partial: the change also has \(Words.list(others)). "
+                    + "To revert all of it: \(command)")
+        } else if let doubt = whole.doubt {
+            Output.note("kvctl: warning: this undo may be partial: it leaves any \(doubt)")
+        }
+    }
+
     private func noteSkipped(_ count: Int, _ cause: String) {
         if count > 0 { Output.note("kvctl: skipped \(Words.count(count, "key")) \(cause)") }
     }
@@ -214,9 +228,8 @@ struct UndoCommand: AsyncParsableCommand {
             let plain = Printer(format: .simple, isHex: globals.hex)
             Output.preview(plain.difference(difference))
         }
-        Output.hint("Revert it (\(difference.summary))? [y/N] ")
-        var lines = TextLines.standardInput()
-        let response = String(rawBytes: try lines.next() ?? []).lowercased()
-        guard ["y", "yes"].contains(response) else { throw CommandFailure("nothing was changed") }
+        guard try Question.ask("Revert it (\(difference.summary))?", byDefault: false) else {
+            throw CommandFailure("nothing was changed")
+        }
     }
 }

@@ -109,12 +109,32 @@ struct RulesCommand: AsyncParsableCommand {
                 }
             }
             // Scan after the put, because the server validates all later writes.
-            var rules = try await StoredRules.read(client)
+            let result: [(String, JSON)] = [
+                ("prefix", .base64(prefix)), ("rule", .string(rule.text)),
+            ]
+            do {
+                try await listViolations(of: rule, for: prefix, after: result, client)
+            } catch  where !dryRun {
+                let cause: String = (error as? CommandFailure)?.text ?? "\(error)"
+                Output.note(
+                    "kvctl: warning: the rule is set, but the existing values were not checked: \(cause)"
+                )
+                globals.writeIfJSON(result)
+            }
+            if globals.writeOut == .simple, !dryRun { Output.write("OK\n") }
+        }
+
+        private func listViolations(
+            of rule: ValidationRule, for prefix: [UInt8], after result: [(String, JSON)],
+            _ client: KVClient
+        ) async throws {
+            // Only longer names take precedence, and a team may be unable to read the others.
+            var rules: RuleSet = try await StoredRules.read(client, under: prefix)
             rules.set(rule, for: prefix)
             var neighbors = NeighborKeys(of: prefix)
             let count = try await RuleViolations.list(
                 in: rule.isExact ? .key(prefix) : .prefix(prefix), rules, client, globals.printer,
-                after: [("prefix", .base64(prefix)), ("rule", .string(rule.text))]
+                after: result
             ) { key in
                 if rules.rule(for: key)?.prefix == prefix { neighbors.consider(key) }
             }
@@ -123,7 +143,6 @@ struct RulesCommand: AsyncParsableCommand {
                     "kvctl: warning: \(warning); add --exact for one key, or --dir for one directory"
                 )
             }
-            if globals.writeOut == .simple, !dryRun { Output.write("OK\n") }
             if count > 0 {
                 let verb = count == 1 ? "violates" : "violate"
                 Output.note(

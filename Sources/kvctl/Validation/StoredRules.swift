@@ -8,14 +8,27 @@ import Validation
 /// The cluster's validation rules.
 enum StoredRules {
     /// Validates values before anything is written. Prints each failure and then throws.
+    ///
+    /// A dry run checks what the caller's permissions allow, and says what it has left out.
     static func check(
-        _ values: some Sequence<(key: [UInt8], value: [UInt8])>, _ client: KVClient
+        _ values: some Sequence<(key: [UInt8], value: [UInt8])>, _ client: KVClient,
+        isDryRun: Bool = false
     ) async throws {
         let rules: RuleSet
         do {
             rules = try await read(client)
         } catch let error as KVClientError where error.kind == .refused(.permissionDenied) {
-            return try await checkByServer(values, client)
+            do {
+                return try await checkByServer(values, client)
+            } catch let error as KVClientError
+                where isDryRun && error.kind == .refused(.permissionDenied)
+            {
+                rules = try parse(
+                    (try? await client.readableState(under: ReservedKeys.rules).pairs) ?? [])
+                Output.note(
+                    "kvctl: could not check the validation rules that you may not read; that needs "
+                        + "read permission for the prefix martlet/rules/")
+            }
         }
         guard !rules.isEmpty else { return }
         var count = 0
@@ -51,9 +64,13 @@ enum StoredRules {
                 + "shows the rules")
     }
 
-    static func read(_ client: KVClient) async throws -> RuleSet {
-        let pairs = try await client.range(.keys(.prefix(ReservedKeys.rules))).kvs
-        return RuleSet(
+    /// The rules whose names begin with `prefix`.
+    static func read(_ client: KVClient, under prefix: [UInt8] = []) async throws -> RuleSet {
+        try parse(await client.range(.keys(.prefix(ReservedKeys.rules + prefix))).kvs)
+    }
+
+    private static func parse(_ pairs: [Etcd.KeyValue]) throws -> RuleSet {
+        RuleSet(
             try pairs.map { pair in
                 let prefix = [UInt8](pair.key.dropFirst(ReservedKeys.rules.count))
                 do throws(InvalidRuleError) {

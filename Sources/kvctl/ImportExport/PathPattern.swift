@@ -1,0 +1,43 @@
+import ArgumentParser
+import ClientCommand
+import Glibc
+import Settings
+
+/// A pattern for relative paths, as in `.gitignore` but without negation.
+struct PathPattern: ExpressibleByArgument {
+    private static let anyDirectories: [UInt8] = Array("**".utf8)
+
+    private var components: [[UInt8]]
+
+    init?(argument: String) {
+        let text: [UInt8] = argument.rawBytes
+        let slash: UInt8 = KeyPathMapping.slash
+        components = text.split(separator: slash).filter { !$0.elementsEqual(".".utf8) }.map(
+            Array.init)
+        guard !components.isEmpty, text.first != UInt8(ascii: "!") else { return nil }
+        let isAnchored: Bool = text.dropLast().contains(slash)
+        let isForDirectories: Bool = text.last == slash || components.last == Self.anyDirectories
+        if !isAnchored { components.insert(Self.anyDirectories, at: 0) }
+        if isForDirectories { components.append(Array("*".utf8)) }
+    }
+
+    func matches(_ path: [UInt8]) -> Bool {
+        let names: [[UInt8]] = path.split(separator: KeyPathMapping.slash).map(Array.init)
+        // The numbers of names that the components so far can cover, in ascending order.
+        var counts: [Int] = [0]
+        for component in components {
+            guard let fewest = counts.first else { return false }
+            if component == Self.anyDirectories {
+                counts = Array(fewest...names.count)
+            } else {
+                counts = counts.filter { $0 < names.count && Self.matches(names[$0], component) }
+                    .map { $0 + 1 }
+            }
+        }
+        return counts.last == names.count
+    }
+
+    private static func matches(_ name: [UInt8], _ glob: [UInt8]) -> Bool {
+        FileIO.withPath(glob) { glob in FileIO.withPath(name) { fnmatch(glob, $0, 0) } } == 0
+    }
+}

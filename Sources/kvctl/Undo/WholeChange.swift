@@ -1,0 +1,37 @@
+import EtcdWire
+import FoundationEssentials
+import KVClient
+import Settings
+
+/// A change under all prefixes. A part of it can be a state that nobody has ever run.
+struct WholeChange {
+    /// One for each key that an undo would consider, sorted by key.
+    let effects: [Etcd.ChangeRecord]
+    /// Why the change may have further keys; nil if it has none.
+    let doubt: String?
+
+    init(containing revision: Int64, _ client: KVClient) async throws {
+        let reader = ChangeReader(client: client, subtree: Subtree(text: ""), acceptsRemains: false)
+        let change: StoredChange? = try await reader.knownChange(containing: revision)
+        effects = (change?.effects ?? []).filter {
+            !$0.keptValue && !$0.kv.key.starts(with: ReservedKeys.rollouts)
+        }
+        if try await !reader.mayReadSubtree() {
+            doubt = "keys that you may not read"
+        } else {
+            doubt = change == nil ? "keys that the history no longer shows" : nil
+        }
+    }
+
+    /// The argument of an undo that covers all of these keys: one of `prefixes`, or else their common
+    /// directory. It is empty if they have none; the revision alone then selects them.
+    static func scope(of keys: [Data], preferring prefixes: [Data] = []) -> String {
+        let first: Data = keys.first ?? Data()
+        let directories: [Data] = first.indices.reversed()
+            .filter { first[$0] == KeyPathMapping.slash }.map { first[...$0] }
+        let scope: Data? = (prefixes + directories).first { prefix in
+            keys.allSatisfy { $0.starts(with: prefix) }
+        }
+        return String(rawBytes: scope ?? Data())
+    }
+}
