@@ -54,6 +54,9 @@ enum Entry {
             Output.write(Examples.text)
             return ExitStatus.success
         }
+        if arguments[0] == CompletionScript.request {
+            return await NameCompletion.run(Array(arguments.dropFirst()))
+        }
         let arguments: [String] = ArgumentRewriting.rewrite(arguments)
         do {
             var command = try KVCtl.parseAsRoot(arguments)
@@ -82,11 +85,12 @@ enum Entry {
         let text = KVCtl.fullMessage(for: error)
         switch KVCtl.exitCode(for: error) {
         case .success:
-            Output.write(HelpLayout.ownOptionsFirst(text) + "\n")
+            Output.write(
+                (CompletionScript.addingNames(to: text) ?? HelpLayout.ownOptionsFirst(text)) + "\n")
             return ExitStatus.success
         case .validationFailure:
             let failure: CommandFailure = .usage(error, of: KVCtl.self, arguments: arguments)
-            Output.printError(lines: failure.lines, as: .error)
+            Output.printError(lines: UsageHints.lines(of: failure, arguments), as: .error)
             return failure.status
         case let code:
             if !text.isEmpty { Output.printError(lines: [KVCtl.message(for: error)], as: .error) }

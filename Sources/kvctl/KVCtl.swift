@@ -14,7 +14,8 @@ struct KVCtl: AsyncParsableCommand {
             streams. Notes and errors go to stderr. A command that kvctl runs keeps its own output. \
             -w fields applies to keys, leases, member list and endpoint status.
 
-            For tab completion, add this line to ~/.bashrc:
+            Tab completes commands, flags, keys, leases, applications and members. Add this line \
+            to ~/.bashrc, or with "zsh" to ~/.zshrc after compinit:
               eval "$(kvctl --generate-completion-script bash)"
 
             \(ExitStatus.help)

@@ -12,10 +12,38 @@ struct FileTests {
 
     @Test("an editor's newline is not added to a value that had none")
     func newline() {
+        #expect(EditCommand.edited(bytes("b\r\n"), from: bytes("a"), isNew: false) == bytes("b"))
         #expect(EditCommand.edited(bytes("a\n"), from: bytes("a"), isNew: false) == nil)
         #expect(EditCommand.edited(bytes("b\n"), from: bytes("a"), isNew: false) == bytes("b"))
         #expect(EditCommand.edited(bytes("b\n"), from: bytes("a\n"), isNew: false) == bytes("b\n"))
         #expect(EditCommand.edited(bytes("a\n"), from: bytes("a\n"), isNew: false) == nil)
+    }
+
+    @Test(
+        "an edit is checked in the syntax that its name or its old value shows",
+        arguments: [
+            ("a.yml", "a: 1", "", true), ("a.json", "", "[1]", false), ("a", "{}", "{", true),
+            ("a", "x", "{", false),
+            ("a.yml", "", "a: [", true), ("a.yml", "", "a: 1\r\n---\r\n- b\r\n", false),
+            ("a.toml", "", "a =", true),
+            ("c/appsettings.json", "", "{} // comment", false),
+        ])
+    func syntax(key: String, old: String, new: String, isMalformed: Bool) {
+        #expect(
+            (DocumentSyntax.fault(in: bytes(new), of: key, replacing: bytes(old)) != nil)
+                == isMalformed)
+    }
+
+    @Test(
+        "an exclusion matches as in .gitignore",
+        arguments: [
+            ("*.md", "a/b.md", true), ("*.md", "a.mdx", false), ("/a", "b/a", false),
+            ("./a", "a", true),
+            ("a/*.md", "a/b/c.md", false), ("a/**/c", "a/c", true), ("**/*.md", "a.md", true),
+            ("docs/", "docs", false), ("docs/", "a/docs/b", true), (".*", "a/.gitkeep", true),
+        ])
+    func exclusion(pattern: String, path: String, matches: Bool) {
+        #expect(PathPattern(argument: pattern)?.matches(bytes(path)) == matches)
     }
 
     @Test("an edit writes only over the revision that was read")

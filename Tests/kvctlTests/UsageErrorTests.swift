@@ -23,6 +23,11 @@ struct UsageErrorTests {
             ("lease ttl 1", #"unknown command "ttl"; did you mean "timetolive"?"#, "kvctl lease"),
             ("lease renew", #"unknown command "renew"; did you mean "keep-alive"?"#, "kvctl lease"),
             ("status", #"unknown command "status"; did you mean "endpoint status"?"#, "kvctl"),
+            ("ttl a", #"unknown command "ttl"; did you mean "lease timetolive"?"#, "kvctl"),
+            ("log", #"unknown command "log"; did you mean "history"?"#, "kvctl"),
+            ("lease create", #"unknown command "create"; did you mean "grant"?"#, "kvctl lease"),
+            ("rules undo", #"unknown command "undo"; did you mean "kvctl undo"?"#, "kvctl rules"),
+            ("rules ttl", #"unknown command "ttl""#, "kvctl rules"),
             ("xy", #"unknown command "xy""#, "kvctl"),
             ("frobnicate", #"unknown command "frobnicate""#, "kvctl"),
         ])

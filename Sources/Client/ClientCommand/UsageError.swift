@@ -12,7 +12,7 @@ extension CommandFailure {
         var cause: String?
         for word in arguments.prefix(while: { !$0.hasPrefix("-") }) {
             guard let subcommand = command.subcommand(named: word) else {
-                cause = command.unknownSubcommand(word)
+                cause = command.unknownSubcommand(word, root: root)
                 break
             }
             command = subcommand
@@ -27,9 +27,18 @@ extension CommandFailure {
 
 /// Commands that other tools use, with their equivalents here. Spelling would suggest wrong ones.
 private let synonyms: [String: [String]] = [
-    "rm": ["del", "remove", "delete"], "remove": ["del", "delete"], "set": ["put"],
-    "list": ["ls"], "ls": ["list"], "ttl": ["timetolive"], "renew": ["keep-alive"],
-    "status": ["timetolive", "endpoint status"],
+    "rm": ["del", "remove", "delete", "revoke"], "remove": ["del", "delete", "revoke"],
+    "delete": ["del", "remove", "revoke"], "del": ["delete", "remove", "revoke"],
+    "set": ["put"], "write": ["put"], "create": ["grant", "add", "start", "set", "put"],
+    "list": ["ls"], "ls": ["list"], "keys": ["ls"], "cat": ["get"], "read": ["get"],
+    "show": ["get", "status", "timetolive", "list"],
+    "ttl": ["timetolive", "lease timetolive"], "renew": ["keep-alive", "lease keep-alive"],
+    "expire": ["revoke", "put KEY --ignore-value --ttl TIME"],
+    "status": ["timetolive", "endpoint status"], "leader": ["endpoint status"],
+    "health": ["endpoint health"], "log": ["history"], "logs": ["history"],
+    "revert": ["undo"], "apply": ["import"], "restart": ["retry"], "cancel": ["abort"],
+    "backup": ["save", "snapshot save"], "restore": ["snapshot restore"],
+    "cp": ["get KEY --raw | kvctl put NEW -"],
 ]
 
 /// The options with which other tools select JSON output.
@@ -89,20 +98,30 @@ extension ParsableCommand {
 
     private static var names: [String] { [_commandName] + configuration.aliases }
 
-    fileprivate static func subcommand(named word: String) -> (any ParsableCommand.Type)? {
+    package static func subcommand(named word: String) -> (any ParsableCommand.Type)? {
         configuration.subcommands.first { $0.names.contains(word) }
     }
 
     /// The error for a word in the place of a subcommand; nil if the word can be an argument.
-    fileprivate static func unknownSubcommand(_ word: String) -> String? {
+    fileprivate static func unknownSubcommand(_ word: String, root: any ParsableCommand.Type)
+        -> String?
+    {
         let known: [String] = configuration.subcommands.map { $0._commandName }
-        let nearest: String? =
+        guard !known.isEmpty else { return nil }
+        let mayBeOperand: Bool = configuration.defaultSubcommand != nil
+        let isTopLevel: Bool = !mayBeOperand && root.subcommand(named: word) != nil
+        let byMeaning: String? =
             synonyms[word]?.first { known.contains(String($0.prefix { $0 != " " })) }
-            ?? known.first { word.count >= 3 && $0.hasPrefix(word) }
-            ?? (word.count >= 3 ? NearestName.find(word, among: known) : nil)
-            ?? known.first { word.hasPrefix($0) }
+            ?? (isTopLevel ? "\(root._commandName) \(word)" : nil)
+            ?? (word == "completion" ? "--generate-completion-script" : nil)
+        // A word with a meaning of its own is no typing error.
+        let mayBeTypo: Bool = word.count >= 3 && synonyms[word] == nil
+        let bySpelling: String? =
+            known.first { $0.hasPrefix(word) } ?? NearestName.find(word, among: known)
+        let nearest: String? =
+            byMeaning ?? (mayBeTypo ? bySpelling : nil) ?? known.first { word.hasPrefix($0) }
         if let nearest { return "unknown command \"\(word)\"; did you mean \"\(nearest)\"?" }
-        guard !known.isEmpty, configuration.defaultSubcommand == nil else { return nil }
+        guard !mayBeOperand else { return nil }
         return "unknown command \"\(word)\""
     }
 }

@@ -72,15 +72,17 @@ struct MemberCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Remove a member permanently. Its data directory cannot rejoin.")
 
-        @Argument(help: "The member ID, as printed by `kvctl member list`.")
-        var id: MemberIdentifier
+        @Argument(help: "The member's name or ID, as printed by `kvctl member list`.")
+        var member: MemberIdentifier
 
         @OptionGroup var globals: GlobalOptions
 
         func run() async throws {
-            let (header, members) = try await Self.remove(id.value, globals.makeClient())
+            let client: KVClient = try globals.makeClient()
+            let id: UInt64 = try await member.id(client)
+            let (header, members) = try await Self.remove(id, client)
             Output.write(
-                globals.printer.changed(header, members, id: id.value, how: "removed from"))
+                globals.printer.changed(header, members, id: id, how: "removed from"))
         }
 
         /// How long to poll the member list after a removal with an unknown outcome.
@@ -117,8 +119,8 @@ struct MemberCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Change a member's peer URLs.")
 
-        @Argument(help: "The member ID, as printed by `kvctl member list`.")
-        var id: MemberIdentifier
+        @Argument(help: "The member's name or ID, as printed by `kvctl member list`.")
+        var member: MemberIdentifier
 
         @Option(
             name: .customLong("peer-urls"),
@@ -128,27 +130,31 @@ struct MemberCommand: AsyncParsableCommand {
         @OptionGroup var globals: GlobalOptions
 
         func run() async throws {
-            let response = try await globals.makeClient()
-                .memberUpdate(id: id.value, peerURLs: SettingText.list(peerURLs))
+            let client: KVClient = try globals.makeClient()
+            let id: UInt64 = try await member.id(client)
+            let response = try await client.memberUpdate(
+                id: id, peerURLs: SettingText.list(peerURLs))
             Output.write(
                 globals.printer.changed(
-                    response.header, response.members, id: id.value, how: "updated in"))
+                    response.header, response.members, id: id, how: "updated in"))
         }
     }
 
     struct Promote: AsyncParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Promote a learner to a voter.")
 
-        @Argument(help: "The member ID, as printed by `kvctl member list`.")
-        var id: MemberIdentifier
+        @Argument(help: "The member's name or ID, as printed by `kvctl member list`.")
+        var member: MemberIdentifier
 
         @OptionGroup var globals: GlobalOptions
 
         func run() async throws {
-            let response = try await globals.makeClient().memberPromote(id: id.value)
+            let client: KVClient = try globals.makeClient()
+            let id: UInt64 = try await member.id(client)
+            let response = try await client.memberPromote(id: id)
             Output.write(
                 globals.printer.changed(
-                    response.header, response.members, id: id.value, how: "promoted in"))
+                    response.header, response.members, id: id, how: "promoted in"))
         }
     }
 }
@@ -161,25 +167,26 @@ struct MoveLeaderCommand: AsyncParsableCommand {
             If a voter has a higher --leader-priority, leadership returns to it after 10 minutes.
             """)
 
-    @Argument(help: "The member ID of the new leader.")
-    var id: MemberIdentifier
+    @Argument(help: "The name or ID of the new leader.")
+    var member: MemberIdentifier
 
     @OptionGroup var globals: GlobalOptions
 
     func run() async throws {
         let client = try globals.makeClient()
+        let id: UInt64 = try await member.id(client)
         // Only the leader accepts the request, so find its endpoint.
         for endpoint in client.endpoints.indices {
             guard let status = try? await client.status(at: endpoint),
                 status.leader == status.header.memberID
             else { continue }
             _ = try await writing(check: "kvctl endpoint status") { () throws(KVClientError) in
-                try await client.moveLeader(to: id.value, at: endpoint)
+                try await client.moveLeader(to: id, at: endpoint)
             }
             Output.write(
                 globals.printer.result(
-                    "Leadership transferred from \(String(status.leader, radix: 16)) to \(id)",
-                    [("from", .unsigned(status.leader)), ("to", .unsigned(id.value))]))
+                    "Leadership transferred from \(String(status.leader, radix: 16)) to \(String(id, radix: 16))",
+                    [("from", .unsigned(status.leader)), ("to", .unsigned(id))]))
             return
         }
         throw CommandFailure.usage(
@@ -187,16 +194,35 @@ struct MoveLeaderCommand: AsyncParsableCommand {
     }
 }
 
-/// A member ID, in hexadecimal as all commands print it.
-struct MemberIdentifier: ExpressibleByArgument, CustomStringConvertible {
-    let value: UInt64
-
-    var description: String { String(value, radix: 16) }
+/// A member's name, or its ID in hexadecimal as all commands print it.
+struct MemberIdentifier: ExpressibleByArgument {
+    private let text: String
 
     init?(argument: String) {
-        let text = SettingText.value(argument).lowercased()
-        let digits = text.hasPrefix("0x") ? text.dropFirst(2) : text[...]
-        guard let value = UInt64(digits, radix: 16) else { return nil }
-        self.value = value
+        text = SettingText.value(argument)
+        // A member that has not started has an empty name, and so has an unset variable.
+        if text.isEmpty { return nil }
+    }
+
+    /// A name such as `db1` is a number too. A member with that ID takes precedence.
+    func id(_ client: KVClient) async throws -> UInt64 {
+        let number = UInt64(text.lowercased().trimmingPrefix("0x"), radix: 16)
+        let members: [Etcd.Member]
+        do throws(KVClientError) {
+            members = try await client.memberList(linearizable: false).members
+        } catch {
+            guard let number else { throw error }
+            return number
+        }
+        let isName: Bool =
+            members.contains { $0.name == text } && !members.contains { $0.id == number }
+        if let number, !isName { return number }
+        do throws(CommandFailure) {
+            return try MemberCommand.member(
+                named: text, in: members, otherwise: "Nothing was changed"
+            ).id
+        } catch {
+            throw CommandFailure.usage(error.text)
+        }
     }
 }

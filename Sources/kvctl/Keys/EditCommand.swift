@@ -14,6 +14,9 @@ struct EditCommand: AsyncParsableCommand {
             Opens $VISUAL, $EDITOR or vi. If the key was modified concurrently, nothing is \
             written, and the command prints the path of a file with your text. A missing key is \
             created.
+
+            Warns about malformed JSON, YAML or TOML. On a terminal, it then offers to edit again, \
+            as it does if the server rejects the value.
             """)
 
     @Argument(help: "The key.")
@@ -31,11 +34,10 @@ struct EditCommand: AsyncParsableCommand {
         }
         let old = current.map { [UInt8]($0.value) } ?? []
         let file = try draftFile()
-        let text: [UInt8]?
+        let saved: Saved?
         do {
             try FileIO.write(old, to: file)
-            try await openEditor(file)
-            text = Self.edited(try FileIO.read(file), from: old, isNew: current == nil)
+            saved = try await edit(file, over: current, client)
         } catch {
             // Keep the draft only if the user has changed it.
             if let draft = try? FileIO.read(file), draft != old {
@@ -45,25 +47,11 @@ struct EditCommand: AsyncParsableCommand {
             }
             throw error
         }
-        guard let text else {
+        guard let (response, writer) = saved else {
             Self.remove(file)
             Output.note("kvctl: \(key) is unchanged")
             globals.writeIfJSON([("unchanged", .bool(true))])
             return
-        }
-        let request = saveRequest(text, over: current)
-        let check = "kvctl get \(key.shellQuoted)"
-        let response: Etcd.TxnResponse
-        let writer: ChangeWriter
-        do {
-            // Start a confirmed commit's deadline now, not when the editor opened.
-            writer = try await ChangeWriter(client, change)
-            response = try await writing(check: check) { () throws(KVClientError) in
-                try await writer.txn(request)
-            }
-        } catch {
-            Output.note("kvctl: your text is in \(file)")
-            throw error
         }
         guard response.succeeded else {
             throw CommandFailure(
@@ -74,6 +62,49 @@ struct EditCommand: AsyncParsableCommand {
         Output.write(globals.printer.awaitingConfirmation(of: writer).done("OK", response.header))
         writer.printConfirmationHint(globals)
         await StagedOverrides.warn(of: [Data(key.rawBytes)], client)
+    }
+
+    private typealias Saved = (response: Etcd.TxnResponse, writer: ChangeWriter)
+
+    /// Opens the editor until the server takes the text or the user gives up. Nil if it is unchanged.
+    private func edit(_ file: String, over current: Etcd.KeyValue?, _ client: KVClient) async throws
+        -> Saved?
+    {
+        let old: [UInt8] = current.map { [UInt8]($0.value) } ?? []
+        let abandoned = CommandFailure("nothing was saved")
+        while true {
+            try await openEditor(file)
+            guard let text = Self.edited(try FileIO.read(file), from: old, isNew: current == nil)
+            else { return nil }
+            if let fault = DocumentSyntax.fault(in: text, of: key, replacing: old) {
+                Output.note("kvctl: warning: \(key) is \(fault)")
+                if Question.isPossible {
+                    if try Question.ask("Edit again?", byDefault: true) { continue }
+                    guard try Question.ask("Save it anyway?", byDefault: false) else {
+                        throw abandoned
+                    }
+                }
+            }
+            do {
+                return try await save(saveRequest(text, over: current), client)
+            } catch let error as KVClientError {
+                let isAboutValue: Bool =
+                    error.isRequestRejected && error.kind != .refused(.permissionDenied)
+                guard isAboutValue, Question.isPossible else { throw error }
+                Output.printError(error.description)
+                guard try Question.ask("Edit again?", byDefault: true) else { throw abandoned }
+            }
+        }
+    }
+
+    private func save(_ request: Etcd.TxnRequest, _ client: KVClient) async throws -> Saved {
+        // Start a confirmed commit's deadline now, not when the editor opened.
+        let writer = try await ChangeWriter(client, change)
+        let response: Etcd.TxnResponse = try await writing(check: "kvctl get \(key.shellQuoted)") {
+            () throws(KVClientError) in
+            try await writer.txn(request)
+        }
+        return (response, writer)
     }
 
     /// A transaction that writes only if the key is unchanged since the read, and keeps its lease.
@@ -87,10 +118,10 @@ struct EditCommand: AsyncParsableCommand {
     /// The value to save; nil if it is unchanged. Editors append a newline, which is removed if the
     /// old value had none.
     static func edited(_ text: [UInt8], from old: [UInt8], isNew: Bool) -> [UInt8]? {
-        var text = text
-        let newline = UInt8(ascii: "\n")
-        if text.last == newline, old.last != newline, !isNew || text.count > 1 { text.removeLast() }
-        return text == old ? nil : text
+        let trimmed: [UInt8] = Array(text[...].withoutLineEnd)
+        let keepsLineEnd: Bool = old.last == UInt8(ascii: "\n") || isNew && trimmed.isEmpty
+        let value: [UInt8] = keepsLineEnd ? text : trimmed
+        return value == old ? nil : value
     }
 
     /// Creates the draft in a private directory, named after the key's last segment so that the

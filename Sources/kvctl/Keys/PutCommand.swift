@@ -167,6 +167,17 @@ struct PutCommand: AsyncParsableCommand {
                         "kvctl put \(key.shellQuoted) --from-rev \(replaced.modRevision)"))
         }
         writer.printConfirmationHint(globals)
+        noteFileReference()
         await WriteNotes.print(forPutOf: request.key, client)
+    }
+
+    /// Consul and curl read a file for `@NAME`.
+    private func noteFileReference() {
+        guard let value, value.hasPrefix("@") else { return }
+        let path = String(value.dropFirst())
+        guard FileIO.withPath(path.rawBytes, { access($0, F_OK) }) == 0 else { return }
+        Output.note(
+            "kvctl: stored the text \(value.shellQuoted); for the file's content, use --file \(path.shellQuoted)"
+        )
     }
 }

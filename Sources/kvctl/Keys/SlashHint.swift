@@ -99,6 +99,13 @@ struct SlashHint {
             return "\(start); did you mean \(Self.quoted(twin))?"
         }
         guard let directoryAdvice else { return nil }
+        let stem: [UInt8] = key.dropLast()
+        if key.last == UInt8(ascii: "*"), !stem.isEmpty, let found = await describe([.prefix(stem)])
+        {
+            return
+                "\(start), and * is no wildcard; for the keys under \(Self.quoted(stem)) (\(found)), "
+                + "omit it and \(directoryAdvice)"
+        }
         for name in [key, twin].compactMap({ $0 }) {
             let prefix: [UInt8] = DirectoryPrefix(name).bytes
             guard let found = await describe([.prefix(prefix)]) else { continue }

@@ -19,7 +19,17 @@ struct LeaseCommand: AsyncParsableCommand {
         @Argument(help: "The time to live (TTL), in seconds or with a unit: 90, 90s, 5m.")
         var ttl: LeaseTTL
 
+        @Flag(help: "Print only the lease ID, as other commands accept it.")
+        var printIdOnly: Bool = false
+
         @OptionGroup var globals: GlobalOptions
+
+        func validate() throws {
+            guard printIdOnly, globals.writeOut != .simple || globals.printer.showsFields else {
+                return
+            }
+            throw ValidationError("--print-id-only and -w are mutually exclusive")
+        }
 
         func run() async throws {
             let client = try globals.makeClient()
@@ -27,6 +37,7 @@ struct LeaseCommand: AsyncParsableCommand {
                 () throws(KVClientError) in
                 try await client.leaseGrant(ttlSeconds: ttl.seconds)
             }
+            if printIdOnly { return Output.write(LeaseText.hex(response.id) + "\n") }
             Output.write(globals.printer.leaseGrant(response))
         }
     }

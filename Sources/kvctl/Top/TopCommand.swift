@@ -13,7 +13,7 @@ struct TopCommand: AsyncParsableCommand {
             in about the last minute, and memory held. It queries every listed member, and needs \
             the root role if authentication is enabled.
 
-            On a terminal, it refreshes until you press Ctrl-C. Otherwise, or with --once or \
+            On a terminal, it refreshes until you press q. Otherwise, or with --once or \
             -w json, it prints one report, and exits with 1 if a member is unreachable or does not \
             report its load. JSON also has each row's totals.
 
@@ -90,9 +90,11 @@ struct TopCommand: AsyncParsableCommand {
 
     private func showLive(_ sampler: LoadSampler, after first: [LoadSample]) async throws {
         let signals = CaughtSignals()
+        let keyboard = Keyboard()
+        defer { keyboard?.restore() }
         FullScreen.enter()
         defer { FullScreen.leave() }
-        FullScreen.draw(["Measuring. Press Ctrl-C to quit."])
+        FullScreen.draw(["Measuring. Press q to quit."])
         let refresh: Task<Void, any Error> = Task {
             var earlier: [LoadSample] = first
             while true {
@@ -106,12 +108,27 @@ struct TopCommand: AsyncParsableCommand {
                 earlier = later
             }
         }
-        let arrival: CaughtSignals.Arrival? = await signals.arrivals.first {
-            $0.requestsTermination
-        }
+        let status: Int32 = await Self.waitForQuit(signals, keyboard?.keys)
         refresh.cancel()
         // No frame may be drawn after the screen is restored.
         _ = await refresh.result
-        throw CommandFailure("", status: arrival.map { 128 + $0.number } ?? ExitStatus.failure)
+        if status != ExitStatus.success { throw CommandFailure("", status: status) }
+    }
+
+    /// Returns the exit code.
+    private static func waitForQuit(_ signals: CaughtSignals, _ keys: AsyncStream<UInt8>?) async
+        -> Int32
+    {
+        await withTaskGroup(of: Int32?.self) { group in
+            group.addTask {
+                await signals.arrivals.first { $0.requestsTermination }.map { 128 + $0.number }
+            }
+            group.addTask {
+                await keys?.contains(UInt8(ascii: "q")) == true ? ExitStatus.success : nil
+            }
+            defer { group.cancelAll() }
+            for await case let status? in group { return status }
+            return ExitStatus.failure
+        }
     }
 }

@@ -10,6 +10,10 @@ scenario() {
     example ttl
     prints '"lease":' kvctl get /shop/maintenance -w json
 
+    example script
+    printed script /jobs/report/state
+    fails kvctl get /jobs/report/owner
+
     background register
     eventually has_value /services/web/1 10.0.0.1:8080
     stop register

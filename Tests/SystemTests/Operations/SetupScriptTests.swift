@@ -28,6 +28,13 @@ struct SetupScriptTests {
             "setup/cluster_login.py", [scripts, PythonScript.programs, "\(port)"] + flags)
     }
 
+    @Test("cluster.sh ignores no argument, and it and kvctl report a lost quorum")
+    func arguments() throws {
+        let port = try Ports.consecutive(30).lowerBound
+        try PythonScript.check(
+            "setup/cluster_arguments.py", [scripts, PythonScript.programs, "\(port)"])
+    }
+
     @Test("SwiftPM runs only if a source or a program has changed")
     func rebuilds() throws { try PythonScript.check("setup/rebuilds.py", [scripts]) }
 }

@@ -4,17 +4,15 @@ Usage: terminal.py KVCTL ENDPOINT. What is typed goes through the terminal's lin
 Ctrl-C reaches every process in the foreground, as it does when a person presses it.
 """
 
+import functools
 import os
-import pty
 import re
-import select
 import signal
 import subprocess
 import sys
 import tempfile
-import time
 
-from harness import HANG_SECONDS
+import harness.terminal
 
 KVCTL, ENDPOINT = sys.argv[1:]
 
@@ -25,53 +23,7 @@ def kvctl(*arguments):
     ).stdout
 
 
-class Terminal:
-    def __init__(self, *arguments, **environment):
-        self.seen = ""
-        self.pid, self.master = pty.fork()
-        if self.pid == 0:
-            # A suite that runs as a background job inherits an ignored SIGINT.
-            signal.signal(signal.SIGINT, signal.SIG_DFL)
-            os.environ.update(environment)
-            os.execv(KVCTL, [KVCTL, "--endpoints", ENDPOINT, *arguments])
-
-    def read(self, seconds):
-        if not select.select([self.master], [], [], seconds)[0]:
-            return False
-        try:
-            piece = os.read(self.master, 65536)
-        except OSError:  # The last one on the other side has gone.
-            return False
-        self.seen += piece.decode()
-        return bool(piece)
-
-    def wait_for(self, text):
-        end = time.monotonic() + HANG_SECONDS
-        while text not in self.seen:
-            assert time.monotonic() < end, "no %r in %r" % (text, self.seen)
-            self.read(0.1)
-
-    def type(self, text):
-        os.write(self.master, text.encode())
-
-    def end(self):
-        """The exit code as a shell tells it; the rest of the output is in `seen`."""
-        end = time.monotonic() + HANG_SECONDS
-        while True:
-            self.read(0.05)
-            pid, status = os.waitpid(self.pid, os.WNOHANG)
-            if pid:
-                while self.read(0):
-                    pass
-                os.close(self.master)
-                if os.WIFSIGNALED(status):
-                    return 128 + os.WTERMSIG(status)
-                return os.WEXITSTATUS(status)
-            if time.monotonic() > end:
-                os.kill(self.pid, signal.SIGKILL)
-                raise AssertionError("it goes on: %r" % self.seen)
-
-
+Terminal = functools.partial(harness.terminal.Terminal, KVCTL, "--endpoints", ENDPOINT)
 INTERRUPTED = 128 + signal.SIGINT
 # Counts how often it is interrupted; ends half a second after the first time.
 COUNTING = """
@@ -120,6 +72,10 @@ terminal.type("\x03")
 assert terminal.end() == INTERRUPTED, terminal.seen
 assert terminal.seen.startswith("\x1b[?1049h"), terminal.seen
 assert terminal.seen.endswith("\x1b[?7h\x1b[?25h\x1b[?1049l"), terminal.seen
+terminal = Terminal("top", TERM="xterm")
+terminal.wait_for("Press q")
+terminal.type("xq")
+assert terminal.end() == 0 and terminal.seen.endswith("\x1b[?1049l"), terminal.seen
 
 # A lease that is renewed.
 lease = kvctl("lease", "grant", "600").split()[1]
@@ -177,6 +133,24 @@ with tempfile.TemporaryDirectory() as folder:
     kept = re.search(r"your text is in (\S+)", text).group(1)
     assert open(kept).read() == "half\n" and len(drafts) == 1
     assert kvctl("get", "edit/a", "--print-value-only") == "new\n"
+
+    # A malformed or rejected text returns to the editor. This one asks for the text.
+    kvctl("rules", "set", "edit/port", "integer")
+    again, anyway = "Edit again? [Y/n]", "Save it anyway? [y/N]"
+    for key, dialogue, code, value in [
+        ("port", [("was ()", "x"), (again, ""), ("was (x)", "1")], 0, "1"),
+        ("port", [("was (1)", "x"), (again, "n")], 1, "1"),
+        ("a.json", [("was ()", "{"), (again, ""), ("was ({)", "{}")], 0, "{}"),
+        ("a.json", [("was ({})", "{"), (again, "n"), (anyway, "")], 1, "{}"),
+        ("a.toml", [("was ()", "a ="), (again, "n"), (anyway, "y")], 0, "a ="),
+    ]:
+        editor = 'echo "was ($(cat "$1"))"; head -n 1 >'
+        terminal = Terminal("edit", "edit/" + key, VISUAL=editor, TMPDIR=folder)
+        for question, answer in dialogue:
+            terminal.wait_for(question)
+            terminal.type(answer + "\n")
+        assert terminal.end() == code and ("your text is in" in terminal.seen) == bool(code), terminal.seen
+        assert kvctl("get", "edit/" + key, "--raw") == value
 
 # An undo shows the diff and asks.
 kvctl("put", "undo/a", "good")

@@ -15,4 +15,19 @@ struct TerminalTests {
             ])
         #expect(result.output == "ok\n", "\(result.errors)")
     }
+
+    @Test("Tab completes names as text in bash")
+    func bash() throws {
+        try PythonScript.check("commands/completion.py", ["bash", PythonScript.programs])
+    }
+
+    @Test("Tab completes names as text in zsh", .needs(.zsh))
+    func zsh() throws {
+        try PythonScript.check("commands/completion.py", ["zsh", PythonScript.programs])
+    }
+
+    @Test("completion neither prompts nor waits")
+    func silence() throws {
+        try PythonScript.check("commands/completion.py", ["silence", PythonScript.programs])
+    }
 }

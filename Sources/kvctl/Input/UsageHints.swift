@@ -1,0 +1,42 @@
+import ClientCommand
+
+/// Adds the right form to the usage errors of commands that users of other tools tend to guess wrong.
+enum UsageHints {
+    private static let forms: [[String]: String] = [
+        ["put"]: "Example: kvctl put KEY 'the value' [--ttl 30s]",
+        ["lease", "grant"]: "Example: kvctl lease grant 30s",
+        ["lease", "timetolive"]:
+            "For the leases with their keys and times: kvctl lease list -w table",
+        ["import"]: "Example: kvctl import DIRECTORY --prefix PREFIX",
+        ["export"]: "Example: kvctl export PREFIX DIRECTORY",
+        ["diff"]: "Example: kvctl diff PREFIX --from 10m",
+        ["history"]: "Example: kvctl history PREFIX --prefix",
+        ["rollout", "undo"]: "To end a canary rollout: kvctl rollout abort PREFIX",
+        ["kv"]: "Omit \"kv\", as in: kvctl put KEY VALUE",
+        ["mv"]: "Copy the key, and then delete it: kvctl get KEY --raw | kvctl put NEW -",
+    ]
+
+    private static let recursion: Set<String> = [
+        "-r", "-R", "-recurse", "--recurse", "--recursive",
+    ]
+    private static let foreignOptions: [(command: String, options: Set<String>, advice: String)] = [
+        ("put", ["-f"], "to read a file, use --file"),
+        ("get", recursion, "for all keys with a prefix, use --prefix"),
+        ("del", recursion, "for all keys with a prefix, use --prefix"),
+        ("ls", recursion, "for all levels, use kvctl tree"),
+        ("ls", ["-l", "-la"], "for revisions, times and authors, use kvctl blame"),
+    ]
+
+    /// The lines of a usage error, of which the last one names the help.
+    static func lines(of failure: CommandFailure, _ arguments: [String]) -> [String] {
+        let help: [String] = failure.lines.suffix(1)
+        for (command, options, advice) in foreignOptions where command == arguments.first {
+            guard
+                let option = arguments.prefix(while: { $0 != "--" }).first(where: options.contains)
+            else { continue }
+            return ["unknown option '\(option)'; \(advice)"] + help
+        }
+        let form: [String] = forms.filter { arguments.starts(with: $0.key) }.map(\.value)
+        return failure.lines.dropLast() + form + help
+    }
+}

@@ -1,0 +1,31 @@
+import ConfigDocuments
+import Settings
+import Validation
+
+/// Checks the syntax of an edited value, whichever validation rule applies to it.
+enum DocumentSyntax {
+    /// Describes an empty document, or malformed JSON, YAML or TOML. The key's name or its old value
+    /// shows the format.
+    static func fault(in value: [UInt8], of key: String, replacing old: [UInt8]) -> String? {
+        let wasJSON: Bool =
+            old.first.map("{[".utf8.contains) == true && fault(in: old, as: .json) == nil
+        guard let format = DocumentFormat(fileName: key.rawBytes) ?? (wasJSON ? .json : nil) else {
+            return nil
+        }
+        guard !value.allSatisfy(" \r\n".utf8.contains) else { return "empty" }
+        guard let fault = fault(in: value, as: format) else { return nil }
+        // A framework's dialect can allow more, such as comments in appsettings.json.
+        let name = String(key.split(separator: "/").last ?? "")
+        guard (try? DocumentReader.read(value, as: format, named: name)) == nil else { return nil }
+        return "malformed \(format.rawValue.uppercased()): \(fault)"
+    }
+
+    private static func fault(in value: [UInt8], as format: DocumentFormat) -> String? {
+        switch format {
+        case .json, .yaml:
+            (try? ValidationRule(Array(format.rawValue.utf8)))?.check(value).map { "\($0)" }
+        case .toml: ValidationRule.checkTOML(value).map { "\($0)" }
+        case .properties, .env: nil
+        }
+    }
+}
