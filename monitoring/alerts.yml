@@ -283,7 +283,7 @@ groups:
 
       # An ordinary slow start stalls a change for up to five minutes.
       - alert: MartletRollingChangeStalled
-        expr: max by (job) (martlet_rolling_changes_stalled{job=~".*(martlet|etcd).*"}) > 0
+        expr: max by (job) (max_over_time(martlet_rolling_changes_stalled{job=~".*(martlet|etcd).*"}[1m])) > 0
         for: 10m
         labels:
           severity: warning

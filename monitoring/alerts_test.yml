@@ -365,7 +365,7 @@ tests:
       - series: martlet_rolling_changes_stopped{job="martlet", instance="b"}
         values: 0 1 1 1 0 1x10 0x40
       - series: martlet_rolling_changes_stalled{job="martlet", instance="a"}
-        values: 1x10 0x10 2x30
+        values: 1x10 0x10 2x9 0 2x19
     alert_rule_test:
       - alertname: MartletRollingChangeStopped
         eval_time: 3m
