@@ -99,7 +99,30 @@ function inEffect(changes) {
 }
 
 /**
- * The changes that a failed instance has applied, by command. The command that failed first comes first.
+ * The command that failed first comes first. Only those that have overwritten its keys precede it, because it
+ * cannot be undone before them.
+ * @param {object[][]} oldestFirst
+ * @returns {object[][]}
+ */
+function inUndoOrder(oldestFirst) {
+  const ordered = [];
+  const waiting = new Map(oldestFirst.map((command) => [command, command.map(({ key }) => toBase64(key))]));
+  while (waiting.size > 0) {
+    const chain = [];
+    const written = new Set();
+    for (const [command, keys] of waiting) {
+      if (chain.length > 0 && !keys.some((key) => written.has(key))) continue;
+      chain.unshift(command);
+      waiting.delete(command);
+      for (const key of keys) written.add(key);
+    }
+    ordered.push(...chain);
+  }
+  return ordered;
+}
+
+/**
+ * The changes that a failed instance has applied, by command, in the order in which to undo them.
  * @param {import('./applications.js').Evidence[]} evidence
  * @param {string} command Lists them if there are too many.
  * @param {AbortSignal} signal
@@ -113,5 +136,5 @@ export async function readSuspects(evidence, command, signal) {
     for (const [name, own] of Map.groupBy(applied, ({ key }) => toBase64(key))) byKey.set(name, own);
   }
   const suspects = [...byKey.values()].flatMap(inEffect).sort((left, right) => right.revision - left.revision);
-  return byCommand(suspects).sort((left, right) => left.at(-1).revision - right.at(-1).revision);
+  return inUndoOrder(byCommand(suspects).sort((left, right) => left.at(-1).revision - right.at(-1).revision));
 }

@@ -119,13 +119,14 @@ def applications(page: Page) -> None:
         replace("martlet/apps/shop/", keys)
         shown = kvctl_json("rollout", "status", "--app", "shop")
         undone = [int(re.search(r"--revision (\d+)", each["undo"])[1]) - proven for each in shown.get("changes", [])]
-        swift = [shown.get("failure"), sorted(undone)]
+        swift = [shown.get("failure"), undone]
         script = evaluate(page, """async (proven) => {
             const [application] = await ui.readApplications(null);
             const suspects = await ui.readSuspects(ui.evidenceOf(application), '', new AbortController().signal);
             return [ui.stopCauseOf(application), suspects.map(([{ revision }]) => revision - proven)];
         }""", proven)
-        assert swift == script == expected, (statuses, failure, swift, script)
+        assert script == expected, (statuses, failure, script)
+        assert swift[0] == expected[0] and set(swift[1]) == set(expected[1]), (statuses, failure, swift)
 
 
 run([targets, widenings, selections, rollouts, instances, applications], globals())

@@ -48,13 +48,15 @@ INSTANCES = [
 HELD = {"state": "stopped", "reason": "invalid"}
 CRASH = {"goodRevision": 0, "revision": 3, "prefixes": ["a/"]}
 # The changes 1, 2, ... of an application that reads a/ and b/. Every key holds "good" at 0, the proven revision.
-CHANGES = [{"a/x": "1", "a/dev": "1"}, {"b/x": "1"}, {"a/y": None}, {"a/z": "1"}, {"a/z": "good"}, {"a/test": "1"}]
+CHANGES = [{"a/x": "1", "a/dev": "1"}, {"b/x": "1"}, {"a/y": None}, {"a/z": "1"}, {"a/z": "good"}, {"a/test": "1"},
+           {"a/x": "2"}]
 # The instances' statuses, the failure record, why the change has stopped, and the changes to undo.
 APPLICATIONS = [
     ([], CRASH, "web: crash", [1, 3]),
     ([HELD], {**CRASH, "prefixes": ["a/", "b/"]}, "web: crash", [1, 2, 3]),
     ([HELD], {**CRASH, "goodRevision": 1}, "web: crash", [3]),
     ([HELD], {**CRASH, "revision": 6, "ignored": ["a/dev", "a/test"]}, "web: crash", [1, 3]),
+    ([HELD], {**CRASH, "revision": 7}, "web: crash", [7, 1, 3, 6]),
     ([{"state": "updating"}], CRASH, None, []),
     ([{"state": "unready", "reason": "crash"}], None, None, []),
     ([{**HELD, "invalid": True, "seen": 2, "prefixes": ["b/"]}], None, "web: invalid", [2]),
