@@ -1,10 +1,13 @@
 // The instances that read a key, and the version of it that each one runs.
 
-import { startsWith, toBase64 } from './bytes.js';
+import { concat, isEqual, startsWith, toBase64 } from './bytes.js';
 import { el, nameList, show } from './dom.js';
 import { codes } from './gateway.js';
 import { readKey } from './listing.js';
 import { keptPage, valueAt } from './memory.js';
+import { mayRead } from './permissions.js';
+import { reserved } from './reserved.js';
+import { keySpan } from './spans.js';
 import { hasApplied, reads } from './subscribers.js';
 import { isSame } from './undo.js';
 
@@ -12,7 +15,13 @@ const namesShown = 50;
 /** Readers of even older versions are listed as unknown. */
 const maxVersions = 10;
 
-/** @typedef {{name: string, revision: number, isStaged?: boolean}} Reader Its revision is 0 if it is unknown. */
+/**
+ * @typedef {object} Reader
+ * @property {string} name
+ * @property {number} revision 0 if it is unknown.
+ * @property {boolean} [isStaged] Whether it runs the staged value of the key's rollout.
+ * @property {boolean} [mayLagRollout] Whether it runs some staged values, although the key has no rollout.
+ */
 
 /**
  * The revision as of which an instance of `kvctl run --app` runs a key.
@@ -44,13 +53,15 @@ function isPrefixOf(prefix, key) {
  * @returns {Reader[]}
  */
 export function readersOf(key, reports, applications, rollout) {
-  const subscribers = reports.filter((report) => reads(report, key)).map((report) =>
-    ({ name: report.name, revision: report.revision, isStaged: Boolean(rollout) && hasApplied(report, rollout) }));
-  const stagedNames = new Set(subscribers.filter(({ isStaged }) => isStaged).map(({ name }) => name));
+  const subscribers = reports.filter((report) => reads(report, key)).map((report) => ({
+    name: report.name, revision: report.revision, isStaged: Boolean(rollout) && hasApplied(report, rollout),
+    mayLagRollout: !rollout && report.inRollout,
+  }));
+  const byName = new Map(subscribers.map((subscriber) => [subscriber.name, subscriber]));
   const instances = applications.flatMap((application) => {
     const proven = application.changed.find(({ prefix }) => startsWith(key, prefix));
     return application.instances.filter(({ prefixes }) => prefixes?.some?.((prefix) => isPrefixOf(prefix, key)))
-      .map((each) => ({ name: String(each.name), revision: runningRevision(each, proven), isStaged: stagedNames.has(each.name) }));
+      .map((each) => ({ ...byName.get(each.name), name: String(each.name), revision: runningRevision(each, proven) }));
   });
   // An instance with --as is also a subscriber of that name.
   const names = new Set(instances.map(({ name }) => name));
@@ -73,6 +84,23 @@ async function readPast(key, revision, signal) {
   return valueAt(revision, changes, await readKey(key, '0', signal));
 }
 
+/**
+ * Returns `readPast` for descending revisions, with one read for each version.
+ * @param {Uint8Array} key
+ * @param {AbortSignal} signal
+ * @returns {(revision: number) => Promise<object | null | undefined>}
+ */
+function versionsOf(key, signal) {
+  const known = [];
+  return async (revision) => {
+    if (revision >= known.at(-1)?.since) return known.at(-1).version;
+    const isReadable = revision > 0 && known.length < maxVersions && mayRead(keySpan(key));
+    const version = isReadable ? await readPast(key, revision, signal) : undefined;
+    known.push({ version, since: Number(version?.mod_revision ?? revision) });
+    return version;
+  };
+}
+
 export class ReaderList {
   /**
    * @param {Uint8Array} key
@@ -89,7 +117,8 @@ export class ReaderList {
   label(version) {
     if (version === undefined) return 'An unknown version';
     if (version === null) return 'No value';
-    return isSame(version, this.kv) ? 'This value' : `Version ${version.version}, revision ${version.mod_revision}`;
+    if (isSame(version, this.kv)) return 'This value';
+    return isEqual(version.key, this.key) ? `Version ${version.version}, revision ${version.mod_revision}` : 'A withdrawn staged value';
   }
 
   /**
@@ -100,16 +129,11 @@ export class ReaderList {
   async labelled(readers, signal) {
     const result = readers.filter(({ isStaged }) => isStaged).map(({ name }) => ({ name, label: 'The staged value' }));
     const stable = readers.filter(({ isStaged }) => !isStaged).sort((left, right) => right.revision - left.revision);
-    let version;
-    let validSince = Infinity;
-    let readCount = 0;
-    for (const { name, revision } of stable) {
-      if (revision < validSince) {
-        version = revision > 0 && readCount < maxVersions ? await readPast(this.key, revision, signal) : undefined;
-        validSince = Number(version?.mod_revision ?? revision);
-        readCount += 1;
-      }
-      result.push({ name, label: this.label(version) });
+    const stableAt = versionsOf(this.key, signal);
+    const stagedAt = versionsOf(concat(reserved.staged, this.key), signal);
+    for (const { name, revision, mayLagRollout } of stable) {
+      const staged = mayLagRollout && await stagedAt(revision);
+      result.push({ name, label: this.label(staged || await stableAt(revision)) });
     }
     return result;
   }

@@ -171,6 +171,8 @@ def keeps_untouched_bytes(page: Page) -> None:
     page.click("Back to editing")
     save()
     assert get("/bytes") == b"\xe9 \nb\n"
+    page.open("#/keys?in=/bytes&find=é")
+    page.shows(".foot", "1 key found.")
 
     call("kv/txn", writes(**{f"/spaces/{name}": "" for name in (" a", "a ", "a  b", "a /b", "a b")}))
     page.open("#/keys?in=/spaces/")
@@ -236,6 +238,9 @@ def shows_who_runs_a_value(page: Page) -> None:
     page.click("Cancel")
     report("web-1//who/", revision(), inRollout=True, rollouts=[revision()])
     shows_readers("The staged value", "web-1", "This value", "job, web-2", *behind)
+    page.click("Abort …")
+    page.click("Abort", within="dialog")
+    page.shows(".readers", "A withdrawn staged value\nweb-1")
 
 
 run([
