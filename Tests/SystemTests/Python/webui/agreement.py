@@ -126,7 +126,7 @@ def applications(page: Page) -> None:
             return [ui.stopCauseOf(application), suspects.map(([{ revision }]) => revision - proven)];
         }""", proven)
         assert script == expected, (statuses, failure, script)
-        assert swift[0] == expected[0] and set(swift[1]) == set(expected[1]), (statuses, failure, swift)
+        assert swift == expected, (statuses, failure, swift)
 
 
 run([targets, widenings, selections, rollouts, instances, applications], globals())
