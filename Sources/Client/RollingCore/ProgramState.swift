@@ -274,7 +274,7 @@ package struct ProgramState<Values: ProgramValues> {
     private mutating func fail(_ reason: String, orExit result: ProgramExit? = nil) {
         recordFailure(reason, hasExited: result != nil)
         if !isChange, policy.checksReadiness, endSignal == nil { health = .sick }
-        let others: [Version] = fallbacks.filter(isUsableFallback)
+        let others: [Version] = fallbacks.filter { mayReturn(to: $0, hasExited: result != nil) }
         if mayFallBack, origin == .start, isBehind, target.isUsable {
             // New code or a rotated secret may need them, even if their change has stopped.
             note("\(reason); trying the newest values")
@@ -297,11 +297,16 @@ package struct ProgramState<Values: ProgramValues> {
         }
     }
 
-    private func isUsableFallback(_ version: Version) -> Bool {
+    private func mayReturn(to version: Version, hasExited: Bool) -> Bool {
         guard version.values != current.values else { return false }
+        guard rolling?.hasMoved(past: version) == true else { return true }
+        switch origin {
+        case .turn, .attempt: return true
+        // A sick program is no better off with older values, unless it cannot even run without them.
+        case .known: return hasExited
         // Where the others have only reloaded the proven version, it may be unable to start.
-        guard origin == .start, version.isFromCache, policy.reloadSignal == nil else { return true }
-        return rolling?.hasMoved(past: version) != true
+        case .start: return !version.isFromCache || policy.reloadSignal != nil
+        }
     }
 
     /// Without an application, nobody would ask for a retry after a failed delivery.
@@ -351,16 +356,24 @@ package struct ProgramState<Values: ProgramValues> {
     /// The proven version, if the program has fallen behind it (rule 6).
     private var dueCatchUp: Version? {
         guard let proven = rolling?.provenVersion(replacing: current) else { return nil }
+        if proven.values == target.values, target.readFailure == nil { return dueChange }
         return target.hasFailed(proven.values) ? nil : proven
+    }
+
+    /// It finishes that trial first, because the next change needs values to fall back to.
+    private var isTryingProvenVersion: Bool {
+        isOnTrial && rolling?.provenVersion(replacing: good)?.values == current.values
     }
 
     /// The values that the program should have next.
     private var due: Version? {
         guard isBehind, endSignal == nil else { return nil }
         switch health {
+        case .healthy where isTryingProvenVersion: return nil
         case .healthy: return dueCatchUp ?? dueChange
         case .starting where rolling?.mayBeFix(target, since: good) == false:
             return dueCatchUp
+        case .sick where rolling?.isAwaitingVerdict(on: target) == true: return dueCatchUp
         case .starting, .sick: return dueChange ?? dueCatchUp
         }
     }
@@ -388,11 +401,14 @@ package struct ProgramState<Values: ProgramValues> {
 
     private mutating func fallBack() { select(fallbacks.removeFirst(), as: .known) }
 
-    /// A trial never falls back behind the proven version, which itself needs no trial (rule 6).
+    /// A trial falls back to the proven version first, and an attempt of that version ends (rule 6).
     private mutating func followProvenVersion() {
         guard isOnTrial, let proven = rolling?.provenVersion(replacing: good) else { return }
-        fallbacks = [proven]
-        if proven.values == current.values { fallBack() }
+        if proven.values != current.values {
+            fallbacks.insert(proven, at: 0)
+        } else if origin == .attempt {
+            select(proven, as: .known)
+        }
     }
 
     // MARK: - Progress

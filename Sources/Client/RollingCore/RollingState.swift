@@ -223,6 +223,14 @@ package struct RollingState<Values: ProgramValues> {
             && application.lostTurns(since: target.version.changedAt).isEmpty
     }
 
+    /// Whether another instance has taken these values in its turn, and is not available with them.
+    /// If they hang, a short outage of a database would otherwise spread them to all instances.
+    func isAwaitingVerdict(on target: Target) -> Bool {
+        others.contains {
+            $0.hasTurn && !$0.available && $0.revision >= target.changeWindow.lowerBound
+        }
+    }
+
     /// Whether another instance could judge the change in a turn.
     private func hasHealthyReader(of target: Target, since good: Version) -> Bool {
         let changed: [Application.Prefix] = changedPrefixes(target, since: good)
@@ -367,8 +375,10 @@ package struct RollingState<Values: ProgramValues> {
             return isAbandoned ? "an instance was lost during its turn, and has not returned" : nil
         }
         guard program.health == .healthy else {
-            let hasJudge: Bool = hasHealthyReader(of: program.target, since: program.good)
-            return hasJudge ? nil : "waiting for any instance to pass its readiness check"
+            if hasHealthyReader(of: program.target, since: program.good) { return nil }
+            return mayBeFix(program.target, since: program.good)
+                ? "waiting for any instance to pass its readiness check"
+                : "no instance is healthy, and one was lost with the new values"
         }
         guard case .waiting = turn, unreadyCount(program) >= maxUnavailable else { return nil }
         return "waiting for unready instances"

@@ -11,6 +11,8 @@ final class FleetMachine {
     var isSick: Bool = false
     /// Its program is never ready with the initial value.
     var needsChange: Bool = false
+    /// A value that crashes its program, and no other.
+    var unsupported: FleetValue?
     var failsNextStart: Bool = false
     /// Nil without `--cache`.
     var cache: FleetValues?

@@ -124,7 +124,9 @@ extension FleetModel {
         record("\(instance.id) runs \(values.layers)")
         promises?.noteLoad(of: values.behavior, by: instance)
         let delay: Int = startup + 100 + random.below(900)
-        switch instance.machine.failsNextStart ? .crashes : values.behavior {
+        let failsHere: Bool =
+            instance.machine.failsNextStart || instance.machine.unsupported == values.behavior
+        switch failsHere ? .crashes : values.behavior {
         case .good, .hangs: check(instance, after: delay)
         case .crashes, .malformed, .failsCheck: crash(instance, after: delay)
         case .killsKvctl: inProgram(instance, after: 100) { self.kill(instance) }

@@ -73,6 +73,8 @@ final class Promises {
 
     /// Whether others serve a proven value that has replaced this one.
     private func isOutdated(_ value: FleetValue) -> Bool {
+        // The verdict of an instance that cannot run it takes precedence.
+        guard !condemned.contains(provenEverywhere) else { return false }
         let history: [FleetValue] = [.ancient, .initial] + model.store.writes.map(\.value)
         guard let own = history.lastIndex(of: value),
             let proven = history.firstIndex(of: provenEverywhere)
@@ -184,9 +186,7 @@ final class Promises {
             instance.observation.isInTurn = false
             return
         }
-        // A machine that cannot run the proven value need not stop a change.
-        if value == provenEverywhere { instance.observation.hasFailed = true }
-        guard condemned.insert(value).inserted, value != provenEverywhere else { return }
+        guard condemned.insert(value).inserted else { return }
         model.after(Self.reaction) { [self] in
             guard instance.isAlive, newestValue(for: instance) == value else { return }
             if !stopped.contains(value) { model.violate("A verdict", "\(value) has not stopped") }

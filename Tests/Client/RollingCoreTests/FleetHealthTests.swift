@@ -107,6 +107,36 @@ struct FleetHealthTests {
         recover(model, with: .good(3))
     }
 
+    @Test("values that another one has proven cannot end it", arguments: FleetModel.seeds)
+    func unsupportedValue(seed: UInt64) {
+        let model = fleet(seed, healthy: 2, limit: 3)
+        let others = model.instances.dropFirst()
+        for instance in others {
+            instance.machine.isSick = true
+            instance.machine.unsupported = .good(1)
+        }
+        model.run(milliseconds: 10_000)
+        model.change(to: .good(1))
+        model.run(milliseconds: 30_000 + model.random.below(60_000))
+        for instance in others { instance.machine.isSick = false }
+        #expect(model.outcome() == .failed, "\(model.trace)")
+        model.run(milliseconds: 60_000)
+        #expect(model.living.count { $0.isServing } == 3, "\(model.trace)")
+    }
+
+    @Test("a short outage does not spread a value that hangs", arguments: FleetModel.seeds)
+    func shortOutage(seed: UInt64) {
+        let model = fleet(seed * 5 + 1, limit: 1)
+        recover(model, with: .good(0))
+        model.change(to: .hangs)
+        model.run(milliseconds: 10_000)
+        let others = model.instances.filter(\.isServing)
+        for instance in others { instance.machine.isSick = true }
+        model.run(milliseconds: 5_000)
+        for instance in others { instance.machine.isSick = false }
+        #expect(model.outcome() == .failed && model.starts(with: .hangs) == 1, "\(model.trace)")
+    }
+
     @Test("once it has recovered, it judges the change", arguments: FleetModel.seeds)
     func recovery(seed: UInt64) {
         let model = fleet(seed, healthy: 0, limit: 1)
