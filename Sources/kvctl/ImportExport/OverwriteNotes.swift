@@ -19,23 +19,28 @@ enum OverwriteNotes {
         let ranges: [KeyRange] =
             (plan.prefix.directoryKey.map { [.key($0)] } ?? []) + [.prefix(plan.prefix.bytes)]
         var log = ChangeLog(client, ranges: ranges, keysOnly: true)
-        var missing: Set<Data> = Set(plan.changes.map { Data($0.key) })
-        var newest: [Data: Etcd.ChangeRecord] = [:]
+        var origins: [Data: Origin] = [:]
+        for change in plan.changes {
+            origins[Data(change.key)] = Origin(revision: change.storedRevision)
+        }
+        var missing: Set<Data> = Set(origins.keys)
         while !missing.isEmpty, let records = try await log.nextRevision() {
-            for record in records where missing.remove(record.kv.key) != nil {
-                newest[record.kv.key] = record
+            for record in records where missing.contains(record.kv.key) {
+                if origins[record.kv.key]?.consider(record) == true {
+                    missing.remove(record.kv.key)
+                }
             }
         }
         let caller: String? = try? client.userName()
         return plan.changes.compactMap { change in
             let key = Data(change.key)
             let start: String = "kvctl: note: \(printer.cell(key)) was last changed by"
-            if let record = newest[key], isCurrent(record, for: change) {
+            if let record = origins[key]?.record {
                 guard !record.note.user.isEmpty, record.note.user != caller else { return nil }
                 return
                     "\(start) another user: revision \(record.kv.modRevision), \(printer.note(record.note))"
             }
-            let revision: Int64 = change.storedRevision
+            let revision: Int64 = origins[key]?.revision ?? 0
             let wouldBeRecorded: Bool =
                 revision >= max(log.oldestRevision, 1) && !log.truncatedRevisions.contains(revision)
             return wouldBeRecorded
@@ -43,11 +48,34 @@ enum OverwriteNotes {
         }
     }
 
-    /// Whether a record is that of the write which the import replaces.
-    private static func isCurrent(_ record: Etcd.ChangeRecord, for change: ImportPlan.Change)
-        -> Bool
-    {
-        change.kind == .new
-            ? record.newValue == nil : record.kv.modRevision >= change.storedRevision
+    /// The write that an import replaces. A change that its own author has undone does not count:
+    /// a failed deployment restores an emergency fix, and the next one overwrites it again.
+    private struct Origin {
+        /// 0 for a deletion.
+        var revision: Int64
+        var record: Etcd.ChangeRecord?
+
+        /// Takes the key's records, newest first. Returns whether the search is over.
+        mutating func consider(_ older: Etcd.ChangeRecord) -> Bool {
+            guard let undo = record else {
+                guard Self.isWrite(older, at: revision) else { return true }
+                record = older
+                return older.note.identity.reverts == 0
+            }
+            guard Self.isWrite(older, at: Self.revision(before: undo)),
+                older.kv.modRevision <= undo.note.identity.reverts,
+                older.note.user == undo.note.user
+            else { return true }
+            self = Origin(revision: Self.revision(before: older))
+            return false
+        }
+
+        private static func revision(before record: Etcd.ChangeRecord) -> Int64 {
+            record.kv.version == 1 ? 0 : record.previousRevision
+        }
+
+        private static func isWrite(_ record: Etcd.ChangeRecord, at revision: Int64) -> Bool {
+            revision == 0 ? record.newValue == nil : record.kv.modRevision >= revision
+        }
     }
 }

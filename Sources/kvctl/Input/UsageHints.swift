@@ -13,7 +13,7 @@ enum UsageHints {
         ["history"]: "Example: kvctl history PREFIX --prefix",
         ["rollout", "undo"]: "To end a canary rollout: kvctl rollout abort PREFIX",
         ["kv"]: "Omit \"kv\", as in: kvctl put KEY VALUE",
-        ["mv"]: "Copy the key, and then delete it: kvctl get KEY --raw | kvctl put NEW -",
+        ["mv"]: "Use: kvctl get KEY --raw >FILE && kvctl put NEW --file FILE && kvctl del KEY",
     ]
 
     private static let recursion: Set<String> = [

@@ -62,11 +62,21 @@ struct SuspectChanges {
     }
 
     private func read(_ client: KVClient) async throws -> [KeyChanges.Change] {
-        let applied: [KeyChanges.Change] = try await KeyChanges.read(
-            client, .prefix([UInt8](prefix))
-        )
-        .changes.filter(wasApplied)
-        return Dictionary(grouping: applied, by: \.pair.key).values.flatMap(Self.inEffect)
+        let all: KeyChanges = try await KeyChanges.read(client, .prefix([UInt8](prefix)))
+        return Dictionary(grouping: all.changes, by: \.pair.key).values.flatMap(suspects)
+    }
+
+    /// Selects among one key's changes. An expiry cannot be undone, but the `put --ttl` that replaced
+    /// a permanent value can.
+    private func suspects(in changes: [KeyChanges.Change]) -> [KeyChanges.Change] {
+        let suspects: [KeyChanges.Change] = Self.inEffect(changes.filter(wasApplied))
+        guard let last = suspects.last, last.isDeletion, last.note?.automatic != false,
+            let expired = last.replaced, expired.lease != 0,
+            let put = changes.last(where: {
+                $0.pair.createRevision == expired.createRevision && $0.replaced?.lease == 0
+            }), put.note?.automatic == false
+        else { return suspects }
+        return suspects.filter { $0.pair.modRevision < put.pair.modRevision } + [put]
     }
 
     private func wasApplied(_ change: KeyChanges.Change) -> Bool {

@@ -61,16 +61,16 @@ struct ChangeReader {
         return false
     }
 
-    /// The keys whose newest record is manual, and later than a change.
-    func keysRewritten(after change: StoredChange) async throws(KVClientError) -> Set<Data> {
+    /// Each key's newest record, without values, if it is manual and later than a change.
+    func rewrites(after change: StoredChange) async throws(KVClientError) -> [Data: Etcd.KeyValue] {
         var log = ChangeLog(client, ranges: subtree.ranges, keysOnly: true)
-        var isManual: [Data: Bool] = [:]
+        var newest: [Data: Etcd.ChangeRecord] = [:]
         while let records = try await log.nextRevision(),
             records[0].kv.modRevision > change.revisions.upperBound
         {
-            isManual.merge(records.map { ($0.kv.key, !$0.note.automatic) }) { newer, _ in newer }
+            newest.merge(records.map { ($0.kv.key, $0) }) { newer, _ in newer }
         }
-        return Set(isManual.filter(\.value).keys)
+        return newest.filter { !$0.value.note.automatic }.mapValues(\.kv)
     }
 
     // MARK: - The change history

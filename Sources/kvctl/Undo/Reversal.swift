@@ -14,7 +14,7 @@ struct Reversal {
     }
 
     private let isManual: Bool
-    /// The leases of old values that have expired since. Those values would be gone by now.
+    /// The leases of old and new values that have ended since, and would have deleted them.
     private var endedLeases: Set<Int64> = []
     private var items: [StateDifference.Item] = []
     /// Such keys belong to a running process.
@@ -29,20 +29,19 @@ struct Reversal {
         let effects: [Etcd.ChangeRecord] = change.effects.filter {
             !$0.kv.key.starts(with: ReservedKeys.rollouts)
         }
-        let oldLeases: Set<Int64> = Set(effects.filter(isManualPut).map(\.prevKv.lease))
-        for lease in oldLeases where lease != 0 {
+        let ids: [Int64] = effects.filter(isManualPut).flatMap { [$0.prevKv.lease, $0.kv.lease] }
+        for lease in Set(ids) where lease != 0 {
             if try await reader.client.leaseTimeToLive(lease).ttl < 0 { endedLeases.insert(lease) }
         }
-        // A later command's result stays, even if it equals that of the change.
-        let rewritten: Set<Data> =
-            laterChanges == .keep ? try await reader.keysRewritten(after: change) : []
+        let rewrites: [Data: Etcd.KeyValue] =
+            laterChanges == .keep || !endedLeases.isEmpty
+            ? try await reader.rewrites(after: change) : [:]
         for batch in Batches.of(effects, byteCount: \.kv.value.count) {
             let current: [Data: Etcd.KeyValue] = try await reader.client.pairs(
                 of: batch.map(\.kv.key))
             for record in batch {
                 let key: Data = record.kv.key
-                try add(
-                    record, now: current[key], isRewritten: rewritten.contains(key), laterChanges)
+                try add(record, now: current[key], rewrite: rewrites[key], laterChanges)
             }
         }
     }
@@ -53,14 +52,20 @@ struct Reversal {
     }
 
     private mutating func add(
-        _ record: Etcd.ChangeRecord, now: Etcd.KeyValue?, isRewritten: Bool,
+        _ record: Etcd.ChangeRecord, now: Etcd.KeyValue?, rewrite: Etcd.KeyValue?,
         _ laterChanges: LaterChanges
     ) throws(CommandFailure) {
         var name: String { String(rawBytes: record.kv.key).shellQuoted }
-        if record.knowsOldValue, record.keptValue || now?.value == record.oldValue { return }
+        // The expiry belongs to a `put --ttl`, unless someone has deleted the key or made it permanent.
+        let hasLapsed: Bool =
+            now == nil && endedLeases.contains(record.kv.lease) && rewrite?.lease != 0
+        if record.keptValue, !hasLapsed { return }
+        if record.knowsOldValue, now?.value == record.oldValue { return }
         let hasExpired: Bool = endedLeases.contains(record.prevKv.lease)
         if hasExpired, now == nil { return }
-        guard now?.value == record.newValue, !isRewritten else {
+        // A later command's result stays, even if it equals that of the change.
+        let isRewritten: Bool = laterChanges == .keep && rewrite != nil
+        guard now?.value == record.newValue || hasLapsed, !isRewritten else {
             guard laterChanges == .keep else {
                 throw CommandFailure(
                     "\(name) has changed since, so nothing was reverted; kvctl history \(name) shows "
@@ -75,7 +80,8 @@ struct Reversal {
                     + "history \(name) shows the known values")
         }
         let isPermanent: Bool = now?.lease ?? 0 == 0 && record.prevKv.lease == 0
-        guard isPermanent || isManualPut(record) && now?.lease == record.kv.lease else {
+        guard isPermanent || hasLapsed || isManualPut(record) && now?.lease == record.kv.lease
+        else {
             leasedCount += 1
             return
         }

@@ -41,6 +41,10 @@ scenario() {
     job review review 1
     printed review 'failed validation'
     commit 4
+    touch config/many{1..200}
+    job review review 1
+    printed review 'cannot be atomic'
+    rm config/many*
     job review review 0
     printed review '+ 4'
     printed review 'could not check'

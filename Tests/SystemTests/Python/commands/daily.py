@@ -75,6 +75,9 @@ def permissions(session: Session) -> None:
 
     line, names = "import git --prefix c/", ["own", "fixed", "removed", "foreign"]
     files(dict.fromkeys(names, "1"))
+    session.run("--user root:x rules set c/ integer 0..9")
+    assert "c/foreign was last changed by another client" in session.run(f"--user ci:x {line}")
+    session.run("--user ci:x undo c/")
     assert "c/foreign was last changed by another client" in session.run(f"--user ci:x {line}")
     session.run("--user root:x put c/fixed 5")
     session.run("--user root:x del c/removed")
@@ -83,6 +86,11 @@ def permissions(session: Session) -> None:
         output = session.run(f"--user ci:x {line} {flag}")
         assert [name for name in names if f"c/{name} was last" in output] == ["fixed", "removed"], output
         assert "could not check" not in output
+    # A job's own undo restores the fixes, whereas another user's undo is a fix itself.
+    for user, noted in ("ci", ["fixed", "removed"]), ("ci", ["fixed", "removed"]), ("root", names):
+        session.run(f"--user {user}:x undo c/")
+        output = session.run(f"--user ci:x {line}")
+        assert [name for name in names if f"c/{name} was last" in output] == noted, output
 
     assert "may be partial" in session.run("--user reader:x undo c/ --dry-run")
     files({"own": "10"})
@@ -126,6 +134,20 @@ def advice(session: Session) -> None:
     session.run("--user root:x auth disable")
     assert session.read("c/") == dict.fromkeys(names, "good") | {"shared/password": "new"}
 
+    # An override has expired, whether or not it had worked and was extended.
+    for values, has_worked in (["bad"], False), (["fix", "fix"], True), (["good"], True):
+        leases = [session.run("lease grant 1h --print-id-only").strip() for _ in values]
+        puts = [session.write(f"put c/shop/a {values[0]} --lease {lease}") for lease in leases]
+        for lease in leases:
+            Gateway(session.members["store"]).call("lease/revoke", ID=str(int(lease, 16)))
+        commands = stop_since(puts[-1] if has_worked else puts[0] - 1)
+        assert commands == [f"undo --revision {puts[0]} c/shop/"], commands
+        session.run(commands[0])
+        assert session.read("c/shop/") == {"a": "good"}
+    session.run("del c/shop/a")
+    session.run(commands[0])
+    assert session.read("c/shop/") == {}
+
 
 def overrides(session: Session) -> None:
     lease = session.run("lease grant 1h --print-id-only").strip()
@@ -139,12 +161,20 @@ def overrides(session: Session) -> None:
     assert "already reverted" in session.run(f"undo --revision {revision} c/")
     assert "attached to a lease" in session.run("undo c/", 1)
 
+    session.run("put c/b permanent")
+    lease = session.run("lease grant 1h --print-id-only").strip()
+    revision = session.write(f"put c/b fix --lease {lease}")
+    session.run("del c/b")
+    session.run(f"lease revoke {lease}")
+    assert "has changed since" in session.run(f"undo --revision {revision} c/", 1)
+
 
 def messages(session: Session) -> None:
     files({"a": "1"})
     for line, code, text in [
         ("put c/a @git/a", 0, "--file git/a"), ("get c/*", 1, "no wildcard"), ("undo 12", 1, "--revision 12"),
         ("put k -f a", 2, "--file"), ("get -recurse c/", 2, "--prefix"), ("put k v EX 30", 2, "--ttl"),
+        ("mv a b", 2, ">FILE && kvctl put"),
         ("lease grant --ttl 30", 2, "grant 30s"), ("member remove nobody", 2, "the members are store"),
         (f"member update store --peer-urls {session.members['store'].peer_url}", 0, "updated"),
     ]:
