@@ -38,7 +38,7 @@ private let synonyms: [String: [String]] = [
     "health": ["endpoint health"], "log": ["history"], "logs": ["history"],
     "revert": ["undo"], "apply": ["import"], "restart": ["retry"], "cancel": ["abort"],
     "backup": ["save", "snapshot save"], "restore": ["snapshot restore"],
-    "cp": ["get KEY --raw | kvctl put NEW -"],
+    "cp": ["get KEY --raw >FILE && kvctl put NEW --file FILE"],
 ]
 
 /// The options with which other tools select JSON output.
