@@ -95,7 +95,7 @@ function readOverride(key, value) {
     throw new Error('the key does not end in SERVICE:drain:ID or SERVICE:weight:ID');
   }
   const override = kind === 'drain'
-    ? { drainReason: value } : { weight: count(value.replace(/\n$/, ''), maxWeight, 'the weight') };
+    ? { drainReason: value } : { weight: count(value.replace(/\r?\n$/, ''), maxWeight, 'the weight') };
   return { service, id, override };
 }
 

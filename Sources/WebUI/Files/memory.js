@@ -131,9 +131,10 @@ export async function wayBack(prefix, revision, signal = null) {
   const present = byKey((await pairs(prefix, 0, signal)).found);
   const { past, unknown, ...gaps } = await stateAt(prefix, revision, present, signal);
   for (const name of unknown) present.delete(name);
-  const steps = [...new Set([...present.keys(), ...past.keys()])].sort().map((name) => ({
+  const differing = [...new Set([...present.keys(), ...past.keys()])].sort().map((name) => ({
     key: fromBase64(name), now: present.get(name) ?? null, then: past.get(name) ?? null,
-  })).filter(({ now, then }) => !now?.lease && !then?.lease &&
-    !(now && then && isEqual(now.value, then.value)));
-  return { steps, unknown: unknown.map((name) => keyText(fromBase64(name))), ...gaps };
+  })).filter(({ now, then }) => !(now && then && isEqual(now.value, then.value)));
+  const steps = differing.filter(({ now, then }) => !now?.lease && !then?.lease);
+  const leased = differing.length - steps.length;
+  return { steps, leased, unknown: unknown.map((name) => keyText(fromBase64(name))), ...gaps };
 }

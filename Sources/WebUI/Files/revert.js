@@ -13,7 +13,7 @@ import { mayEdit, mayRead, mayWrite } from './permissions.js';
 import { classify, nameOf } from './reserved.js';
 import { prefixSpan } from './spans.js';
 import { commitSteps } from './transaction.js';
-import { isRevertible, isSame, knowsOldValue, readCommand, undoCommand } from './undo.js';
+import { isManual, isRevertible, isSame, knowsOldValue, readCommand, undoCommand } from './undo.js';
 
 /** Of a revision, to decide whether to offer all of it. */
 const keysSampled = 1000;
@@ -32,19 +32,47 @@ async function presentPairs(changes, signal) {
   return pairs;
 }
 
-/** A plan is `{steps, unknown, leased, overwritten}`; all but the steps are counts of keys. */
+/**
+ * Such as `put --ttl`, or an import over it. Other leased keys belong to a process, as in Reversal.swift.
+ * @param {{kv: object | null, note: object}} change
+ */
+const isManualPut = ({ kv, note }) => Boolean(kv) && isManual(note);
+
+/**
+ * The leases of old values that have ended since. Those values would be gone by now.
+ * @param {object[]} changes
+ * @param {AbortSignal} signal
+ * @returns {Promise<Set<string>>}
+ */
+async function readEndedLeases(changes, signal) {
+  const ended = new Set();
+  for (const ID of new Set(changes.filter(isManualPut).map(({ before }) => before?.lease))) {
+    if (ID && Number((await call('lease/timetolive', { ID }, signal)).TTL) < 0) ended.add(ID);
+  }
+  return ended;
+}
+
+/** All of a plan but its steps are counts of keys. Of those that have `changedSince`, the steps' are `overwritten`. */
 async function planFor(changes, signal) {
-  const plan = { steps: [], unknown: 0, leased: 0, overwritten: 0 };
+  const plan = { steps: [], unknown: 0, leased: 0, changedSince: 0, overwritten: 0 };
+  const endedLeases = await readEndedLeases(changes, signal);
   const present = await presentPairs(changes, signal);
-  for (const [index, { key, kv, before }] of changes.entries()) {
+  for (const [index, change] of changes.entries()) {
+    const { key, kv, before } = change;
     const now = present[index];
-    if (!knowsOldValue({ kv, before })) {
+    const then = endedLeases.has(before?.lease) ? null : before;
+    if (!knowsOldValue(change)) {
       plan.unknown += 1;
-    } else if (now?.lease || before?.lease) {
-      plan.leased += 1;
-    } else if (!isSame(now, before) && !isSame(kv, before)) {
-      plan.steps.push({ key, now, then: before });
+      continue;
+    }
+    if (isSame(kv, before) || isSame(now, before) || isSame(now, then)) continue;
+    if (!isSame(now, kv)) plan.changedSince += 1;
+    const isPermanent = !now?.lease && !before?.lease;
+    if (isPermanent || (isManualPut(change) && now?.lease === kv.lease)) {
+      plan.steps.push({ key, now, then, lease: then?.lease ?? '0' });
       if (!isSame(now, kv)) plan.overwritten += 1;
+    } else {
+      plan.leased += 1;
     }
   }
   return plan;
@@ -68,8 +96,8 @@ async function planCommand(change, signal) {
  */
 async function planUndo(change, area, signal) {
   const plan = await planCommand(change, signal);
-  if (plan.overwritten > 0) {
-    throw new Error(`Later changes have written ${plural(plan.overwritten, 'key')} of it. Undo those first.`);
+  if (plan.changedSince > 0) {
+    throw new Error(`Later changes have written ${plural(plan.changedSince, 'key')} of it. Undo those first.`);
   }
   if (plan.unknown > 0) throw new Error(`The old value of ${plural(plan.unknown, 'key')} is not retained.`);
   const outside = plan.steps.filter(({ key }) => !area.includes(key)).map(({ key }) => nameOf(key));
@@ -128,7 +156,7 @@ function planView({ steps, unknown, leased, overwritten, isCompacted, truncated 
     effectsView(effectsOf(steps)),
     overwritten > 0 && el('p', { class: 'bad' }, `This also overwrites later changes of ${plural(overwritten, 'key')}.`),
     unknown > 0 && el('p', {}, `Skips ${plural(unknown, 'key')} whose old value is not retained.`),
-    leased > 0 && el('p', {}, `Skips ${plural(leased, 'key')} attached to a lease.`),
+    leased > 0 && el('p', { class: 'warning' }, `Skips ${plural(leased, 'key')} attached to a lease.`),
   ];
 }
 

@@ -3,19 +3,23 @@
 import { toBase64 } from './bytes.js';
 import { call, newChangeID } from './gateway.js';
 
-/** @typedef {{key: Uint8Array, now: object | null, then: {value: Uint8Array} | null}} Step */
+/** @typedef {{key: Uint8Array, now: object | null, then: {value: Uint8Array} | null, lease?: string}} Step */
 
 /** @param {Step} step */
 const isUnchanged = ({ key, now }) =>
   ({ key: toBase64(key), target: 'MOD', result: 'EQUAL', mod_revision: now?.mod_revision ?? '0' });
 
 /**
- * A key that is attached to a lease stays attached.
+ * A key keeps its lease, unless the step names another one, or '0' for none.
  * @param {Step} step
+ * @returns {object}
  */
-const operationOf = ({ key, now, then }) => (then
-  ? { request_put: { key: toBase64(key), value: toBase64(then.value), ignore_lease: Boolean(now?.lease) } }
-  : { request_delete_range: { key: toBase64(key) } });
+function operationOf({ key, now, then, lease = now?.lease }) {
+  if (!then) return { request_delete_range: { key: toBase64(key) } };
+  // Naming a lease needs write permission for all of its keys.
+  const attachment = lease && lease === now?.lease ? { ignore_lease: true } : { lease };
+  return { request_put: { key: toBase64(key), value: toBase64(then.value), ...attachment } };
+}
 
 /**
  * Fails if a key has changed since it was read. The API does not reveal a member's limits, so the member decides

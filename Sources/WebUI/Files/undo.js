@@ -4,7 +4,7 @@ import { isEqual, keyText, toBase64 } from './bytes.js';
 import { byCommand, readChanges, truncationText } from './changelog.js';
 import { plural } from './dom.js';
 import { pastEvents } from './events.js';
-import { changeOf } from './memory.js';
+import { changeOf, keptPage } from './memory.js';
 import { readableParts } from './permissions.js';
 import { prefixSpan, toRange } from './spans.js';
 
@@ -26,6 +26,9 @@ export const isSame = (left, right) => (left && right ? isEqual(left.value, righ
 
 /** @param {{kv: object | null, before: object | null}} change */
 export const knowsOldValue = ({ kv, before }) => Boolean(before) || kv?.version === '1';
+
+/** @param {{time?: string, automatic?: boolean}} note */
+export const isManual = ({ time, automatic }) => Boolean(time) && !automatic;
 
 /** @param {{key: Uint8Array}} change */
 export const isRevertible = ({ key }) => !keyText(key).startsWith('martlet/rollouts/');
@@ -66,20 +69,24 @@ async function readBothHistories(spans, options, signal) {
 
 /**
  * All readable records of a change's command, in the whole store.
- * @param {{revision: number, note: object}} change
+ * @param {{key: Uint8Array, revision: number, note: object}} change
  * @param {AbortSignal} signal
  * @returns {Promise<object[]>}
  */
-export async function readCommand({ revision, note }, signal) {
+export async function readCommand({ key, revision, note }, signal) {
   const command = undoCommand(revision);
   const after = Number(note.identity?.after);
   const ownOf = (records) => byCommand(records).find((group) => group.some((each) => each.revision === revision)) ?? [];
   const listed = after < revision ? ownOf(await readRecords([], { oldest: after + 1, keysOnly: true, command }, signal)) : [];
   const options = { newest: listed[0]?.revision ?? revision, oldest: listed.at(-1)?.revision ?? revision, command };
-  const isManual = Boolean(note.time) && !note.automatic;
-  const records = ownOf(await (isManual ? readRecords([], options, signal)
+  const records = ownOf(await (isManual(note) ? readRecords([], options, signal)
     : readBothHistories(readableParts(prefixSpan(new Uint8Array())), options, signal)));
   if (records.some(({ isTruncated }) => isTruncated)) throw new Error(`${truncationText(revision)} Run: ${command}`);
+  // An undo's bound is the change that it reverts, which expires first.
+  if (after < revision && !note.identity.reverts) {
+    const { beginning } = await keptPage({ key: toBase64(key), limit: '1' }, signal);
+    if (beginning > after + 1) throw new Error('The change history may have discarded the first batches of that change.');
+  }
   return records.filter(isRevertible);
 }
 

@@ -32,20 +32,21 @@ def assert_refused(page: Page, error: str) -> None:
     assert revision() == before
 
 
-def undoes_all_keys_or_none(page: Page) -> None:
-    def undo(prefix: str) -> None:
-        page.open(f"#/changes?in={prefix}")
-        page.click("Details")
-        page.click("Undo …")
+def open_undo(page: Page, prefix: str) -> None:
+    page.open(f"#/changes?in={prefix}")
+    page.click("Details")
+    page.click("Undo …")
 
+
+def undoes_all_keys_or_none(page: Page) -> None:
     import_keys("/undo/", ["1"] * 99 + ["30s"])
     import_keys("/undo/", ["2"] * 100)
     put("martlet/rules//undo", "integer")
-    undo("/undo/")
+    open_undo(page, "/undo/")
     assert_refused(page, "the rule for /undo")
     call("kv/deleterange", {"key": b64("martlet/rules//undo")})
     before = revision()
-    undo("/undo/000")
+    open_undo(page, "/undo/000")
     page.shows("dialog", "also reverts 90 keys outside /undo/000")
     page.click("Change 100 keys")
     page.shows("#notice", "Reverted 100 keys.")
@@ -55,8 +56,66 @@ def undoes_all_keys_or_none(page: Page) -> None:
     for count, size in (129, 1), (2, 900_000), (6, 900_000):
         import_keys(f"/limit{count}/", ["x" * size] * count, at_once=64 if size == 1 else 1)
         import_keys(f"/limit{count}/", ["2"] * count)
-        undo(f"/limit{count}/")
+        open_undo(page, f"/limit{count}/")
         assert_refused(page, f"kvctl undo --revision {revision()}")
+
+
+def undoes_manual_puts_of_leased_keys(page: Page) -> None:
+    live, ended = (call("lease/grant", {"TTL": 3600})["ID"] for _ in range(2))
+    # A key's lease before the change and after it, and its value and lease after the undo.
+    cases = {
+        "/ttl/added": ("0", live, [(b64("old"), "0")]), "/ttl/kept": (live, live, [(b64("old"), live)]),
+        "/ttl/removed": (live, "0", [(b64("old"), live)]), "/ttl/ended": (ended, "0", []),
+        "/ttl/taken": ("0", "0", [(b64("new"), live)]),
+    }
+    for key, (lease, _, _) in cases.items():
+        put(key, "old", lease=lease)
+    default_headers["grpc-metadata-martlet-change"] = "id=3"
+    call("kv/txn", {"success": [{"request_put": {"key": b64(key), "value": b64("new"), "lease": lease}}
+                                for key, (_, lease, _) in cases.items()]}, "")
+    default_headers.clear()
+    call("lease/revoke", {"ID": ended})
+    put("/ttl/taken", "a process's", lease=live)
+    page.open("#/changes?in=/ttl/added")
+    page.click("Details")
+    page.click("Revert …")
+    page.shows("dialog .danger", "Change 1 key")
+    page.all("dialog [type=radio]")[-1].click()
+    page.shows("dialog", "Skips 5 keys attached to a lease.")
+    page.click("Cancel")
+    open_undo(page, "/ttl/")
+    page.shows("dialog", "Later changes have written 1 key")
+    page.click("Cancel")
+    put("/ttl/taken", "new", lease=live)
+    open_undo(page, "/ttl/")
+    page.shows("dialog", "Skips 1 key attached to a lease.")
+    page.click("Change 3 keys, delete 1 key")
+    page.shows("#notice", "Reverted 4 keys.")
+    for key, (_, _, expected) in cases.items():
+        found = call("kv/range", {"key": b64(key)}).get("kvs", [])
+        assert [(kv["value"], kv.get("lease", "0")) for kv in found] == expected, (key, found)
+
+
+def refuses_a_partly_discarded_change(page: Page) -> None:
+    import_keys("/discarded/", ["1"] * 4, at_once=2)
+    page.load("#/rules")
+    page.shows("h1", "Validation rules")
+    # A real eviction would take a tenth of the quota.
+    page.evaluate("""(beginning) => {
+        const { json } = Response.prototype;
+        Response.prototype.json = async function () { return { ...await json.call(this), beginning }; };
+    }""", revision())
+    open_undo(page, "/discarded/")
+    page.shows("dialog", "discarded the first batches")
+    assert not page.all("dialog .danger:enabled")
+
+
+def reads_a_weight_with_a_line_end(page: Page) -> None:
+    page.load()
+    for value in "5\n", "5\r\n":
+        entry = page.evaluate("async (...pair) => (await import('./instances.js')).readEntry(...pair)",
+                              ".override:web:weight:a", value)
+        assert entry.get("override") == {"weight": 5}, entry
 
 
 def promotes_all_keys_or_none(page: Page) -> None:
@@ -244,7 +303,8 @@ def shows_who_runs_a_value(page: Page) -> None:
 
 
 run([
-    undoes_all_keys_or_none, promotes_all_keys_or_none, keeps_an_error_through_refreshes,
+    undoes_all_keys_or_none, undoes_manual_puts_of_leased_keys, refuses_a_partly_discarded_change,
+    reads_a_weight_with_a_line_end, promotes_all_keys_or_none, keeps_an_error_through_refreshes,
     does_one_thing_for_one_gesture, asks_before_a_rule_for_all_keys, keeps_a_canary_and_its_reason,
     keeps_untouched_bytes, fills_a_page_with_rows, shows_who_runs_a_value,
 ], globals())
