@@ -68,6 +68,8 @@ package struct Application: Sendable {
         package var prefixes: [Prefix]?
         /// The keys that the instance does not read: the files of inactive profiles.
         package var ignored: [Data]?
+        /// True if the failed values are the proven version.
+        var isCatchUp: Bool?
 
         var summary: String { "\(instance): \(reason)" }
     }

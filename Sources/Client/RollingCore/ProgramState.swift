@@ -325,16 +325,23 @@ package struct ProgramState<Values: ProgramValues> {
         }
         let hasStarted: Bool = if case .launching = phase { false } else { true }
         setAside(current, reason, until: hasStarted ? .retry : endOfDeliveryFailure)
-        if origin == .turn { rolling?.report(reason, of: current, good: fallbacks[0], target) }
+        if origin == .turn, isOpenChange(current) {
+            rolling?.report(reason, of: current, good: fallbacks[0], target)
+        }
     }
 
     /// The values have failed `--check`, or cannot be written.
     private mutating func failToDeliver(_ version: Version, _ reason: String) {
         setAside(version, reason, until: health == .healthy ? endOfDeliveryFailure : .nextResult)
-        if health == .healthy, version.values == target.values {
+        if health == .healthy, isOpenChange(version) {
             rolling?.report(reason, of: target.version, good: current, target)
         }
         note("\(reason); the program keeps its previous values")
+    }
+
+    /// A failure with the proven version says nothing about a later change or a canary.
+    private func isOpenChange(_ version: Version) -> Bool {
+        version.values == target.values || !isCatchUp(version)
     }
 
     private mutating func setAside(
@@ -343,7 +350,9 @@ package struct ProgramState<Values: ProgramValues> {
         lastFailure = "revision \(version.changedAt): \(reason)"
         target.recordFailure(reason, of: version.values, until: end)
         // A subscriber's report stops a canary rollout.
-        if end != .nextResult { effects.append(.failed(reason, revision: version.revision)) }
+        if end != .nextResult, isOpenChange(version) {
+            effects.append(.failed(reason, revision: version.revision))
+        }
     }
 
     // MARK: - Choosing values
@@ -356,20 +365,22 @@ package struct ProgramState<Values: ProgramValues> {
     /// The proven version, if the program has fallen behind it (rule 6).
     private var dueCatchUp: Version? {
         guard let proven = rolling?.provenVersion(replacing: current) else { return nil }
-        if proven.values == target.values, target.readFailure == nil { return dueChange }
+        if proven.values == target.values, rolling?.allowsCatchUp(to: target) == false {
+            return nil
+        }
         return target.hasFailed(proven.values) ? nil : proven
     }
 
-    /// It finishes that trial first, because the next change needs values to fall back to.
-    private var isTryingProvenVersion: Bool {
-        isOnTrial && rolling?.provenVersion(replacing: good)?.values == current.values
+    private func isCatchUp(_ version: Version) -> Bool {
+        rolling?.provenVersion(replacing: good)?.values == version.values
     }
 
     /// The values that the program should have next.
     private var due: Version? {
         guard isBehind, endSignal == nil else { return nil }
         switch health {
-        case .healthy where isTryingProvenVersion: return nil
+        // It finishes that trial first, because the next change needs values to fall back to.
+        case .healthy where isOnTrial && isCatchUp(current): return nil
         case .healthy: return dueCatchUp ?? dueChange
         case .starting where rolling?.mayBeFix(target, since: good) == false:
             return dueCatchUp

@@ -148,13 +148,19 @@ package struct RollingState<Values: ProgramValues> {
         Application.Failure(
             instance: status.name, reason: reason, revision: revision, goodRevision: good.revision,
             prefixes: bad.values.changedPrefixes(since: good.values),
-            ignored: Application.ignoredList(bad.values.ignoredKeys.union(good.values.ignoredKeys)))
+            ignored: Application.ignoredList(bad.values.ignoredKeys.union(good.values.ignoredKeys)),
+            isCatchUp: provenVersion(replacing: good)?.values == bad.values ? true : nil)
     }
 
     /// Whether nothing that the other instances know speaks against these values.
     func allows(_ target: Target) -> Bool {
         isInformed && failure(of: target) == nil
             && application.lossOfTurns(since: target.version.changedAt) == nil
+    }
+
+    /// The same for values that are the proven version, which no other change's failure holds back.
+    func allowsCatchUp(to target: Target) -> Bool {
+        allows(target) || failure(of: target).map { $0.isCatchUp != true } == true
     }
 
     /// Whether `failure(of:)` can answer.
@@ -193,6 +199,10 @@ package struct RollingState<Values: ProgramValues> {
     /// The proven version, if its values are newer than these, and other instances run them.
     func provenVersion(replacing old: Version) -> Version? {
         guard let version = proven?.version, version.values != old.values else { return nil }
+        // Staged values differ from the stable ones without being older.
+        guard old.values.stagedRevisions.isEmpty || version.changedAt > old.revision else {
+            return nil
+        }
         let isNewer: Bool = version.values.changedPrefixes(since: old.values).contains {
             hasMoved(past: old.revision, under: $0)
         }
