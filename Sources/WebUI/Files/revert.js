@@ -13,7 +13,7 @@ import { mayEdit, mayRead, mayWrite } from './permissions.js';
 import { classify, nameOf } from './reserved.js';
 import { prefixSpan } from './spans.js';
 import { commitSteps } from './transaction.js';
-import { isManual, isRevertible, isSame, knowsOldValue, readCommand, undoCommand } from './undo.js';
+import { isManual, isRevertible, isSame, knowsOldValue, mayLackBusyKeys, readCommand, undoCommand } from './undo.js';
 
 /** Of a revision, to decide whether to offer all of it. */
 const keysSampled = 1000;
@@ -85,7 +85,8 @@ async function planFor(changes, signal) {
  */
 async function planCommand(change, signal) {
   const plan = await planFor(await readCommand(change, signal), signal);
-  return { ...plan, mayBePartial: !mayRead(prefixSpan(new Uint8Array())) };
+  if (await mayLackBusyKeys(change, signal)) return { ...plan, doubt: 'the history keeps only the last versions of a key' };
+  return { ...plan, doubt: !mayRead(prefixSpan(new Uint8Array())) && 'you may not read all keys' };
 }
 
 /**
@@ -146,13 +147,13 @@ async function scopesOf(change, signal) {
   return scopes;
 }
 
-function planView({ steps, unknown, leased, overwritten, isCompacted, truncated = [], caution, mayBePartial }) {
+function planView({ steps, unknown, leased, overwritten, isCompacted, truncated = [], caution, doubt }) {
   return [
     steps.length === 0 && el('p', {}, isCompacted ? 'No recorded change is left to revert.' : 'There is nothing to revert.'),
     isCompacted && el('p', {}, 'That revision is compacted, so keys that an application has deleted since stay missing.'),
     truncated.map((revision) => el('p', { class: 'bad' }, `${truncationText(revision)} Only a backup has the others.`)),
     caution && el('p', { class: 'warning' }, caution),
-    mayBePartial && el('p', { class: 'warning' }, 'This may be only a part of the change, because you may not read all keys.'),
+    doubt && el('p', { class: 'warning' }, `This may be only a part of the change, because ${doubt}.`),
     effectsView(effectsOf(steps)),
     overwritten > 0 && el('p', { class: 'bad' }, `This also overwrites later changes of ${plural(overwritten, 'key')}.`),
     unknown > 0 && el('p', {}, `Skips ${plural(unknown, 'key')} whose old value is not retained.`),

@@ -10,6 +10,8 @@ import { prefixSpan, toRange } from './spans.js';
 
 /** The most records that the page reads for one dialog. */
 const maxRecords = 2000;
+/** The change history retains at least so many versions of a key. */
+const retainedVersions = 50;
 
 /** @param {number} revision */
 export const undoCommand = (revision) => `kvctl undo --revision ${revision}`;
@@ -88,6 +90,19 @@ export async function readCommand({ key, revision, note }, signal) {
     if (beginning > after + 1) throw new Error('The change history may have discarded the first batches of that change.');
   }
   return records.filter(isRevertible);
+}
+
+/**
+ * Whether a key may have so many later versions that the change history has discarded its part of a change.
+ * @param {{revision: number, note: object}} change
+ * @param {AbortSignal} signal
+ * @returns {Promise<boolean>}
+ */
+export async function mayLackBusyKeys({ revision, note }, signal) {
+  if (!isManual(note)) return false;
+  const { changes, next } = await readChanges([], {}, { limit: maxRecords, keysOnly: true, oldest: revision + 1 }, signal);
+  const later = Map.groupBy(changes.filter((each) => each.revision > revision), ({ key }) => toBase64(key));
+  return Boolean(next) || [...later.values()].some(({ length }) => length >= retainedVersions);
 }
 
 /**

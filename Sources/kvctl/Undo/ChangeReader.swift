@@ -1,6 +1,7 @@
 import ClientCommand
 import FoundationEssentials
 import KVClient
+import enum KVCore.RetainedVersions
 import Settings
 
 /// Reads the part of a change that lies in a subtree, from the change history and, for what that
@@ -71,6 +72,21 @@ struct ChangeReader {
             newest.merge(records.map { ($0.kv.key, $0) }) { newer, _ in newer }
         }
         return newest.filter { !$0.value.note.automatic }.mapValues(\.kv)
+    }
+
+    /// The keys with so many later versions that the change history may have discarded their part
+    /// of a change.
+    func busyKeys(since change: StoredChange) async throws(KVClientError) -> [Data] {
+        var log = ChangeLog(client, ranges: subtree.ranges, keysOnly: true)
+        var counts: [Data: Int] = [:]
+        while let records = try await log.nextRevision(),
+            records[0].kv.modRevision > change.revisions.lowerBound
+        {
+            for record in records { counts[record.kv.key, default: 0] += 1 }
+        }
+        for record in change.records { counts[record.kv.key] = nil }
+        return counts.filter { $0.value >= RetainedVersions.allowed.lowerBound }.keys
+            .sorted { $0.lexicographicallyPrecedes($1) }
     }
 
     // MARK: - The change history

@@ -89,6 +89,7 @@ struct UndoCommand: AsyncParsableCommand {
             !yes && !dryRun && !difference.items.isEmpty && Output.isTerminal(STDIN_FILENO)
         if globals.writeOut != .json || dryRun { Output.write(printer.difference(difference)) }
         try await warnIfPartial(target.change, client)
+        try await warnOfBusyKeys(target.change, reader)
         try await StoredRules.check(difference.newValues, client, isDryRun: dryRun)
         try change.check(keyCount: difference.items.count)
         var plan = RollbackPlan(difference.items, atomicity)
@@ -191,6 +192,16 @@ struct UndoCommand: AsyncParsableCommand {
         } else if let doubt = whole.doubt {
             Output.note("kvctl: warning: this undo may be partial: it leaves any \(doubt)")
         }
+    }
+
+    private func warnOfBusyKeys(_ change: StoredChange, _ reader: ChangeReader) async throws {
+        // Other changes come from the revision history.
+        guard change.isManual else { return }
+        let keys: [String] = try await reader.busyKeys(since: change).map(printer.cell)
+        guard !keys.isEmpty else { return }
+        Output.note(
+            "kvctl: warning: this undo may be partial: the change history may no longer reach back "
+                + "to that change for \(Words.list(keys))")
     }
 
     private func noteSkipped(_ count: Int, _ cause: String) {

@@ -168,6 +168,13 @@ def overrides(session: Session) -> None:
     session.run(f"lease revoke {lease}")
     assert "has changed since" in session.run(f"undo --revision {revision} c/", 1)
 
+    files({"busy": "1", "quiet": "1"})
+    undo = f"undo --revision {session.write('import git --prefix d/')} --dry-run"
+    assert "partial" not in session.run(undo)
+    for number in range(50):
+        session.run(f"put d/busy {number}")
+    assert "reach back to that change for d/busy" in session.run(undo)
+
 
 def messages(session: Session) -> None:
     files({"a": "1"})

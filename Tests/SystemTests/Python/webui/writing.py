@@ -96,6 +96,15 @@ def undoes_manual_puts_of_leased_keys(page: Page) -> None:
         assert [(kv["value"], kv.get("lease", "0")) for kv in found] == expected, (key, found)
 
 
+def warns_of_a_discarded_key(page: Page) -> None:
+    import_keys("/busy/", ["1"] * 30)
+    for number in range(50):
+        call("kv/put", {"key": b64("/busy/0029"), "value": b64(str(number))}, "")
+    open_undo(page, "/busy/000")
+    page.shows("dialog", "only the last versions")
+    page.click("Cancel")
+
+
 def refuses_a_partly_discarded_change(page: Page) -> None:
     import_keys("/discarded/", ["1"] * 4, at_once=2)
     page.load("#/rules")
@@ -306,5 +315,5 @@ run([
     undoes_all_keys_or_none, undoes_manual_puts_of_leased_keys, refuses_a_partly_discarded_change,
     reads_a_weight_with_a_line_end, promotes_all_keys_or_none, keeps_an_error_through_refreshes,
     does_one_thing_for_one_gesture, asks_before_a_rule_for_all_keys, keeps_a_canary_and_its_reason,
-    keeps_untouched_bytes, fills_a_page_with_rows, shows_who_runs_a_value,
+    keeps_untouched_bytes, fills_a_page_with_rows, shows_who_runs_a_value, warns_of_a_discarded_key,
 ], globals())
