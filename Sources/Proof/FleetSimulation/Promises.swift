@@ -172,6 +172,8 @@ final class Promises {
     func noteCrash(of instance: FleetInstance) {
         guard let value = instance.program else { return }
         noteFailure(of: instance, with: value)
+        // If it returns to its first value, that is a trial.
+        if instance.history.count == 1 { instance.observation.ownValue = nil }
         model.after(Self.latency) { [model] in
             guard let status = model.store.keys.instances[instance.id]?.status else { return }
             if status.lastFailure == nil {
