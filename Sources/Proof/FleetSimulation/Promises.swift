@@ -123,7 +123,9 @@ final class Promises {
 
     func noteLoad(of value: FleetValue, by instance: FleetInstance) {
         let isFirst: Bool = instance.history.count == 1
-        if isFirst, value == provenEverywhere { instance.observation.ownValue = value }
+        if isFirst, value == provenEverywhere, !instance.machine.isFaulty(with: value) {
+            instance.observation.ownValue = value
+        }
         if value == .ancient, !isFirst, model.policy.reloadSignal == nil, isOutdated(value),
             instance.history[0] != .ancient
         {
