@@ -122,7 +122,7 @@ TABLE = {
         Row("FailedChange", [instance, "put {p}application-test.yml 'v: ['", ROTATE, STOPPED], UNDO, ROTATED),
         Row("FailedChange", [instance, as_application("k1", "crash"), STOPPED, ROTATE, "put {p}k1 crash2", "del {p}k2",
                              STOPPED], UNDO, ROTATED),
-        Row("ApplicationCommands", [instance, "put {p}k1 new", STOPPED], r"rollout retry --app \w+", K1 | PROFILES),
+        Row("RollingChange", [instance, "put {p}k1 new", STOPPED], r"rollout retry --app \w+", K1 | PROFILES),
     ],
     "rollouts": [
         Row("FailedChange", [canary, START, WAIT + "{p}"], ABORT, OLD),

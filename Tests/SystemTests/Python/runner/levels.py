@@ -60,7 +60,7 @@ with scratch_directory():
     Path("Package.swift").write_text('"Tests/Group/NewTests" "Tests/RaftCoreTests" "Tests/SystemTests"')
 
     output, quick = run("Scripts/test.sh")
-    assert [call.split()[0] for call in quick] == ["NewTests", "RaftCoreTests", "kvsim"], quick
+    assert [call.split()[0] for call in quick] == ["NewTests", "RaftCoreTests", "kvsim", "kvsim"], quick
     assert "Left out: the system tests" in output and "Scripts/test.sh --all" in output, output
 
     # The verdict of an earlier run does not count for other code.
