@@ -123,9 +123,7 @@ final class Promises {
 
     func noteLoad(of value: FleetValue, by instance: FleetInstance) {
         let isFirst: Bool = instance.history.count == 1
-        if isFirst, value == provenEverywhere, !instance.machine.isFaulty(with: value) {
-            instance.observation.ownValue = value
-        }
+        if isFirst, value == provenEverywhere { instance.observation.ownValue = value }
         if value == .ancient, !isFirst, model.policy.reloadSignal == nil, isOutdated(value),
             instance.history[0] != .ancient
         {
@@ -187,6 +185,10 @@ final class Promises {
     private func noteFailure(of instance: FleetInstance, with value: FleetValue) {
         guard instance.observation.isInTurn, value != instance.observation.ownValue else {
             if value.isGood || instance.history.count == 1 { instance.observation.hasFailed = true }
+            // A return to its first value can be a change too, which may then stop.
+            if instance.observation.isInTurn, value == newestValue(for: instance) {
+                condemned.insert(value)
+            }
             instance.observation.isInTurn = false
             return
         }
