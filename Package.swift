@@ -57,201 +57,246 @@ let package = Package(
     ],
     targets: [
         .systemLibrary(
-            name: "CLZ4", path: "Sources/Support/C/CLZ4", providers: [.apt(["liblz4-dev"])]),
+            name: "CMartletLZ4", path: "Sources/Support/C/CLZ4", providers: [.apt(["liblz4-dev"])]),
         .systemLibrary(
-            name: "CZlib", path: "Sources/Support/C/CZlib", providers: [.apt(["zlib1g-dev"])]),
+            name: "CMartletZlib", path: "Sources/Support/C/CZlib", providers: [.apt(["zlib1g-dev"])]
+        ),
         .systemLibrary(
-            name: "CYAML", path: "Sources/Support/C/CYAML", providers: [.apt(["libyaml-dev"])]),
+            name: "CMartletYAML", path: "Sources/Support/C/CYAML",
+            providers: [.apt(["libyaml-dev"])]),
         .systemLibrary(
-            name: "CCrypt", path: "Sources/Support/C/CCrypt", providers: [.apt(["libcrypt-dev"])]),
-        .systemLibrary(name: "CEpoll", path: "Sources/Support/C/CEpoll"),
-        .systemLibrary(name: "CPrefetch", path: "Sources/Support/C/CPrefetch"),
+            name: "CMartletCrypt", path: "Sources/Support/C/CCrypt",
+            providers: [.apt(["libcrypt-dev"])]),
+        .systemLibrary(name: "CMartletEpoll", path: "Sources/Support/C/CEpoll"),
+        .systemLibrary(name: "CMartletPrefetch", path: "Sources/Support/C/CPrefetch"),
         .target(
-            name: "CResolver", path: "Sources/Support/C/CResolver",
+            name: "CMartletResolver", path: "Sources/Support/C/CResolver",
             linkerSettings: [.linkedLibrary("resolv")]),
         library("Sources/Support/C/CCRC32C"),
         library("Sources/Support/C/CAsyncIO"),
         library("Sources/Support/C/CGuard"),
         library("Sources/Support/C/CServiceProcess"),
         .target(
-            name: "CJemalloc", path: "Sources/Support/C/CJemalloc",
+            name: "CMartletJemalloc", path: "Sources/Support/C/CJemalloc",
             linkerSettings: [.linkedLibrary("jemalloc")]),
         library("Sources/Support/C/CPathValidation", ["NIOSSL"]),
         .target(
-            name: "CRelease", path: "Sources/Support/C/CRelease",
+            name: "CMartletRelease", path: "Sources/Support/C/CRelease",
             cSettings: [
                 .define("MARTLET_COMMIT", to: "\"\(Context.environment["MARTLET_COMMIT"] ?? "")\"")
             ]),
 
-        library("Sources/Support/Release", ["CRelease"]),
+        library("Sources/Support/Release", ["CMartletRelease"]),
         library("Sources/Support/ClusterPrograms", ["KVServer", "kvctl"]),
-        library("Sources/Support/Settings", ["TextDecoding"]),
+        library("Sources/Support/Settings", ["MartletTextDecoding"]),
         library("Sources/Support/ByteCoding"),
         library("Sources/Support/JSONCoding"),
-        library("Sources/Support/YAMLParsing", ["CYAML", "JSONCoding", "TextDecoding"]),
+        library(
+            "Sources/Support/YAMLParsing",
+            ["CMartletYAML", "MartletJSONCoding", "MartletTextDecoding"]),
         .target(
-            name: "ConfigDocuments", dependencies: ["JSONCoding", "TextDecoding", "YAMLParsing"],
+            name: "MartletConfigDocuments",
+            dependencies: ["MartletJSONCoding", "MartletTextDecoding", "MartletYAMLParsing"],
             path: "Sources/Support/ConfigDocuments",
-            swiftSettings: scriptSettings("ConfigDocuments"),
+            swiftSettings: scriptSettings("MartletConfigDocuments"),
             linkerSettings: [.linkedLibrary("iconv", .when(platforms: [.macOS]))]),
-        library("Sources/Support/ServiceProcess", ["CServiceProcess", "JSONCoding", "Logging"]),
+        library(
+            "Sources/Support/ServiceProcess",
+            ["CMartletServiceProcess", "Logging", "MartletJSONCoding"]),
         library("Sources/Support/TextDecoding"),
-        library("Sources/Support/RegularExpressions", ["TextDecoding"]),
+        library("Sources/Support/RegularExpressions", ["MartletTextDecoding"]),
         library("Sources/Support/PrefixMap"),
-        library("Sources/Support/FileAccess", ["JSONCoding", "Settings"]),
+        library("Sources/Support/FileAccess", ["MartletJSONCoding", "MartletSettings"]),
         library("Sources/Support/IPAddresses"),
         library("Sources/Support/LineDiff"),
 
         library("Sources/Etcd/EtcdMessages", ["SwiftProtobuf"], exclude: ["proto"]),
-        library("Sources/Etcd/EtcdWire", ["ByteCoding"]),
-        library("Sources/Etcd/EtcdJSON", ["EtcdWire", "JSONCoding"], exclude: ["additions.proto"]),
-        library("Sources/Etcd/EtcdBackup", ["ByteCoding", "DurableLog", "EtcdWire", "KVCore"]),
+        library("Sources/Etcd/EtcdWire", ["MartletByteCoding"]),
+        library(
+            "Sources/Etcd/EtcdJSON", ["EtcdWire", "MartletJSONCoding"], exclude: ["additions.proto"]
+        ),
+        library(
+            "Sources/Etcd/EtcdBackup",
+            ["EtcdWire", "KVCore", "MartletByteCoding", "MartletDurableLog"]),
 
         library("Sources/Store/Bounds"),
         library(
             "Sources/Store/Validation",
             [
-                "ConfigDocuments", "IPAddresses", "JSONCoding", "PrefixMap", "RegularExpressions",
-                "Settings", "TextDecoding", "YAMLParsing",
+                "MartletConfigDocuments", "MartletIPAddresses", "MartletJSONCoding",
+                "MartletPrefixMap", "MartletRegularExpressions", "MartletSettings",
+                "MartletTextDecoding", "MartletYAMLParsing",
             ]),
-        library("Sources/RaftCore", ["Bounds"]),
+        library("Sources/RaftCore", ["MartletBounds"]),
         library(
             "Sources/Store/KVCore",
-            ["Bounds", "ByteCoding", "CPrefetch", "EtcdWire", "JSONCoding", "PrefixMap"]),
-        library("Sources/Store/DurableLog", ["Bounds", "ByteCoding", "CCRC32C", "CLZ4"]),
-        library("Sources/Store/DataDirectory", ["CAsyncIO", "DurableLog"]),
+            [
+                "CMartletPrefetch", "EtcdWire", "MartletBounds", "MartletByteCoding",
+                "MartletJSONCoding", "MartletPrefixMap",
+            ]),
+        library(
+            "Sources/Store/DurableLog",
+            ["CMartletCRC32C", "CMartletLZ4", "MartletBounds", "MartletByteCoding"]),
+        library("Sources/Store/DataDirectory", ["CMartletAsyncIO", "MartletDurableLog"]),
         library(
             "Sources/Store/Replica",
-            ["Bounds", "ByteCoding", "DurableLog", "EtcdWire", "KVCore", "RaftCore"]),
-        library("Sources/Store/Locks", ["EtcdWire", "Replica"]),
+            [
+                "EtcdWire", "KVCore", "MartletBounds", "MartletByteCoding", "MartletDurableLog",
+                "MartletRaftCore",
+            ]),
+        library("Sources/Store/Locks", ["EtcdWire", "MartletReplica"]),
 
         library(
-            "Sources/Network/SocketTransport", ["CEpoll", "HeapModule", "IPAddresses", "NIOCore"]),
+            "Sources/Network/SocketTransport",
+            ["CMartletEpoll", "HeapModule", "MartletIPAddresses", "NIOCore"]),
         library(
             "Sources/Network/HTTP1Client",
-            ["IPAddresses", "NIOCore", "NIOHTTP1", "NIOPosix", "TextDecoding"]),
+            ["MartletIPAddresses", "MartletTextDecoding", "NIOCore", "NIOHTTP1", "NIOPosix"]),
         library(
             "Sources/Network/HTTP2",
-            ["CZlib", "EtcdWire", "NIOCore", "NIOHPACK", "NIOHTTP1", "TextDecoding"]),
+            ["CMartletZlib", "EtcdWire", "MartletTextDecoding", "NIOCore", "NIOHPACK", "NIOHTTP1"]),
         library(
             "Sources/Network/Certificates",
-            ["ByteCoding", "Crypto", "IPAddresses", "JSONCoding", "SwiftASN1", "X509"]),
+            [
+                "Crypto", "MartletByteCoding", "MartletIPAddresses", "MartletJSONCoding",
+                "SwiftASN1", "X509",
+            ]),
         library(
             "Sources/Network/SecureTransport",
             [
-                "ByteCoding", "CPathValidation", "Certificates", "FileAccess", "IPAddresses",
-                "NIOCore", "NIOSSL", "NIOTLS",
+                "CMartletPathValidation", "MartletByteCoding", "MartletCertificates",
+                "MartletFileAccess", "MartletIPAddresses", "NIOCore", "NIOSSL", "NIOTLS",
             ]),
 
-        .target(name: "CWebUI", path: "Sources/WebUI", exclude: ["Files"]),
+        .target(name: "CMartletWebUI", path: "Sources/WebUI", exclude: ["Files"]),
         program(
             "Sources/KVServer",
             [
-                "ByteCoding", "CAsyncIO", "CCrypt", "CJemalloc", "CResolver", "CWebUI", "CZlib",
-                "Certificates", "Crypto", "CryptoExtras", "DataDirectory", "DurableLog",
-                "EtcdBackup", "EtcdJSON", "EtcdWire", "FileAccess", "HTTP1Client", "HTTP2",
-                "IPAddresses",
-                "JSONCoding", "KVCore", "Locks", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix",
-                "NIOWebSocket", "PrefixMap", "RaftCore", "Release", "Replica", "SecureTransport",
-                "ServiceProcess", "Settings", "SocketTransport", "TextDecoding", "Validation",
-                "YAMLParsing",
+                "CMartletAsyncIO", "CMartletCrypt", "CMartletJemalloc", "CMartletResolver",
+                "CMartletWebUI", "CMartletZlib", "Crypto", "CryptoExtras", "EtcdBackup", "EtcdJSON",
+                "EtcdWire", "KVCore", "Logging", "MartletByteCoding", "MartletCertificates",
+                "MartletDataDirectory", "MartletDurableLog", "MartletFileAccess",
+                "MartletHTTP1Client", "MartletHTTP2", "MartletIPAddresses", "MartletJSONCoding",
+                "MartletLocks", "MartletPrefixMap", "MartletRaftCore", "MartletRelease",
+                "MartletReplica", "MartletSecureTransport", "MartletServiceProcess",
+                "MartletSettings", "MartletSocketTransport", "MartletTextDecoding",
+                "MartletValidation", "MartletYAMLParsing", "NIOCore", "NIOHTTP1", "NIOPosix",
+                "NIOWebSocket",
             ]),
 
         library(
             "Sources/Client/KVClient",
             [
-                "Crypto", "EtcdMessages", "EtcdWire", "HTTP2", "IPAddresses", "Logging", "NIOCore",
-                "NIOPosix", "SecureTransport", "ServiceLifecycle", "Settings", "SwiftProtobuf",
+                "Crypto", "EtcdMessages", "EtcdWire", "Logging", "MartletHTTP2",
+                "MartletIPAddresses", "MartletSecureTransport", "MartletSettings", "NIOCore",
+                "NIOPosix", "ServiceLifecycle", "SwiftProtobuf",
             ]),
         library(
             "Sources/Client/KVConfiguration",
             [
-                "ConfigDocuments", "Configuration", "FileAccess", "JSONCoding", "KVClient",
-                "KVRollouts", "Logging", "ServiceLifecycle", "TextDecoding", "YAMLParsing",
+                "Configuration", "KVClient", "KVRollouts", "Logging", "MartletConfigDocuments",
+                "MartletFileAccess", "MartletJSONCoding", "MartletTextDecoding",
+                "MartletYAMLParsing", "ServiceLifecycle",
             ]),
         library(
             "Sources/Client/KVDiscovery",
             [
-                "FileAccess", "HashTreeCollections", "IPAddresses", "JSONCoding", "KVClient",
-                "Logging", "ServiceLifecycle", "Settings", "TextDecoding",
+                "HashTreeCollections", "KVClient", "Logging", "MartletFileAccess",
+                "MartletIPAddresses", "MartletJSONCoding", "MartletSettings", "MartletTextDecoding",
+                "ServiceLifecycle",
             ]),
-        library("Sources/Client/ConsulRecords", ["JSONCoding", "KVClient", "TextDecoding"]),
         library(
-            "Sources/Client/KVRollouts", ["EtcdWire", "JSONCoding", "KVClient", "TextDecoding"]),
+            "Sources/Client/ConsulRecords",
+            ["KVClient", "MartletJSONCoding", "MartletTextDecoding"]),
+        library(
+            "Sources/Client/KVRollouts",
+            ["EtcdWire", "KVClient", "MartletJSONCoding", "MartletTextDecoding"]),
         library("Sources/Client/RollingCore"),
         library(
             "Sources/Client/ClientCommand",
-            ["ArgumentParser", "FileAccess", "KVClient", "NIOPosix", "Settings", "TextDecoding"]),
+            [
+                "ArgumentParser", "KVClient", "MartletFileAccess", "MartletSettings",
+                "MartletTextDecoding", "NIOPosix",
+            ]),
         program(
             "Sources/kvctl",
             [
-                "ArgumentParser", "ByteCoding", "CGuard", "CServiceProcess", "ClientCommand",
-                "ConfigDocuments", "ConsulRecords",
-                "Crypto", "DataDirectory", "DurableLog", "EtcdBackup", "EtcdMessages", "EtcdWire",
-                "FileAccess", "HTTP1Client", "IPAddresses", "JSONCoding", "KVClient", "KVCore",
-                "KVDiscovery", "KVRollouts",
-                "LineDiff", "NIOCore", "NIOPosix", "Release", "Replica", "RollingCore",
-                "SecureTransport", "ServiceProcess",
-                "Settings", "SocketTransport", "TextDecoding", "Validation",
+                "ArgumentParser", "CMartletGuard", "CMartletServiceProcess", "Crypto", "EtcdBackup",
+                "EtcdMessages", "EtcdWire", "KVClient", "KVCore", "KVDiscovery", "KVRollouts",
+                "MartletByteCoding", "MartletClientCommand", "MartletConfigDocuments",
+                "MartletConsulRecords", "MartletDataDirectory", "MartletDurableLog",
+                "MartletFileAccess", "MartletHTTP1Client", "MartletIPAddresses",
+                "MartletJSONCoding", "MartletLineDiff", "MartletRelease", "MartletReplica",
+                "MartletRollingCore", "MartletSecureTransport", "MartletServiceProcess",
+                "MartletSettings", "MartletSocketTransport", "MartletTextDecoding",
+                "MartletValidation", "NIOCore", "NIOPosix",
             ]),
 
-        library("Sources/Agent/GoTemplate", ["TextDecoding"]),
+        library("Sources/Agent/GoTemplate", ["MartletTextDecoding"]),
         library(
             "Sources/Agent/TemplateFunctions",
             [
-                "CYAML", "Crypto", "GoTemplate", "IPAddresses", "JSONCoding", "RegularExpressions",
-                "Settings", "TextDecoding", "YAMLParsing",
+                "CMartletYAML", "Crypto", "MartletGoTemplate", "MartletIPAddresses",
+                "MartletJSONCoding", "MartletRegularExpressions", "MartletSettings",
+                "MartletTextDecoding", "MartletYAMLParsing",
             ]),
         library(
             "Sources/Agent/AgentCore",
             [
-                "ConfigDocuments", "ConsulRecords", "Crypto", "EtcdMessages", "EtcdWire",
-                "FileAccess", "GoTemplate", "HTTP1Client", "HTTP2", "HashTreeCollections",
-                "IPAddresses", "JSONCoding", "KVClient", "KVDiscovery", "KVRollouts", "Logging",
-                "NIOCore", "NIOHTTP1", "NIOPosix", "SecureTransport", "Settings",
-                "SocketTransport", "Subprocess", "SystemPackage", "TemplateFunctions",
-                "TextDecoding", "YAMLParsing",
+                "Crypto", "EtcdMessages", "EtcdWire", "HashTreeCollections", "KVClient",
+                "KVDiscovery", "KVRollouts", "Logging", "MartletConfigDocuments",
+                "MartletConsulRecords", "MartletFileAccess", "MartletGoTemplate",
+                "MartletHTTP1Client", "MartletHTTP2", "MartletIPAddresses", "MartletJSONCoding",
+                "MartletSecureTransport", "MartletSettings", "MartletSocketTransport",
+                "MartletTemplateFunctions", "MartletTextDecoding", "MartletYAMLParsing", "NIOCore",
+                "NIOHTTP1", "NIOPosix", "Subprocess", "SystemPackage",
             ]),
         program(
             "Sources/kvagent",
             [
-                "AgentCore", "ArgumentParser", "ClientCommand", "FileAccess", "HTTP1Client",
-                "IPAddresses", "KVClient", "KVDiscovery", "KVRollouts", "LineDiff", "Logging",
-                "NIOCore", "NIOPosix", "Release", "ServiceProcess", "Settings",
+                "ArgumentParser", "KVClient", "KVDiscovery", "KVRollouts", "Logging",
+                "MartletAgentCore", "MartletClientCommand", "MartletFileAccess",
+                "MartletHTTP1Client", "MartletIPAddresses", "MartletLineDiff", "MartletRelease",
+                "MartletServiceProcess", "MartletSettings", "NIOCore", "NIOPosix",
             ]),
 
         library(
             "Sources/Proof/Simulation",
             [
-                "ByteCoding", "DurableLog", "EtcdMessages", "EtcdWire", "KVCore", "Locks",
-                "RaftCore", "Replica", "SwiftProtobuf",
+                "EtcdMessages", "EtcdWire", "KVCore", "MartletByteCoding", "MartletDurableLog",
+                "MartletLocks", "MartletRaftCore", "MartletReplica", "SwiftProtobuf",
             ]),
-        library("Sources/Proof/FleetSimulation", ["RollingCore", "TestSupport"]),
+        library("Sources/Proof/FleetSimulation", ["MartletRollingCore", "MartletTestSupport"]),
         library("Sources/Proof/Watchdog"),
         program(
             "Sources/Proof/kvsim",
-            ["ArgumentParser", "Bounds", "FleetSimulation", "Simulation", "Watchdog"]),
+            [
+                "ArgumentParser", "MartletBounds", "MartletFleetSimulation", "MartletSimulation",
+                "MartletWatchdog",
+            ]),
         library(
             "Sources/Proof/Fuzzing",
             [
-                "ByteCoding", "Certificates", "DurableLog", "EtcdBackup", "EtcdJSON",
-                "EtcdMessages", "EtcdWire", "HTTP2", "JSONCoding", "KVCore", "NIOCore", "NIOHPACK",
-                "RaftCore", "Replica", "SwiftProtobuf", "TestSupport", "Validation",
+                "EtcdBackup", "EtcdJSON", "EtcdMessages", "EtcdWire", "KVCore", "MartletByteCoding",
+                "MartletCertificates", "MartletDurableLog", "MartletHTTP2", "MartletJSONCoding",
+                "MartletRaftCore", "MartletReplica", "MartletTestSupport", "MartletValidation",
+                "NIOCore", "NIOHPACK", "SwiftProtobuf",
             ]),
-        program("Sources/Proof/kvfuzz", ["ArgumentParser", "Fuzzing", "Watchdog"]),
+        program("Sources/Proof/kvfuzz", ["ArgumentParser", "MartletFuzzing", "MartletWatchdog"]),
 
         program(
             "Benchmarks/Load", named: "kvload",
             [
-                "ArgumentParser", "EtcdMessages", "EtcdWire", "HTTP2", "NIOCore", "NIOPosix",
-                "SecureTransport", "SwiftProtobuf",
+                "ArgumentParser", "EtcdMessages", "EtcdWire", "MartletHTTP2",
+                "MartletSecureTransport", "NIOCore", "NIOPosix", "SwiftProtobuf",
             ]),
         library("Benchmarks/CAllocations"),
         program(
             "Benchmarks/Micro", named: "kvmicro",
             [
-                "ArgumentParser", "CAllocations", "DurableLog", "EtcdWire", "HTTP2", "KVCore",
-                "NIOCore", "RaftCore", "Replica", "TestSupport",
+                "ArgumentParser", "CMartletAllocations", "EtcdWire", "KVCore", "MartletDurableLog",
+                "MartletHTTP2", "MartletRaftCore", "MartletReplica", "MartletTestSupport",
+                "NIOCore",
             ], exclude: ["thresholds.txt"]),
 
         application(
@@ -264,128 +309,147 @@ let package = Package(
             "Tests/ClientGuide", isProgram: false,
             ["Configuration", "KVClient", "KVConfiguration", "KVDiscovery", "ServiceLifecycle"]),
 
-        library("Tests/TestSupport", ["DurableLog"]),
+        library("Tests/TestSupport", ["MartletDurableLog"]),
         library("Tests/CTestProcess"),
-        library("Tests/ProcessSupport", ["CTestProcess", "TestSupport"]),
-        library("Tests/ManualSupport", ["ProcessSupport", "TestSupport"], exclude: ["Scenarios"]),
+        library("Tests/ProcessSupport", ["CMartletTestProcess", "MartletTestSupport"]),
+        library(
+            "Tests/ManualSupport", ["MartletProcessSupport", "MartletTestSupport"],
+            exclude: ["Scenarios"]),
 
         tests(
             "Tests/Agent/AgentCoreTests",
             [
-                "AgentCore", "ConfigDocuments", "ConsulRecords", "KVClient", "KVDiscovery",
-                "LineDiff", "Logging",
-                "NIOCore", "NIOHTTP1", "NIOPosix", "ProcessSupport", "TestSupport", "TextDecoding",
+                "KVClient", "KVDiscovery", "Logging", "MartletAgentCore", "MartletConfigDocuments",
+                "MartletConsulRecords", "MartletLineDiff", "MartletProcessSupport",
+                "MartletTestSupport", "MartletTextDecoding", "NIOCore", "NIOHTTP1", "NIOPosix",
             ]),
         tests(
-            "Tests/Agent/GoTemplateTests", ["GoTemplate", "TestSupport"],
+            "Tests/Agent/GoTemplateTests", ["MartletGoTemplate", "MartletTestSupport"],
             exclude: ["Cases", "Reference"]),
         tests(
             "Tests/Agent/TemplateFunctionsTests",
-            ["GoTemplate", "TemplateFunctions", "TestSupport"], exclude: ["Cases", "Samples"]),
+            ["MartletGoTemplate", "MartletTemplateFunctions", "MartletTestSupport"],
+            exclude: ["Cases", "Samples"]),
         tests(
             "Tests/Client/DeprecatedNamesTests",
             ["KVClient", "KVConfiguration", "KVDiscovery", "KVRollouts"]),
         tests(
             "Tests/Client/KVClientTests",
             [
-                "Crypto", "EtcdMessages", "EtcdWire", "HTTP2", "KVClient", "NIOCore", "NIOPosix",
-                "ProcessSupport", "TestSupport",
+                "Crypto", "EtcdMessages", "EtcdWire", "KVClient", "MartletHTTP2",
+                "MartletProcessSupport", "MartletTestSupport", "NIOCore", "NIOPosix",
             ]),
         tests(
             "Tests/Client/KVConfigurationTests",
             [
-                "ConfigDocuments", "Configuration", "FileAccess", "KVClient", "KVConfiguration",
-                "KVRollouts",
+                "Configuration", "KVClient", "KVConfiguration", "KVRollouts",
+                "MartletConfigDocuments", "MartletFileAccess",
             ]),
-        tests("Tests/Client/KVDiscoveryTests", ["JSONCoding", "KVClient", "KVDiscovery"]),
+        tests("Tests/Client/KVDiscoveryTests", ["KVClient", "KVDiscovery", "MartletJSONCoding"]),
         tests("Tests/Client/KVRolloutsTests", ["KVClient", "KVRollouts"]),
-        tests("Tests/Client/RollingCoreTests", ["FleetSimulation", "RollingCore", "TestSupport"]),
+        tests(
+            "Tests/Client/RollingCoreTests",
+            ["MartletFleetSimulation", "MartletRollingCore", "MartletTestSupport"]),
         tests(
             "Tests/Etcd/EtcdBackupTests",
-            ["EtcdBackup", "EtcdWire", "KVCore", "ProcessSupport", "TestSupport"],
+            ["EtcdBackup", "EtcdWire", "KVCore", "MartletProcessSupport", "MartletTestSupport"],
             exclude: ["Samples.tar.xz"]),
         tests(
             "Tests/Etcd/EtcdJSONTests",
             [
-                "EtcdJSON", "EtcdMessages", "EtcdWire", "JSONCoding", "ProcessSupport",
-                "SwiftProtobuf", "TestSupport",
+                "EtcdJSON", "EtcdMessages", "EtcdWire", "MartletJSONCoding",
+                "MartletProcessSupport", "MartletTestSupport", "SwiftProtobuf",
             ]),
         tests(
             "Tests/Etcd/EtcdWireTests",
-            ["EtcdMessages", "EtcdWire", "SwiftProtobuf", "TestSupport"]),
+            ["EtcdMessages", "EtcdWire", "MartletTestSupport", "SwiftProtobuf"]),
         tests(
             "Tests/KVServerTests",
             [
-                "DataDirectory", "DurableLog", "EtcdMessages", "EtcdWire", "HTTP2", "KVCore",
-                "KVServer", "Logging", "NIOCore", "NIOEmbedded", "NIOHTTP1", "NIOPosix",
-                "ProcessSupport", "RaftCore", "Replica", "SecureTransport", "ServiceProcess",
-                "SocketTransport", "TestSupport",
+                "EtcdMessages", "EtcdWire", "KVCore", "KVServer", "Logging", "MartletDataDirectory",
+                "MartletDurableLog", "MartletHTTP2", "MartletProcessSupport", "MartletRaftCore",
+                "MartletReplica", "MartletSecureTransport", "MartletServiceProcess",
+                "MartletSocketTransport", "MartletTestSupport", "NIOCore", "NIOEmbedded",
+                "NIOHTTP1", "NIOPosix",
             ]),
-        tests("Tests/Network/CertificatesTests", ["ByteCoding", "Certificates", "IPAddresses"]),
+        tests(
+            "Tests/Network/CertificatesTests",
+            ["MartletByteCoding", "MartletCertificates", "MartletIPAddresses"]),
         tests(
             "Tests/Network/HTTP2Tests",
             [
-                "EtcdWire", "HTTP2", "NIOCore", "NIOEmbedded", "NIOHPACK", "NIOHTTP1", "NIOPosix",
-                "TestSupport",
+                "EtcdWire", "MartletHTTP2", "MartletTestSupport", "NIOCore", "NIOEmbedded",
+                "NIOHPACK", "NIOHTTP1", "NIOPosix",
             ]),
         tests(
             "Tests/Network/SocketTransportTests",
-            ["NIOCore", "NIOPosix", "ProcessSupport", "SocketTransport"]),
+            ["MartletProcessSupport", "MartletSocketTransport", "NIOCore", "NIOPosix"]),
         tests(
             "Tests/Proof/FuzzingTests",
             [
-                "AgentCore", "ByteCoding", "Certificates", "ClientCommand", "ConfigDocuments",
-                "DurableLog",
-                "EtcdBackup", "EtcdMessages", "EtcdWire", "Fuzzing", "GoTemplate", "HTTP2",
-                "KVClient", "KVCore", "KVDiscovery", "KVServer", "NIOCore", "NIOHPACK", "RaftCore",
-                "Replica", "TestSupport", "Validation", "kvctl",
+                "EtcdBackup", "EtcdMessages", "EtcdWire", "KVClient", "KVCore", "KVDiscovery",
+                "KVServer", "MartletAgentCore", "MartletByteCoding", "MartletCertificates",
+                "MartletClientCommand", "MartletConfigDocuments", "MartletDurableLog",
+                "MartletFuzzing", "MartletGoTemplate", "MartletHTTP2", "MartletRaftCore",
+                "MartletReplica", "MartletTestSupport", "MartletValidation", "NIOCore", "NIOHPACK",
+                "kvctl",
             ], exclude: ["Corpus"]),
         tests(
             "Tests/Proof/SimulationTests",
             [
-                "Bounds", "DurableLog", "EtcdMessages", "EtcdWire", "KVCore", "RaftCore", "Replica",
-                "Simulation", "SwiftProtobuf", "Watchdog",
+                "EtcdMessages", "EtcdWire", "KVCore", "MartletBounds", "MartletDurableLog",
+                "MartletRaftCore", "MartletReplica", "MartletSimulation", "MartletWatchdog",
+                "SwiftProtobuf",
             ]),
-        tests("Tests/RaftCoreTests", ["RaftCore"], exclude: ["Scripts"]),
-        tests("Tests/SmokeTests", ["KVServer", "ManualSupport", "kvctl"]),
-        tests("Tests/Store/DurableLogTests", ["DurableLog", "TestSupport"]),
-        tests("Tests/Store/KVCoreTests", ["ByteCoding", "EtcdWire", "KVCore", "TestSupport"]),
+        tests("Tests/RaftCoreTests", ["MartletRaftCore"], exclude: ["Scripts"]),
+        tests("Tests/SmokeTests", ["KVServer", "MartletManualSupport", "kvctl"]),
+        tests("Tests/Store/DurableLogTests", ["MartletDurableLog", "MartletTestSupport"]),
+        tests(
+            "Tests/Store/KVCoreTests",
+            ["EtcdWire", "KVCore", "MartletByteCoding", "MartletTestSupport"]),
         tests(
             "Tests/Store/ReplicaTests",
             [
-                "DurableLog", "EtcdMessages", "EtcdWire", "KVCore", "Locks", "RaftCore", "Replica",
-                "TestSupport",
+                "EtcdMessages", "EtcdWire", "KVCore", "MartletDurableLog", "MartletLocks",
+                "MartletRaftCore", "MartletReplica", "MartletTestSupport",
             ]),
         tests(
-            "Tests/Store/ValidationTests", ["JSONCoding", "TestSupport", "Validation"],
+            "Tests/Store/ValidationTests",
+            ["MartletJSONCoding", "MartletTestSupport", "MartletValidation"],
             exclude: ["Cases", "Reference"]),
         tests(
-            "Tests/Support/RegularExpressionsTests", ["RegularExpressions"],
+            "Tests/Support/RegularExpressionsTests", ["MartletRegularExpressions"],
             exclude: ["Cases", "Reference"]),
-        tests("Tests/Support/ConfigDocumentsTests", ["ConfigDocuments", "TestSupport"]),
-        tests("Tests/Support/SettingsTests", ["Settings"]),
-        tests("Tests/Support/FileAccessTests", ["FileAccess", "ProcessSupport", "Settings"]),
-        tests("Tests/Support/IPAddressesTests", ["IPAddresses"]),
-        tests("Tests/Support/TextDecodingTests", ["TextDecoding"]),
         tests(
-            "Tests/Support/YAMLParsingTests", ["TestSupport", "YAMLParsing"], exclude: ["Reference"]
+            "Tests/Support/ConfigDocumentsTests", ["MartletConfigDocuments", "MartletTestSupport"]),
+        tests("Tests/Support/SettingsTests", ["MartletSettings"]),
+        tests(
+            "Tests/Support/FileAccessTests",
+            ["MartletFileAccess", "MartletProcessSupport", "MartletSettings"]),
+        tests("Tests/Support/IPAddressesTests", ["MartletIPAddresses"]),
+        tests("Tests/Support/TextDecodingTests", ["MartletTextDecoding"]),
+        tests(
+            "Tests/Support/YAMLParsingTests", ["MartletTestSupport", "MartletYAMLParsing"],
+            exclude: ["Reference"]
         ),
         tests(
             "Tests/SystemTests",
             [
-                "CWebUI", "Certificates", "ClientGuide", "Configuration", "ConfigurationTesting",
-                "DataDirectory",
-                "DurableLog", "EtcdMessages", "EtcdWire", "HTTP2", "IPAddresses", "InMemoryLogging",
-                "KVClient", "KVConfiguration", "KVCore", "KVDiscovery", "KVRollouts", "KVServer",
-                "Logging", "ManualSupport", "NIOCore", "NIOHTTP1", "NIOPosix", "ProcessSupport",
-                "RaftCore", "Replica", "ServiceLifecycle", "ServiceProcess", "SocketTransport",
-                "SwiftProtobuf", "TestSupport", "greeter", "kvagent", "kvctl",
+                "CMartletWebUI", "Configuration", "ConfigurationTesting", "EtcdMessages",
+                "EtcdWire", "InMemoryLogging", "KVClient", "KVConfiguration", "KVCore",
+                "KVDiscovery", "KVRollouts", "KVServer", "Logging", "MartletCertificates",
+                "MartletClientGuide", "MartletDataDirectory", "MartletDurableLog", "MartletHTTP2",
+                "MartletIPAddresses", "MartletManualSupport", "MartletProcessSupport",
+                "MartletRaftCore", "MartletReplica", "MartletServiceProcess",
+                "MartletSocketTransport", "MartletTestSupport", "NIOCore", "NIOHTTP1", "NIOPosix",
+                "ServiceLifecycle", "SwiftProtobuf", "greeter", "kvagent", "kvctl",
             ], exclude: ["Python", "Released"]),
         tests(
             "Tests/kvctlTests",
             [
-                "ArgumentParser", "CGuard", "ClientCommand", "EtcdWire", "FileAccess", "JSONCoding",
-                "KVClient", "LineDiff", "Settings", "TestSupport", "kvctl",
+                "ArgumentParser", "CMartletGuard", "EtcdWire", "KVClient", "MartletClientCommand",
+                "MartletFileAccess", "MartletJSONCoding", "MartletLineDiff", "MartletSettings",
+                "MartletTestSupport", "kvctl",
             ]),
     ],
     swiftLanguageModes: [.v6]
@@ -402,8 +466,8 @@ func scriptSettings(_ module: String) -> [SwiftSetting] {
     guard Context.environment["MARTLET_SCRIPT_BUILD"] != nil else { return [] }
     // Optimization triples the time to compile, and the speed of these modules does not matter.
     let unoptimized: Set<String> = [
-        "ClientCommand", "ClientGuide", "KVConfiguration", "KVRollouts", "ManualSupport",
-        "ProcessSupport", "greeter", "kvagent", "kvctl",
+        "KVConfiguration", "KVRollouts", "MartletClientCommand", "MartletClientGuide",
+        "MartletManualSupport", "MartletProcessSupport", "greeter", "kvagent", "kvctl",
     ]
     if unoptimized.contains(module) || module.hasSuffix("Tests") {
         return [.unsafeFlags(["-enable-testing", "-Onone"])]
@@ -412,9 +476,10 @@ func scriptSettings(_ module: String) -> [SwiftSetting] {
 }
 
 func library(_ path: String, _ imports: [String] = [], exclude: [String] = []) -> Target {
-    .target(
-        name: basename(path), dependencies: imports.map(dependency), path: path, exclude: exclude,
-        swiftSettings: scriptSettings(basename(path)))
+    let name = libraryName(path)
+    return .target(
+        name: name, dependencies: imports.map(dependency), path: path, exclude: exclude,
+        swiftSettings: scriptSettings(name))
 }
 
 func program(_ path: String, named name: String? = nil, _ imports: [String], exclude: [String] = [])
@@ -433,7 +498,7 @@ func tests(_ path: String, _ imports: [String], exclude: [String] = []) -> Targe
 
 /// A target that sees the libraries as another package does, with the strictest import rules.
 func application(_ path: String, isProgram: Bool, _ imports: [String]) -> Target {
-    let name = basename(path)
+    let name = isProgram ? basename(path) : libraryName(path)
     let settings = scriptSettings(name) + [.enableUpcomingFeature("MemberImportVisibility")]
     return isProgram
         ? .executableTarget(
@@ -442,6 +507,16 @@ func application(_ path: String, isProgram: Bool, _ imports: [String]) -> Target
         : .target(
             name: name, dependencies: imports.map(dependency), path: path, packageAccess: false,
             swiftSettings: settings)
+}
+
+/// SwiftPM refuses an application that shares a module name with any of our targets, even one that
+/// it does not use. So `Settings` is the module `MartletSettings`, and `CZlib` is `CMartletZlib`.
+func libraryName(_ path: String) -> String {
+    let directory = basename(path)
+    // Released programs import some of these.
+    if directory.hasPrefix("KV") || directory.hasPrefix("Etcd") { return directory }
+    let isC = directory.hasPrefix("C") && directory.prefix(2).allSatisfy(\.isUppercase)
+    return isC ? "CMartlet" + directory.dropFirst() : "Martlet" + directory
 }
 
 func basename(_ path: String) -> String { String(path.split(separator: "/").last!) }

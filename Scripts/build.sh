@@ -99,7 +99,7 @@ done
 mkdir -p .build/stamps
 [ -e .build/release/kvserver ] || echo "first build: 8 to 20 minutes on two cores (log: $log)"
 # One invocation of SwiftPM builds one goal, and this target lets it build two programs in parallel.
-if ! for goal in ${goals/--product=kvserver --product=kvctl/--target=ClusterPrograms}; do
+if ! for goal in ${goals/--product=kvserver --product=kvctl/--target=MartletClusterPrograms}; do
     Scripts/swiftpm.sh build release "$goal" 2>&1 || exit
 done | tee "$log" | progress; then
     tail -n 20 "$log" >&2

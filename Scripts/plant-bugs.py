@@ -6,7 +6,6 @@ Usage: plant-bugs.py TARGET    make the copy in the folder TARGET
 
 See Tests/Mutants/README.md for the format.
 """
-import os
 import re
 import sys
 from pathlib import Path
@@ -49,10 +48,10 @@ def plant(sources, all_bugs):
 
 def manifest():
     """The package with one more module, which holds the switch, and only what kvsim needs."""
-    names = ", ".join(f'"{os.path.basename(module)}"' for module in MODULES)
+    paths = ", ".join(f'"Sources/{module}"' for module in MODULES)
     return (ROOT / "Package.swift").read_text() + f"""
 package.targets = package.targets.filter {{ !$0.isTest }} + [.target(name: "Planted")]
-for target in package.targets where [{names}].contains(target.name) {{
+for target in package.targets where [{paths}].contains(target.path) {{
     target.dependencies.append("Planted")
 }}
 """

@@ -1,4 +1,4 @@
-import HTTP2
+import MartletHTTP2
 import NIOCore
 
 /// Sends one kind of request repeatedly on several connections: in a closed loop per stream, or at

@@ -1,5 +1,5 @@
 import EtcdMessages
-import HTTP2
+import MartletHTTP2
 import NIOCore
 import SwiftProtobuf
 

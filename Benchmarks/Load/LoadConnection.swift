@@ -1,7 +1,7 @@
-import HTTP2
+import MartletHTTP2
 import NIOCore
 import NIOPosix
-import SecureTransport
+import MartletSecureTransport
 
 /// Receives a connection's events, on its event loop.
 protocol LoadReceiver: AnyObject {

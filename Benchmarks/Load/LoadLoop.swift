@@ -1,7 +1,7 @@
 import ArgumentParser
 import NIOCore
 import NIOPosix
-import SecureTransport
+import MartletSecureTransport
 
 /// The server to load.
 struct Server: Sendable {

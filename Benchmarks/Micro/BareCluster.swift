@@ -1,8 +1,8 @@
-import DurableLog
+import MartletDurableLog
 import KVCore
-import RaftCore
-import Replica
-import TestSupport
+import MartletRaftCore
+import MartletReplica
+import MartletTestSupport
 
 typealias ClientRequestKind = ClientRequest.Kind
 

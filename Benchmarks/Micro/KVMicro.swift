@@ -1,5 +1,5 @@
 import ArgumentParser
-import CAllocations
+import CMartletAllocations
 import FoundationEssentials
 
 /// A hot path to measure.

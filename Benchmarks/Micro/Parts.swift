@@ -1,5 +1,5 @@
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 import KVCore
 import NIOCore
 

@@ -1,4 +1,4 @@
-import HTTP2
+import MartletHTTP2
 import NIOCore
 
 /// Runs unary requests through the HTTP/2 client and server cores, 16 per read. The client's

@@ -21,13 +21,13 @@ IMPLICIT: set[str] = {
 LINUX_ONLY: re.Pattern[str] = re.compile(
     r"\b(Glibc|Musl|FoundationEssentials|st_[acm]tim|epoll_\w+|eventfd|timerfd_\w+|accept4|pipe2|fdatasync|prctl)\b"
 )
-PORTABLE_C_TARGETS: set[str] = {"CPathValidation", "CYAML", "CZlib"}
+PORTABLE_C_TARGETS: set[str] = {"CMartletPathValidation", "CMartletYAML", "CMartletZlib"}
 # Dependencies that are run or linked, but not imported.
 NOT_IMPORTED: dict[str, set[str]] = {
     "SystemTests": {"KVServer", "greeter", "kvagent", "kvctl"},
     "SmokeTests": {"KVServer", "kvctl"},
-    "ProcessSupport": {"CTestProcess"},
-    "ClusterPrograms": {"KVServer", "kvctl"},
+    "MartletProcessSupport": {"CMartletTestProcess"},
+    "MartletClusterPrograms": {"KVServer", "kvctl"},
 }
 
 

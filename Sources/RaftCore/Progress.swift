@@ -1,4 +1,4 @@
-import Bounds
+import MartletBounds
 
 /// A leader's view of one peer's log.
 struct Progress: Equatable, Sendable {

@@ -1,4 +1,4 @@
-import Bounds
+import MartletBounds
 
 /// Elections (thesis 3.4, 3.6, 9.6), started by a timeout, a transfer, or evidence of the leader's
 /// exit.

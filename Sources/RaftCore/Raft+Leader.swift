@@ -1,4 +1,4 @@
-import Bounds
+import MartletBounds
 
 /// The leader's work: proposals, replication, commits, and checking that a quorum still responds.
 extension Raft {

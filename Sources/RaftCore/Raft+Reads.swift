@@ -1,4 +1,4 @@
-import Bounds
+import MartletBounds
 
 /// Linearizable reads (thesis 6.4). The leader confirms its leadership once for many reads.
 extension Raft {

@@ -1,5 +1,5 @@
 import Dispatch
-import FileAccess
+import MartletFileAccess
 import KVClient
 import Synchronization
 

@@ -1,5 +1,5 @@
-import ClientCommand
-import Settings
+import MartletClientCommand
+import MartletSettings
 
 /// The listen addresses of `--http` and `--dns`.
 enum AgentAddress {

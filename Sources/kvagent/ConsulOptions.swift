@@ -1,7 +1,7 @@
-import AgentCore
+import MartletAgentCore
 import ArgumentParser
-import ClientCommand
-import IPAddresses
+import MartletClientCommand
+import MartletIPAddresses
 import KVClient
 import Logging
 

@@ -2,11 +2,11 @@
 // `AgentCore`.
 
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 import Glibc
 import KVClient
-import Release
-import ServiceProcess
+import MartletRelease
+import MartletServiceProcess
 
 @main
 enum Entry {

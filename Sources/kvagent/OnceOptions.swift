@@ -1,8 +1,8 @@
-import AgentCore
+import MartletAgentCore
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 import FoundationEssentials
-import LineDiff
+import MartletLineDiff
 
 /// The flags for one-shot rendering.
 struct OnceOptions: ParsableArguments {

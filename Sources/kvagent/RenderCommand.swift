@@ -1,6 +1,6 @@
 import ArgumentParser
-import ClientCommand
-import AgentCore
+import MartletClientCommand
+import MartletAgentCore
 import KVDiscovery
 
 /// `kvagent render`.

@@ -1,15 +1,15 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 import FoundationEssentials
 import Glibc
-import AgentCore
+import MartletAgentCore
 import KVClient
 import KVDiscovery
 import KVRollouts
 import Logging
 import NIOPosix
-import ServiceProcess
-import Settings
+import MartletServiceProcess
+import MartletSettings
 
 /// `kvagent run`, the default subcommand.
 struct RunCommand: AsyncParsableCommand {

@@ -1,7 +1,7 @@
-import AgentCore
+import MartletAgentCore
 import ArgumentParser
-import ClientCommand
-import HTTP1Client
+import MartletClientCommand
+import MartletHTTP1Client
 import NIOCore
 import NIOPosix
 

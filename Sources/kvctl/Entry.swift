@@ -11,12 +11,12 @@
 // responses. This module does not import the full Foundation, because scripts start kvctl often.
 
 import ArgumentParser
-import ClientCommand
-import FileAccess
+import MartletClientCommand
+import MartletFileAccess
 import Glibc
 import KVClient
-import ServiceProcess
-import Settings
+import MartletServiceProcess
+import MartletSettings
 
 @main
 enum Entry {

@@ -1,4 +1,4 @@
-import ClientCommand
+import MartletClientCommand
 import KVClient
 
 extension ExitStatus {

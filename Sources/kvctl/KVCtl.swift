@@ -1,5 +1,5 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 
 /// The root command.
 struct KVCtl: AsyncParsableCommand {

@@ -1,5 +1,5 @@
 import Foundation
-import TestSupport
+import MartletTestSupport
 
 /// The code blocks, anchors and links of a Markdown file in the repository.
 package struct MarkdownPage {

@@ -1,5 +1,5 @@
 import Foundation
-import TestSupport
+import MartletTestSupport
 import Testing
 
 /// Each script in `Scenarios` sets up what its code blocks assume, runs them twice and checks their

@@ -1,6 +1,6 @@
 import Foundation
 import Synchronization
-import TestSupport
+import MartletTestSupport
 import Testing
 
 /// A program that some tests need and the build does not. `Scripts/test-tools.sh` provides each.

@@ -1,6 +1,6 @@
 import Foundation
 import Synchronization
-import TestSupport
+import MartletTestSupport
 
 /// Hands out ports that no other test process uses.
 ///

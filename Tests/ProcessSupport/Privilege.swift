@@ -1,4 +1,4 @@
-import TestSupport
+import MartletTestSupport
 import Testing
 
 /// Something that the kernel allows only some processes. Being root is not enough in a container,

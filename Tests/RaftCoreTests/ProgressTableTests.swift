@@ -1,6 +1,6 @@
 import Testing
 
-@testable import RaftCore
+@testable import MartletRaftCore
 
 @Suite("A leader's progress table")
 struct ProgressTableTests {

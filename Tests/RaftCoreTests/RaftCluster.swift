@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// A cluster of bare Raft state machines. Messages and writes are queued until a test delivers or
 /// syncs them, and time advances only on request.

@@ -1,5 +1,5 @@
 import Foundation
-import RaftCore
+import MartletRaftCore
 import Testing
 
 /// Runs the golden scripts. Each file is named after a behaviour and holds commands, `----` and the

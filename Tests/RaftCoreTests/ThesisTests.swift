@@ -1,6 +1,6 @@
 import Testing
 
-@testable import RaftCore
+@testable import MartletRaftCore
 
 /// One test or more for each rule of the thesis, by section.
 @Suite("The rules of the Raft thesis")
@@ -52,7 +52,7 @@ struct ThesisTests {
         var cluster = elected()
         _ = cluster.propose(1)
         var leader = cluster[1]
-        func appends(after event: RaftCore.Event) -> Int {
+        func appends(after event: MartletRaftCore.Event) -> Int {
             var effects: [Effect] = []
             leader.step(event, now: cluster.now)
             leader.flush(into: &effects)
@@ -60,7 +60,7 @@ struct ThesisTests {
                 if case .send(let message) = $0, case .append = message.body { true } else { false }
             }
         }
-        func response(_ round: UInt64) -> RaftCore.Event {
+        func response(_ round: UInt64) -> MartletRaftCore.Event {
             let body = Message.Body.heartbeatResponse(.init(round: round, wantsCommits: false))
             return .receive(Message(from: 2, to: 1, term: cluster[1].term, body: body))
         }

@@ -1,4 +1,4 @@
-import ManualSupport
+import MartletManualSupport
 import Testing
 
 /// This is a target of its own, so that `Scripts/test.sh` can run real members without compiling

@@ -1,4 +1,4 @@
-import DurableLog
+import MartletDurableLog
 
 /// An in-memory disk with a volatile and a durable image.
 ///

@@ -1,5 +1,5 @@
-import ClientCommand
-import FileAccess
+import MartletClientCommand
+import MartletFileAccess
 import Foundation
 import KVClient
 import Testing

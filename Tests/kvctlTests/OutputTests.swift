@@ -1,6 +1,6 @@
-import JSONCoding
+import MartletJSONCoding
 import KVClient
-import LineDiff
+import MartletLineDiff
 import Testing
 
 @testable import kvctl

@@ -1,6 +1,6 @@
-import CGuard
+import CMartletGuard
 import Glibc
-import TestSupport
+import MartletTestSupport
 import Testing
 
 /// The guard's rules, applied to random trees of processes that fork, exit and ignore signals.

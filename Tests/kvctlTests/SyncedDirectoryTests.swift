@@ -1,4 +1,4 @@
-import ClientCommand
+import MartletClientCommand
 import Foundation
 import Testing
 

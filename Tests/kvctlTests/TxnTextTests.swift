@@ -1,6 +1,6 @@
-import ClientCommand
+import MartletClientCommand
 import KVClient
-import Settings
+import MartletSettings
 import Testing
 
 @testable import kvctl

@@ -1,4 +1,4 @@
-import ClientCommand
+import MartletClientCommand
 import Glibc
 import KVClient
 import Testing

@@ -1,5 +1,5 @@
 import KVDiscovery
-import TextDecoding
+import MartletTextDecoding
 
 extension AgentStatus {
     /// The body of `GET /metrics`, in the Prometheus text format.

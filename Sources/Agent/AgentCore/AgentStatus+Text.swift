@@ -1,5 +1,5 @@
 import KVDiscovery
-import TextDecoding
+import MartletTextDecoding
 
 extension AgentStatus {
     /// The output of `kvagent status`.

@@ -1,5 +1,5 @@
-import GoTemplate
-import JSONCoding
+import MartletGoTemplate
+import MartletJSONCoding
 
 /// The functions that consul-template and confd define identically.
 enum CommonFunctions {

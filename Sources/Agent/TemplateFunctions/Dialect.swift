@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 extension ConfigurationTemplate.Dialect {
     /// The functions for one rendering.

@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// Quoting functions for untrusted values. They are extensions, available in both dialects. Their
 /// results include the quotation marks.

@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// An additional file that a template writes with `writeToFile`. The caller installs it.
 public struct WrittenFile: Sendable, Equatable {

@@ -14,7 +14,7 @@
 //   are rejected by name when a template is parsed.
 // - Error messages of functions are Martlet's own. Those of the template language are Go's.
 
-import GoTemplate
+import MartletGoTemplate
 
 /// A template in the dialect of consul-template or confd. The caller must choose the dialect,
 /// because many function names have a different meaning in each.

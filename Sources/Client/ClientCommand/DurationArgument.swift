@@ -1,5 +1,5 @@
 import ArgumentParser
-import Settings
+import MartletSettings
 
 /// A duration in Go's syntax: `500ms`, `2s`, `1m30s`. A bare number means seconds.
 package struct DurationArgument: ExpressibleByArgument, Equatable, CustomStringConvertible {

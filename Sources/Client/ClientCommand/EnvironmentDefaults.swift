@@ -1,5 +1,5 @@
 import Glibc
-import Settings
+import MartletSettings
 
 /// The defaults for omitted flags. The order of precedence is `MARTLET_*` variables, `ETCDCTL_*`
 /// variables, then the profile.

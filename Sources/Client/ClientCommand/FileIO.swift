@@ -1,7 +1,7 @@
-import FileAccess
+import MartletFileAccess
 import Glibc
-import Settings
-import TextDecoding
+import MartletSettings
+import MartletTextDecoding
 
 /// File access for commands, with errors as `CommandFailure`.
 package enum FileIO {

@@ -1,5 +1,5 @@
 import Glibc
-import Settings
+import MartletSettings
 
 /// Prompts for a password without echo. Uses the terminal even if stdin is redirected.
 package enum PasswordPrompt {

@@ -1,6 +1,6 @@
 import Glibc
 import KVClient
-import Settings
+import MartletSettings
 
 /// A file of saved connection settings, with one line per flag: `endpoints: https://10.0.0.1:2379`.
 /// Shell syntax (`export ETCDCTL_ENDPOINTS=…`) is accepted too.

@@ -1,5 +1,5 @@
-import Settings
-import TextDecoding
+import MartletSettings
+import MartletTextDecoding
 
 /// Turns the messages of the command-line programs into bytes that are safe for a terminal.
 package enum TerminalLines {

@@ -1,5 +1,5 @@
 import ArgumentParser
-import Settings
+import MartletSettings
 
 extension CommandFailure {
     /// Converts an error of the argument parser to the style of all other errors: the cause on the

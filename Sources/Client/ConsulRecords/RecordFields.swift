@@ -1,6 +1,6 @@
-import JSONCoding
+import MartletJSONCoding
 import KVClient
-import TextDecoding
+import MartletTextDecoding
 
 extension JSONNode.Object {
     private static let maxDepth: Int = 8

@@ -1,6 +1,6 @@
-import JSONCoding
+import MartletJSONCoding
 import KVClient
-import TextDecoding
+import MartletTextDecoding
 
 /// A session of the Consul API. It never changes, because a renewal affects only its lease.
 package struct SessionRecord: Equatable, Sendable {

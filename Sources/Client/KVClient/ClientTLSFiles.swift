@@ -1,4 +1,4 @@
-import SecureTransport
+import MartletSecureTransport
 
 /// The last usable content of a client's TLS files.
 final class ClientTLSFiles {

@@ -1,8 +1,8 @@
-import HTTP2
+import MartletHTTP2
 import Logging
 import NIOCore
 import NIOPosix
-import SecureTransport
+import MartletSecureTransport
 import Synchronization
 
 #if canImport(Glibc)

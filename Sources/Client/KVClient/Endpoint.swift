@@ -1,5 +1,5 @@
-import IPAddresses
-import Settings
+import MartletIPAddresses
+import MartletSettings
 
 /// The address of a server.
 public struct Endpoint: Hashable, Sendable, CustomStringConvertible {

@@ -1,7 +1,7 @@
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 import NIOCore
-import Settings
+import MartletSettings
 import SwiftProtobuf
 
 extension KVClient {

@@ -1,7 +1,7 @@
 import Crypto
 import EtcdMessages
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 
 #if canImport(FoundationEssentials)
     import FoundationEssentials

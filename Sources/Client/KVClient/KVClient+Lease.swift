@@ -1,6 +1,6 @@
 import EtcdMessages
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 
 extension KVClient {
     /// Grants a lease.

@@ -15,7 +15,7 @@
 
 import EtcdMessages
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 import Logging
 import NIOCore
 import NIOPosix

@@ -1,5 +1,5 @@
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 
 /// A failed request, with its endpoint, cause and remedy.
 public struct KVClientError: Error, Equatable, Sendable, CustomStringConvertible {

@@ -1,4 +1,4 @@
-import SecureTransport
+import MartletSecureTransport
 
 /// The client's TLS settings.
 ///

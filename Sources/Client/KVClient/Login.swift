@@ -1,6 +1,6 @@
 import EtcdMessages
 import EtcdWire
-import Settings
+import MartletSettings
 import Synchronization
 
 /// Obtains authentication tokens: one before the first request, and a new one whenever a server

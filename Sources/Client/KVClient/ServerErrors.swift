@@ -1,5 +1,5 @@
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 
 /// An error that may come from a server. etcd's protocol identifies an error only by its text, so
 /// this is the one place that compares texts, with the table in `EtcdError`.

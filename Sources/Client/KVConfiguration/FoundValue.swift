@@ -1,5 +1,5 @@
 import Configuration
-import JSONCoding
+import MartletJSONCoding
 
 /// The stored value of a setting, before conversion to the requested type.
 struct FoundValue {

@@ -1,6 +1,6 @@
 import KVClient
 import KVRollouts
-import TextDecoding
+import MartletTextDecoding
 
 extension KVConfigurationProvider {
     /// Bounds the search for valid versions. Each invalid version takes two reads.

@@ -10,9 +10,9 @@
 // Limits. Without `run`, the configuration stays as it was at startup. Only the names listed in
 // `Options.secrets`, and their copies, are hidden from logs and from the cache file.
 
-import ConfigDocuments
+import MartletConfigDocuments
 import Configuration
-import FileAccess
+import MartletFileAccess
 import KVClient
 import KVRollouts
 import Logging

@@ -1,5 +1,5 @@
-import ConfigDocuments
-import TextDecoding
+import MartletConfigDocuments
+import MartletTextDecoding
 
 /// A setting to which two files of one directory give different values.
 struct LayerConflict {

@@ -1,5 +1,5 @@
-import ConfigDocuments
-import JSONCoding
+import MartletConfigDocuments
+import MartletJSONCoding
 
 /// The text of configuration files without their secrets, for the cache file.
 extension SecretNames {

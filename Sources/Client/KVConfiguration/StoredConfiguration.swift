@@ -1,8 +1,8 @@
-import ConfigDocuments
+import MartletConfigDocuments
 import Configuration
 import KVClient
 import KVRollouts
-import TextDecoding
+import MartletTextDecoding
 
 /// A snapshot of the configuration under a prefix. Performs no I/O.
 struct StoredConfiguration: Sendable {

@@ -1,4 +1,4 @@
-import ConfigDocuments
+import MartletConfigDocuments
 
 /// Keys that hold whole configuration files (`Options.expandsDocuments`).
 extension StoredDocument {

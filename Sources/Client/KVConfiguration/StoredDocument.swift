@@ -1,6 +1,6 @@
-import ConfigDocuments
-import JSONCoding
-import YAMLParsing
+import MartletConfigDocuments
+import MartletJSONCoding
+import MartletYAMLParsing
 
 /// A parsed JSON or YAML value that holds part of the configuration.
 indirect enum StoredDocument: Equatable, Sendable {

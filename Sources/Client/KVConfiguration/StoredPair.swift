@@ -1,6 +1,6 @@
 import KVClient
 import KVRollouts
-import TextDecoding
+import MartletTextDecoding
 
 /// A key and its value, from the store or the cache file.
 struct StoredPair: Sendable {

@@ -1,4 +1,4 @@
-import ConfigDocuments
+import MartletConfigDocuments
 
 /// A key's value, and the result of parsing it.
 struct StoredValue: Equatable, Sendable {

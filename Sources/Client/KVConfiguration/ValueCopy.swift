@@ -1,5 +1,5 @@
-import ConfigDocuments
-import YAMLParsing
+import MartletConfigDocuments
+import MartletYAMLParsing
 
 /// The value of one setting is also in another, through a reference or an alias.
 struct ValueCopy: Equatable, Sendable {

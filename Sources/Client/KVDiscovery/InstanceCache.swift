@@ -1,4 +1,4 @@
-import FileAccess
+import MartletFileAccess
 
 /// A file that caches the last known instances, for startup while no endpoint is reachable. Each
 /// line holds an instance's key as a JSON string, and its record.

@@ -1,4 +1,4 @@
-import TextDecoding
+import MartletTextDecoding
 
 /// The key of an override is `PREFIX.override:SERVICE:KIND:ID`.
 ///

@@ -1,4 +1,4 @@
-import TextDecoding
+import MartletTextDecoding
 
 /// The layout of service instance keys in the store.
 public struct InstanceKeys: Hashable, Sendable {

@@ -1,6 +1,6 @@
-import JSONCoding
-import Settings
-import TextDecoding
+import MartletJSONCoding
+import MartletSettings
+import MartletTextDecoding
 
 /// Parses an instance's value in any of the common formats:
 ///

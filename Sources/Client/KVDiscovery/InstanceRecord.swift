@@ -1,5 +1,5 @@
-import JSONCoding
-import TextDecoding
+import MartletJSONCoding
+import MartletTextDecoding
 
 /// The JSON form of an instance. It is compatible with gRPC's resolver for etcd (`Op`, `Addr`,
 /// `Metadata`) and with readers of SkyDNS records (`host`, `port`, `weight`).

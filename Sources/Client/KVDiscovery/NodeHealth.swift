@@ -1,4 +1,4 @@
-import TextDecoding
+import MartletTextDecoding
 
 /// The health in a node's record, which is the source of that fact.
 struct NodeHealth: Sendable {

@@ -1,5 +1,5 @@
-import JSONCoding
-import TextDecoding
+import MartletJSONCoding
+import MartletTextDecoding
 
 /// Keeps an override with its node when nodes share an instance ID.
 ///

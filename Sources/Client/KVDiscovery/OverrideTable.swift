@@ -1,5 +1,5 @@
 import KVClient
-import TextDecoding
+import MartletTextDecoding
 
 /// The overrides in the store, including those of instances that are not registered.
 package struct OverrideTable: Sendable {

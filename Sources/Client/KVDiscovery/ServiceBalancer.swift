@@ -2,7 +2,7 @@ import KVClient
 import Logging
 import ServiceLifecycle
 import Synchronization
-import TextDecoding
+import MartletTextDecoding
 
 /// A client-side load balancer that retries a failed request on another instance.
 public final class ServiceBalancer: Service {

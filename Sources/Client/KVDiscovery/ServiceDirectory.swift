@@ -1,6 +1,6 @@
 import HashTreeCollections
 import KVClient
-import TextDecoding
+import MartletTextDecoding
 
 /// The service instances under a prefix, maintained from the updates of `KVClient.follow`.
 ///

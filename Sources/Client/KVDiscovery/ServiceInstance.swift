@@ -10,9 +10,9 @@
 // Limits. Weights and health are as registered by each instance's owner. `ServicePool` adds circuit
 // breakers for the failures that it observes.
 
-import IPAddresses
+import MartletIPAddresses
 import KVClient
-import TextDecoding
+import MartletTextDecoding
 
 /// One registered instance of a service.
 public struct ServiceInstance: Hashable, Sendable {

@@ -1,5 +1,5 @@
 import KVClient
-import TextDecoding
+import MartletTextDecoding
 
 #if canImport(Glibc)
     import Glibc

@@ -1,4 +1,4 @@
-import Settings
+import MartletSettings
 
 /// Prefers the instances in one zone, usually the caller's own, and falls back to all others.
 public struct ZonePreference: Hashable, Sendable {

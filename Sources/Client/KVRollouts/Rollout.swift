@@ -1,7 +1,7 @@
 import EtcdWire
-import JSONCoding
+import MartletJSONCoding
 import KVClient
-import TextDecoding
+import MartletTextDecoding
 
 /// A canary rollout of staged values for the keys under a prefix.
 public struct Rollout: Equatable, Sendable {

@@ -1,7 +1,7 @@
 import EtcdWire
-import JSONCoding
+import MartletJSONCoding
 import KVClient
-import TextDecoding
+import MartletTextDecoding
 
 /// A subscriber's status: the revision that it has applied, or why it failed to apply the latest
 /// one.

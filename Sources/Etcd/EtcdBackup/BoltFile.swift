@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 
 /// A reader for the bbolt database in an etcd snapshot: two meta pages, a B+tree of buckets, and a
 /// B+tree for the contents of each bucket.

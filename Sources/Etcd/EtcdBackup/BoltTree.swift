@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 
 /// The elements of a bucket, in ascending order of their keys.
 protocol BoltElements {

@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 
 /// Encodes a bbolt database from front to back; `BoltFile` describes the format.
 ///

@@ -12,7 +12,7 @@
 //   unnoticed unless the caller verifies it.
 // - The reader returns users and roles undecoded, as the protobuf messages that etcd stores.
 
-import DurableLog
+import MartletDurableLog
 import EtcdWire
 
 /// A put, deletion or lease in an etcd backup.

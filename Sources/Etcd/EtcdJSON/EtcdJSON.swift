@@ -13,7 +13,7 @@
 //   streaming a range that is too large to hold in memory.
 // - Fields that are not in the table are omitted.
 import EtcdWire
-import JSONCoding
+import MartletJSONCoding
 
 /// Nesting limits for transcoded messages.
 package enum EtcdJSON {

@@ -1,5 +1,5 @@
 import EtcdWire
-import JSONCoding
+import MartletJSONCoding
 
 extension MessageName {
     /// Reads a JSON object and appends its protobuf encoding.

@@ -1,5 +1,5 @@
 import EtcdWire
-import JSONCoding
+import MartletJSONCoding
 
 /// Writes one message as a JSON object, field by field.
 struct MessageWriter {

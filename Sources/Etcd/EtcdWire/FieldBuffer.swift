@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 
 /// Writes fields of a precomputed total size into the spare capacity of an array.
 ///

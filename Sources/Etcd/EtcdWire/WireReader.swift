@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 
 /// Reads the fields of one protobuf message, and of messages inside it, in place.
 ///

@@ -1,9 +1,9 @@
-import ByteCoding
+import MartletByteCoding
 import Glibc
-import JSONCoding
+import MartletJSONCoding
 import KVCore
-import Replica
-import ServiceProcess
+import MartletReplica
+import MartletServiceProcess
 
 /// Formats audit lines. It runs on the event loop for every write, so it copies bytes into one
 /// reused buffer and builds no JSON tree.

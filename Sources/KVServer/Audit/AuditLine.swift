@@ -1,7 +1,7 @@
 import EtcdWire
-import JSONCoding
+import MartletJSONCoding
 import KVCore
-import Replica
+import MartletReplica
 
 /// Helpers for the audit log's line format. A line never contains values or passwords.
 enum AuditLine {

@@ -1,7 +1,7 @@
 import Logging
 import NIOCore
-import Replica
-import Settings
+import MartletReplica
+import MartletSettings
 import Synchronization
 
 /// Writes the audit log, one JSON object per change. Lines are formatted on the event loop and

@@ -1,4 +1,4 @@
-import DataDirectory
+import MartletDataDirectory
 import Glibc
 
 /// An append-only file of lines, rotated by size. A full file is renamed to `PATH.1`, the previous

@@ -1,9 +1,9 @@
 import EtcdWire
-import HTTP2
-import JSONCoding
+import MartletHTTP2
+import MartletJSONCoding
 import KVCore
 import NIOCore
-import Replica
+import MartletReplica
 
 /// Serves etcd's `Auth` service. The replica stores the users, but passwords and tokens are handled
 /// here, so that no password enters the log or a peer message.

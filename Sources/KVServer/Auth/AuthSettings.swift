@@ -1,5 +1,5 @@
 import NIOCore
-import Settings
+import MartletSettings
 
 /// The settings for passwords and tokens.
 struct AuthSettings: Sendable {

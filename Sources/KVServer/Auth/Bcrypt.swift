@@ -1,4 +1,4 @@
-import CCrypt
+import CMartletCrypt
 import Glibc
 
 /// Hashes passwords with bcrypt, as etcd does. It deliberately takes tens of milliseconds, so it

@@ -1,8 +1,8 @@
-import JSONCoding
+import MartletJSONCoding
 import KVCore
 import NIOCore
-import ServiceProcess
-import TextDecoding
+import MartletServiceProcess
+import MartletTextDecoding
 
 /// JSON Web Tokens, as etcd issues them with `--auth-token jwt,…`. Any service that has the signing
 /// key can issue them too.

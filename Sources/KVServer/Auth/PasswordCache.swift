@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 import Crypto
 import KVCore
 import Synchronization

@@ -1,4 +1,4 @@
-import Certificates
+import MartletCertificates
 import Crypto
 import CryptoExtras
 

@@ -1,8 +1,8 @@
 import Crypto
-import JSONCoding
+import MartletJSONCoding
 import KVCore
-import RaftCore
-import ServiceProcess
+import MartletRaftCore
+import MartletServiceProcess
 
 /// Issues and verifies authentication tokens.
 protocol TokenProvider {

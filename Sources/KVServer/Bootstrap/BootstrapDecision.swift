@@ -1,5 +1,5 @@
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// Decides whether an empty member may bootstrap, from one round of its peers' responses.
 struct BootstrapDecision {

@@ -2,9 +2,9 @@ import Glibc
 import KVCore
 import Logging
 import NIOCore
-import RaftCore
-import Replica
-import SocketTransport
+import MartletRaftCore
+import MartletReplica
+import MartletSocketTransport
 
 /// Obtains the identity of a member that was added to an existing cluster. The other members look
 /// it up by its peer URLs and return its ID.

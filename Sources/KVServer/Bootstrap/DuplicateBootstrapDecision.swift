@@ -1,7 +1,7 @@
-import DurableLog
+import MartletDurableLog
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// Decides what a running member does about a peer that does not recognize it. If the peer's cluster
 /// has a member at this address, this one may be a second cluster beside it.

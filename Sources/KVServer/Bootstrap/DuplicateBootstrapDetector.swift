@@ -1,8 +1,8 @@
 import KVCore
 import Logging
 import NIOCore
-import Replica
-import SocketTransport
+import MartletReplica
+import MartletSocketTransport
 
 /// Queries the peers that do not recognize this member, and executes `DuplicateBootstrapDecision`.
 ///

@@ -1,5 +1,5 @@
-import DurableLog
-import Replica
+import MartletDurableLog
+import MartletReplica
 
 extension ServerConfiguration {
     /// The reason why an initialized directory must not start, because it would be a second cluster.

@@ -1,9 +1,9 @@
-import DataDirectory
-import DurableLog
+import MartletDataDirectory
+import MartletDurableLog
 import Glibc
 import Logging
-import Replica
-import ServiceProcess
+import MartletReplica
+import MartletServiceProcess
 
 /// Makes a restored member yield to another member's restore. The process re-executes itself, moves
 /// its files aside, and joins like an empty member. After a crash at any point, it resumes the same

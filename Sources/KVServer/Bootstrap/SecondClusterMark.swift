@@ -1,6 +1,6 @@
-import ByteCoding
-import DurableLog
-import Replica
+import MartletByteCoding
+import MartletDurableLog
+import MartletReplica
 
 /// Keeps a sole voter stopped once a peer has shown that it is a second cluster. It needs no peer
 /// to serve, so after each restart it would accept writes until the next hello.

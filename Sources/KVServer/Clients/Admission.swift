@@ -1,7 +1,7 @@
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 import KVCore
-import Replica
+import MartletReplica
 
 /// Identifies the caller of each request and decides whether the member takes it, whichever protocol
 /// brought it. Permissions are the replica's to check.

@@ -1,4 +1,4 @@
-import HTTP2
+import MartletHTTP2
 import NIOCore
 
 /// A client connection as the request handlers see it: either a gRPC connection with many streams,

@@ -1,8 +1,8 @@
-import HTTP2
+import MartletHTTP2
 import Logging
 import NIOCore
-import Replica
-import SocketTransport
+import MartletReplica
+import MartletSocketTransport
 
 /// Listens on the client addresses, and routes HTTP/2 to the gRPC services and HTTP/1.1 to the HTTP
 /// endpoints.

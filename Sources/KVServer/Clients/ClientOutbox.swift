@@ -1,6 +1,6 @@
 import EtcdWire
-import HTTP2
-import Replica
+import MartletHTTP2
+import MartletReplica
 
 /// Batches output to clients, so that all responses from one turn of the replica take one write per
 /// connection.

@@ -1,8 +1,8 @@
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 import Logging
 import NIOCore
-import Replica
+import MartletReplica
 
 /// Creates and connects the components that serve clients, and shuts them down.
 final class ClientServices {

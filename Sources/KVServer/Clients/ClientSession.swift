@@ -1,9 +1,9 @@
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 import KVCore
-import RaftCore
-import Replica
-import SocketTransport
+import MartletRaftCore
+import MartletReplica
+import MartletSocketTransport
 
 /// The server's state for one client connection.
 final class ClientSession {

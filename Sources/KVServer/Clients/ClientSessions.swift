@@ -1,7 +1,7 @@
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 import KVCore
-import Replica
+import MartletReplica
 
 /// The sessions of all open gRPC connections and gateway requests.
 final class ClientSessions {

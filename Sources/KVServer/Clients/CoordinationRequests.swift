@@ -1,5 +1,5 @@
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 
 /// Gives each lock or election stream a `CoordinationRequest`.
 final class CoordinationRequests: RequestHandler {

@@ -1,4 +1,4 @@
-import HTTP2
+import MartletHTTP2
 import NIOCore
 
 /// Ends a connection gracefully once a member that is behind has refused one of its requests. Behind

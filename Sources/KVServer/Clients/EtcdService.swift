@@ -1,7 +1,7 @@
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 import Logging
-import Replica
+import MartletReplica
 
 /// Passes the events of each gRPC, JSON or WebSocket stream through `Admission` to its handler. One
 /// instance serves all connections of the event loop.

@@ -1,8 +1,8 @@
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// Serves lease keep-alive streams. Each request gets one response, in the order in which the
 /// replica produces them.

@@ -1,7 +1,7 @@
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 import KVCore
-import Replica
+import MartletReplica
 
 /// Requests that a member serves immediately from its local status.
 enum LocalRequest {

@@ -1,9 +1,9 @@
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 import KVCore
 import NIOCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// Streams large ranges to clients. A worker thread reads each range in steps, no faster than its
 /// client receives the bytes. Use this class only on the event loop.

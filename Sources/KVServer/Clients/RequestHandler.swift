@@ -1,5 +1,5 @@
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 
 /// Serves the admitted streams of one `RequestRoute`.
 protocol RequestHandler: AnyObject {

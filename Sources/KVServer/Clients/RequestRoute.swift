@@ -1,6 +1,6 @@
 import EtcdWire
-import HTTP2
-import Replica
+import MartletHTTP2
+import MartletReplica
 
 /// The handler for an RPC method. Methods without a handler return UNIMPLEMENTED.
 enum RequestRoute {

@@ -1,7 +1,7 @@
-import HTTP2
+import MartletHTTP2
 import NIOCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// Decides when streams that require a leader (`hasleader` metadata) fail.
 ///

@@ -1,13 +1,13 @@
 import Crypto
-import DurableLog
+import MartletDurableLog
 import EtcdBackup
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 import KVCore
 import Logging
 import NIOCore
-import Replica
-import ServiceProcess
+import MartletReplica
+import MartletServiceProcess
 
 /// Runs downloads one at a time, because each writes the whole state to disk.
 final class SnapshotDownloads {

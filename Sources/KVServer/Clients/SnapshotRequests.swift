@@ -1,6 +1,6 @@
 import EtcdWire
-import HTTP2
-import Replica
+import MartletHTTP2
+import MartletReplica
 
 /// Authorizes snapshot requests, and queues their downloads.
 final class SnapshotRequests: RequestHandler {

@@ -1,7 +1,7 @@
-import DurableLog
+import MartletDurableLog
 import EtcdBackup
 import KVCore
-import Replica
+import MartletReplica
 
 /// The source of a snapshot download: a temporary file, so that a slow client holds no view of the
 /// store, or the view itself if the disk is full or the data directory is gone.

@@ -1,6 +1,6 @@
 import EtcdWire
 import KVCore
-import Replica
+import MartletReplica
 
 /// Collects the fields that Martlet adds to the response of `Status`.
 struct StatusDetails {

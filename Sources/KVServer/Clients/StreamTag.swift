@@ -1,6 +1,6 @@
 import EtcdWire
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// The state stored with each gRPC stream: its method, and a number whose meaning depends on the
 /// method's handler.

@@ -1,8 +1,8 @@
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// Handles one kind of unary request that the replica serves.
 final class UnaryRequests: RequestHandler {

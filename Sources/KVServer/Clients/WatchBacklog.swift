@@ -1,4 +1,4 @@
-import HTTP2
+import MartletHTTP2
 import KVCore
 
 /// A watch stream's large message, which is sent in steps, and the messages queued after it.

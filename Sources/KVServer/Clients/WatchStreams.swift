@@ -1,8 +1,8 @@
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 import KVCore
 import NIOCore
-import Replica
+import MartletReplica
 
 /// Gives each watch request a `WatchStream`.
 final class WatchStreams: RequestHandler {

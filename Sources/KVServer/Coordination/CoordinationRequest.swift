@@ -1,9 +1,9 @@
 import EtcdWire
-import HTTP2
-import Locks
+import MartletHTTP2
+import MartletLocks
 import NIOCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// A request to `v3lockpb.Lock` or `v3electionpb.Election`. Both services are built on ordinary
 /// store operations: each waiter writes a key attached to a lease, and the oldest key holds the

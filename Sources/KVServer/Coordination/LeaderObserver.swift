@@ -1,7 +1,7 @@
 import EtcdWire
-import Locks
+import MartletLocks
 import NIOCore
-import Replica
+import MartletReplica
 
 /// Observes the leader of an election and its proclaimed value.
 final class LeaderObserver {

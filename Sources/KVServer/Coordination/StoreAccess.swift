@@ -1,8 +1,8 @@
 import EtcdWire
 import KVCore
-import Locks
-import RaftCore
-import Replica
+import MartletLocks
+import MartletRaftCore
+import MartletReplica
 
 /// Runs store operations on behalf of a lock or election request. They pass the same checks as the
 /// client's own requests.

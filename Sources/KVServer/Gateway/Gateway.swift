@@ -1,7 +1,7 @@
 import EtcdJSON
 import EtcdWire
-import HTTP2
-import JSONCoding
+import MartletHTTP2
+import MartletJSONCoding
 import NIOHTTP1
 
 /// Serves the API as JSON over HTTP/1.1, for clients without gRPC. `EtcdJSON` defines the format.

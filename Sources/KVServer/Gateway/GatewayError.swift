@@ -1,6 +1,6 @@
 import EtcdWire
-import HTTP2
-import JSONCoding
+import MartletHTTP2
+import MartletJSONCoding
 import NIOHTTP1
 
 /// The gateway's JSON form of an error. It has the properties of all etcd versions, because each

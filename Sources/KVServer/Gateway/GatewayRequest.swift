@@ -1,6 +1,6 @@
 import EtcdJSON
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 import NIOCore
 import NIOHTTP1
 

@@ -1,6 +1,6 @@
 import Crypto
 import EtcdWire
-import JSONCoding
+import MartletJSONCoding
 import NIOHTTP1
 
 /// A WebSocket upgrade request (RFC 6455 section 4.2).

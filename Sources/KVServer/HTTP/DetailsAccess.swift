@@ -1,6 +1,6 @@
-import IPAddresses
+import MartletIPAddresses
 import NIOCore
-import Settings
+import MartletSettings
 
 /// Access control for `/health?details`. It is open to all clients unless an API key or networks
 /// are configured.

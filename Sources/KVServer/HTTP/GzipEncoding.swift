@@ -1,4 +1,4 @@
-import CZlib
+import CMartletZlib
 import NIOHTTP1
 
 /// The content coding `gzip` (RFC 9110, section 8.4.1.3), for responses that are sent whole.

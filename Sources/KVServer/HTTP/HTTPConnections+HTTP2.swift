@@ -1,9 +1,9 @@
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 import Logging
 import NIOCore
-import SecureTransport
-import SocketTransport
+import MartletSecureTransport
+import MartletSocketTransport
 
 /// TLS clients choose their HTTP version before the first request, so every route is served over
 /// HTTP/2 as well.

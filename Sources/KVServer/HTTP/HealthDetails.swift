@@ -1,8 +1,8 @@
 import EtcdWire
-import JSONCoding
+import MartletJSONCoding
 import KVCore
 import NIOCore
-import Replica
+import MartletReplica
 
 /// The per-component status that `/health?details` returns.
 ///

@@ -1,10 +1,10 @@
 import EtcdWire
-import JSONCoding
+import MartletJSONCoding
 import KVCore
 import NIOCore
 import NIOHTTP1
-import Replica
-import ServiceProcess
+import MartletReplica
+import MartletServiceProcess
 
 /// Serves `/version` and the health endpoints for probes and load balancers, as etcd 3.6 does.
 ///

@@ -1,6 +1,6 @@
 import Logging
 import NIOCore
-import SocketTransport
+import MartletSocketTransport
 
 /// Serves metrics and health on separate addresses (`--listen-metrics-urls`), so that monitoring
 /// needs no access to the data.

@@ -1,4 +1,4 @@
-import CWebUI
+import CMartletWebUI
 
 /// A file of the web UI.
 struct WebAsset {

@@ -1,5 +1,5 @@
 import Crypto
-import JSONCoding
+import MartletJSONCoding
 import KVCore
 import NIOHTTP1
 

@@ -1,4 +1,4 @@
-import CJemalloc
+import CMartletJemalloc
 
 /// Identifies this process's `malloc` implementation. `CJemalloc` holds its settings.
 enum Allocator {

@@ -1,11 +1,11 @@
-import DataDirectory
+import MartletDataDirectory
 import EtcdWire
 import Glibc
 import Logging
 import NIOCore
-import Release
-import ServiceProcess
-import SocketTransport
+import MartletRelease
+import MartletServiceProcess
+import MartletSocketTransport
 
 /// Monitors the host's open files, disk space and data directory for probes, status and metrics.
 ///

@@ -1,4 +1,4 @@
-import FileAccess
+import MartletFileAccess
 
 /// Reads text files under `/proc` and `/sys`.
 enum KernelFile {

@@ -1,6 +1,6 @@
 import Glibc
 import Logging
-import Replica
+import MartletReplica
 
 /// The tightest limit on this process's memory: its cgroup's, an rlimit, or the machine's RAM.
 struct MemoryLimit: Equatable, Sendable {

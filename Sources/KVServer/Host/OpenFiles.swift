@@ -1,4 +1,4 @@
-import ServiceProcess
+import MartletServiceProcess
 
 /// The process's open file limit, and the part of it that clients may use.
 ///

@@ -1,6 +1,6 @@
 import EtcdWire
 import KVCore
-import Validation
+import MartletValidation
 
 /// The compiled validation rules. Use it only on the validation thread.
 struct CompiledRules {

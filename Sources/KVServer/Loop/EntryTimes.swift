@@ -1,5 +1,5 @@
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// Records when entries were appended to this member's log, synced, committed and applied.
 ///

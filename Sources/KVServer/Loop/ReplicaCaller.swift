@@ -1,7 +1,7 @@
 import EtcdWire
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// Receives the outcome of a replica request, once, on the event loop. The tag is returned
 /// unchanged.

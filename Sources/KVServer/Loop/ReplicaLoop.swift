@@ -1,11 +1,11 @@
-import DurableLog
+import MartletDurableLog
 import EtcdWire
 import KVCore
 import Logging
 import NIOCore
-import RaftCore
-import Replica
-import ServiceProcess
+import MartletRaftCore
+import MartletReplica
+import MartletServiceProcess
 
 /// Runs a replica on an event loop: supplies it with events and the time, and executes its effects.
 ///

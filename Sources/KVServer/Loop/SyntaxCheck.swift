@@ -1,4 +1,4 @@
-import Validation
+import MartletValidation
 
 /// A `CheckValues` pair whose key is `martlet/syntax/FORMAT/KEY`. It asks whether a value for `KEY`
 /// is well-formed in that format, whichever rule applies to `KEY`. Writes are never checked this way.

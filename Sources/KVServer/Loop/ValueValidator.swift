@@ -2,8 +2,8 @@ import EtcdWire
 import KVCore
 import Logging
 import NIOCore
-import PrefixMap
-import Replica
+import MartletPrefixMap
+import MartletReplica
 import Synchronization
 
 /// Validates values and compiles rules on a `FairWorker`: a few hundred bytes of YAML can take half

@@ -1,5 +1,5 @@
-import Certificates
-import SecureTransport
+import MartletCertificates
+import MartletSecureTransport
 
 /// The certificate that expires first among those that a member loaded for one use.
 struct CertificateExpiry {

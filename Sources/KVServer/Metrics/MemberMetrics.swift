@@ -2,9 +2,9 @@ import EtcdWire
 import Glibc
 import KVCore
 import NIOHTTP1
-import RaftCore
-import Release
-import Replica
+import MartletRaftCore
+import MartletRelease
+import MartletReplica
 
 /// Serves `/metrics` by collecting the counters of all components.
 ///

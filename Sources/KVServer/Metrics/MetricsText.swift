@@ -1,4 +1,4 @@
-import TextDecoding
+import MartletTextDecoding
 
 /// A Prometheus metric's name, type and help text.
 struct Metric {

@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Tracks how far each peer lags behind the leader, which is the data lost if only that peer
 /// survives.

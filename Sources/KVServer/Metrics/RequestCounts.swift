@@ -1,5 +1,5 @@
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 import NIOCore
 
 /// Per-method counters of started and ended requests, and latency histograms of unary ones.

@@ -1,4 +1,4 @@
-import HTTP2
+import MartletHTTP2
 import NIOCore
 
 /// A client's socket as the memory budget sees it, whichever protocol it carries.

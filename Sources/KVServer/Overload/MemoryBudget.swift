@@ -2,7 +2,7 @@ import EtcdWire
 import KVCore
 import Logging
 import NIOCore
-import Replica
+import MartletReplica
 
 /// One budget for all memory that a member holds for its clients. Use it only on the event loop.
 ///

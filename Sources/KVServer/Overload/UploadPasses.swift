@@ -1,5 +1,5 @@
 import KVCore
-import Replica
+import MartletReplica
 
 /// Lets a few connections at a time finish a request that exceeds their share. A partial request
 /// frees no memory until it is complete.

@@ -1,5 +1,5 @@
 import NIOCore
-import SocketTransport
+import MartletSocketTransport
 
 /// Queries a peer, on a separate connection, for the identity that it has on record for this
 /// member.

@@ -1,7 +1,7 @@
 import Logging
 import NIOCore
-import SecureTransport
-import SocketTransport
+import MartletSecureTransport
+import MartletSocketTransport
 
 /// Opens connections to other members, using TLS for `https://` URLs.
 ///

@@ -1,5 +1,5 @@
-import ByteCoding
-import DurableLog
+import MartletByteCoding
+import MartletDurableLog
 import NIOCore
 
 /// Frames between members: length u32, CRC-32C u32 over the payload, payload; little-endian.

@@ -1,8 +1,8 @@
-import DurableLog
+import MartletDurableLog
 import KVCore
 import NIOCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// The first frame on a connection between members. The response is a `PeerWelcome`.
 ///

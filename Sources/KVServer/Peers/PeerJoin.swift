@@ -1,6 +1,6 @@
-import ByteCoding
+import MartletByteCoding
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// A request for the cluster and member IDs that belong to some peer URLs. A member sends it when
 /// it has no data or suspects a duplicate bootstrap.

@@ -1,9 +1,9 @@
 import KVCore
 import Logging
 import NIOCore
-import RaftCore
-import Replica
-import SocketTransport
+import MartletRaftCore
+import MartletReplica
+import MartletSocketTransport
 
 /// The outbound connection to one peer, which is kept open for as long as the peer is a member.
 ///

@@ -1,5 +1,5 @@
-import ByteCoding
-import RaftCore
+import MartletByteCoding
+import MartletRaftCore
 
 /// The traffic counters and round-trip times of the link to one peer.
 struct PeerMeter {

@@ -1,10 +1,10 @@
-import DurableLog
+import MartletDurableLog
 import KVCore
 import Logging
 import NIOCore
-import RaftCore
-import Replica
-import SocketTransport
+import MartletRaftCore
+import MartletReplica
+import MartletSocketTransport
 
 /// Manages the connections to other members: one outbound and one inbound per peer, and one more
 /// for each snapshot transfer. Use it only on the replica's event loop.

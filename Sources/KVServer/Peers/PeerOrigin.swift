@@ -1,12 +1,12 @@
-import CResolver
-import Certificates
+import CMartletResolver
+import MartletCertificates
 import Dispatch
 import FoundationEssentials
 import Glibc
-import IPAddresses
+import MartletIPAddresses
 import NIOCore
-import SecureTransport
-import SocketTransport
+import MartletSecureTransport
+import MartletSocketTransport
 
 /// Checks that a peer's certificate covers the address that it connects from, as etcd requires
 /// unless `--peer-skip-client-san-verification` is set.

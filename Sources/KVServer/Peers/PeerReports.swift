@@ -1,7 +1,7 @@
 import EtcdWire
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 extension MemberDetails {
     /// Adds this member's zone and priority, and each peer's placement, round-trip time, lag and

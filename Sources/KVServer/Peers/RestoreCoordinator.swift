@@ -1,10 +1,10 @@
-import DataDirectory
-import DurableLog
+import MartletDataDirectory
+import MartletDurableLog
 import Logging
 import NIOCore
-import RaftCore
-import Replica
-import ServiceProcess
+import MartletRaftCore
+import MartletReplica
+import MartletServiceProcess
 
 /// Exchanges restore records with the other initial members until all of them have joined.
 ///

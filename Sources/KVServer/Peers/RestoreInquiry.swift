@@ -1,7 +1,7 @@
-import ByteCoding
+import MartletByteCoding
 import NIOCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// A request about a restore, sent on a separate peer connection.
 ///

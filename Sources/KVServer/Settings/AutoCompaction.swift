@@ -1,5 +1,5 @@
-import Replica
-import Settings
+import MartletReplica
+import MartletSettings
 
 /// How much revision history automatic compaction retains.
 enum AutoCompaction: Equatable, Sendable {

@@ -1,4 +1,4 @@
-import Settings
+import MartletSettings
 
 /// The command-line arguments, parsed like Go's flags. A flag has one or two dashes, and its value
 /// follows `=` or is the next argument. A Boolean flag needs no value. If a flag is repeated, the

@@ -1,5 +1,5 @@
-import FileAccess
-import Settings
+import MartletFileAccess
+import MartletSettings
 
 /// Reads the `--config-file`, which has etcd's format: one setting under each flag's name.
 enum ConfigurationFile {

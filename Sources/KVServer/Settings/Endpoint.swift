@@ -1,6 +1,6 @@
-import IPAddresses
-import Settings
-import SocketTransport
+import MartletIPAddresses
+import MartletSettings
+import MartletSocketTransport
 
 /// A URL of the form `http://host:port` or `https://host:port`, as in etcd's flags.
 struct Endpoint: Hashable, Sendable, CustomStringConvertible {

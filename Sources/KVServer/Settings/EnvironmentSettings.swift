@@ -1,5 +1,5 @@
 import Glibc
-import Settings
+import MartletSettings
 
 /// Settings from environment variables, which is how containers and systemd units often configure
 /// etcd. A variable is the flag's name in upper case, prefixed with `MARTLET_` or `ETCD_`, such as

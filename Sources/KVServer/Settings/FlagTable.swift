@@ -1,5 +1,5 @@
 import NIOCore
-import SocketTransport
+import MartletSocketTransport
 
 /// The table of all settings. To add one, declare it here and read it in `ServerConfiguration(_:)`.
 enum FlagTable {

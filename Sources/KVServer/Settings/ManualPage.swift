@@ -1,4 +1,4 @@
-import Release
+import MartletRelease
 
 /// Generates the man page kvserver(8).
 enum ManualPage {

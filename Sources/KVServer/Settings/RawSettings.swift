@@ -1,4 +1,4 @@
-import Settings
+import MartletSettings
 
 /// The raw setting values, each with its source: a flag, an environment variable or the
 /// configuration file.

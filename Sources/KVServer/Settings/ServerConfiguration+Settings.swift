@@ -1,9 +1,9 @@
-import DataDirectory
+import MartletDataDirectory
 import KVCore
 import NIOCore
-import Replica
-import Settings
-import SocketTransport
+import MartletReplica
+import MartletSettings
+import MartletSocketTransport
 
 extension ServerConfiguration {
     /// More frequent progress notifications would only waste a member's time.

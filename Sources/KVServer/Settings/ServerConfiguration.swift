@@ -1,8 +1,8 @@
 import Crypto
 import KVCore
 import NIOCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// The validated configuration of a member.
 struct ServerConfiguration: Sendable {

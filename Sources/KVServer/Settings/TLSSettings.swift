@@ -1,5 +1,5 @@
-import SecureTransport
-import Settings
+import MartletSecureTransport
+import MartletSettings
 
 /// The TLS settings for client and peer connections, with etcd's semantics.
 struct TLSSettings: Sendable {

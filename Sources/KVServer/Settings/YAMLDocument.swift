@@ -1,4 +1,4 @@
-import YAMLParsing
+import MartletYAMLParsing
 
 /// A YAML settings file, parsed with libyaml: a mapping whose values are strings, lists of strings,
 /// or mappings of those.

@@ -1,8 +1,8 @@
-import DataDirectory
+import MartletDataDirectory
 import Glibc
 import Logging
-import Release
-import ServiceProcess
+import MartletRelease
+import MartletServiceProcess
 
 /// The entry point of `kvserver`.
 @main

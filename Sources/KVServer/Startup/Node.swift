@@ -1,12 +1,12 @@
-import DataDirectory
-import DurableLog
+import MartletDataDirectory
+import MartletDurableLog
 import Glibc
 import KVCore
 import Logging
 import NIOCore
-import RaftCore
-import Replica
-import SocketTransport
+import MartletRaftCore
+import MartletReplica
+import MartletSocketTransport
 
 /// All components of a running member, on one event loop.
 ///

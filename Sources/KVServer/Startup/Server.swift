@@ -1,14 +1,14 @@
-import DataDirectory
-import DurableLog
+import MartletDataDirectory
+import MartletDurableLog
 import Glibc
 import KVCore
 import Logging
 import NIOCore
-import RaftCore
-import Release
-import Replica
-import ServiceProcess
-import SocketTransport
+import MartletRaftCore
+import MartletRelease
+import MartletReplica
+import MartletServiceProcess
+import MartletSocketTransport
 import Synchronization
 
 /// The lifecycle of a kvserver process, from startup to exit.

@@ -1,12 +1,12 @@
-import Certificates
-import DataDirectory
-import DurableLog
-import FileAccess
+import MartletCertificates
+import MartletDataDirectory
+import MartletDurableLog
+import MartletFileAccess
 import Glibc
 import NIOCore
-import Replica
-import SecureTransport
-import SocketTransport
+import MartletReplica
+import MartletSecureTransport
+import MartletSocketTransport
 
 /// Implements `kvserver check`, which reports what a startup with these settings would do and what
 /// would prevent it. It resolves host names, but does not modify anything, listen or connect.

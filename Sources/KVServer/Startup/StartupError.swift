@@ -1,5 +1,5 @@
-import DurableLog
-import Replica
+import MartletDurableLog
+import MartletReplica
 
 /// A fatal startup error, with its cause and remedy.
 struct StartupError: Error, CustomStringConvertible {

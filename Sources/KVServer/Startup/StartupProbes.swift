@@ -1,10 +1,10 @@
-import HTTP2
-import JSONCoding
+import MartletHTTP2
+import MartletJSONCoding
 import Logging
 import NIOCore
 import NIOHTTP1
-import ServiceProcess
-import SocketTransport
+import MartletServiceProcess
+import MartletSocketTransport
 
 /// Serves health probes during startup, reporting the member as alive but not ready.
 ///

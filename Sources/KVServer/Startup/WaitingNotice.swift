@@ -1,6 +1,6 @@
 import Logging
 import NIOCore
-import ServiceProcess
+import MartletServiceProcess
 
 /// Logs what a starting member is waiting for, first after a second and then once a minute.
 struct WaitingNotice {

@@ -1,4 +1,4 @@
-import DataDirectory
+import MartletDataDirectory
 import Glibc
 
 /// Records which entry is being applied, so that a crash loop can be detected.

@@ -1,4 +1,4 @@
-import DataDirectory
+import MartletDataDirectory
 
 /// A worker thread for disk operations, which it runs without interpreting them.
 typealias DiskThread = WorkThread<PosixDisk>

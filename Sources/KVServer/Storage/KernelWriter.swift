@@ -1,7 +1,7 @@
-import CAsyncIO
-import DataDirectory
+import CMartletAsyncIO
+import MartletDataDirectory
 import Glibc
-import SocketTransport
+import MartletSocketTransport
 
 /// Performs asynchronous direct writes, one at a time. The kernel bypasses its page cache and
 /// signals the loop when the bytes are durable, so no thread has to wait.

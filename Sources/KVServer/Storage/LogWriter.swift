@@ -1,9 +1,9 @@
-import DataDirectory
-import DurableLog
+import MartletDataDirectory
+import MartletDurableLog
 import Glibc
 import Logging
 import NIOCore
-import SocketTransport
+import MartletSocketTransport
 
 /// Executes the log's disk operations for an event loop, one at a time.
 ///

@@ -1,6 +1,6 @@
 import Glibc
 import NIOCore
-import SocketTransport
+import MartletSocketTransport
 
 /// Updates a file's modification time before a write, so that the write does not block on it.
 ///

@@ -1,4 +1,4 @@
-import DurableLog
+import MartletDurableLog
 import NIOCore
 
 /// Records the sync latency of the log's recent batches in a fixed-size ring. Each batch costs two

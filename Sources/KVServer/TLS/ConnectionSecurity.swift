@@ -1,6 +1,6 @@
 import Logging
-import SecureTransport
-import SocketTransport
+import MartletSecureTransport
+import MartletSocketTransport
 
 /// The TLS state for all of this member's inbound and outbound connections. Used on its loop only.
 ///

@@ -1,8 +1,8 @@
-import Certificates
+import MartletCertificates
 import Logging
 import NIOCore
-import SecureTransport
-import SocketTransport
+import MartletSecureTransport
+import MartletSocketTransport
 
 /// Adds TLS to this member's client or peer listeners. Used on its loop only.
 final class ListenerSecurity {

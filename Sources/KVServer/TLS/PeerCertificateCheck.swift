@@ -1,6 +1,6 @@
-import Certificates
-import IPAddresses
-import SecureTransport
+import MartletCertificates
+import MartletIPAddresses
+import MartletSecureTransport
 
 /// Verifies a member's own certificates as a peer with the same settings would.
 struct PeerCertificateCheck {

@@ -1,10 +1,10 @@
-import Certificates
+import MartletCertificates
 import KVCore
 import NIOCore
-import RaftCore
-import Replica
-import SecureTransport
-import SocketTransport
+import MartletRaftCore
+import MartletReplica
+import MartletSecureTransport
+import MartletSocketTransport
 
 /// Finds out whether peers will accept this member's certificates. Open connections hide a bad
 /// renewal until the next restart.

@@ -1,6 +1,6 @@
 import EtcdWire
 import Logging
-import ServiceProcess
+import MartletServiceProcess
 import Synchronization
 
 /// Logs each slow or failed request. Lines are formatted and written on a separate thread, which

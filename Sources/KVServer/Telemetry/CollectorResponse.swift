@@ -1,5 +1,5 @@
 import EtcdWire
-import JSONCoding
+import MartletJSONCoding
 
 /// Decodes a collector's response, OTLP's `ExportTraceServiceResponse`.
 enum CollectorResponse {

@@ -1,10 +1,10 @@
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 import KVCore
 import Logging
 import NIOCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// Observes client requests. It counts all of them, logs the slow and failed ones, and traces the
 /// sampled ones.

@@ -1,5 +1,5 @@
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// One step of a request's latency. Steps may overlap, because all members write an entry to disk
 /// in parallel.

@@ -1,5 +1,5 @@
 import EtcdWire
-import JSONCoding
+import MartletJSONCoding
 
 /// Summarizes a request for logs and traces. A summary includes keys but never values, which may be
 /// secrets.

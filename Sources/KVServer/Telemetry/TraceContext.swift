@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// The trace that a request belongs to, and its parent span (W3C Trace Context).
 struct TraceParent: Equatable, Sendable {

@@ -1,14 +1,14 @@
 import Glibc
-import HTTP1Client
-import IPAddresses
+import MartletHTTP1Client
+import MartletIPAddresses
 import Logging
 import NIOCore
 import NIOHTTP1
-import Release
-import SecureTransport
-import ServiceProcess
-import Settings
-import SocketTransport
+import MartletRelease
+import MartletSecureTransport
+import MartletServiceProcess
+import MartletSettings
+import MartletSocketTransport
 
 /// Sends spans to a collector over HTTP, on a separate thread.
 ///

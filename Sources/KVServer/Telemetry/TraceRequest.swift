@@ -1,6 +1,6 @@
 import EtcdWire
-import JSONCoding
-import Release
+import MartletJSONCoding
+import MartletRelease
 
 /// Encodes a batch of spans as OTLP's `ExportTraceServiceRequest`.
 struct TraceRequest {

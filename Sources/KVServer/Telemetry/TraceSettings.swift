@@ -1,8 +1,8 @@
-import HTTP2
+import MartletHTTP2
 import NIOCore
-import Release
-import SecureTransport
-import Settings
+import MartletRelease
+import MartletSecureTransport
+import MartletSettings
 
 /// A name and value of a header or attribute.
 struct NamedText: Equatable, Sendable {

@@ -1,5 +1,5 @@
 import NIOCore
-import RaftCore
+import MartletRaftCore
 
 /// The span of a traced request that is still in progress.
 struct OpenSpan: Sendable {

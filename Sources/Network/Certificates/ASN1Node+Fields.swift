@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 import SwiftASN1
 
 extension ASN1Node {

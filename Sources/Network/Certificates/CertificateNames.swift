@@ -1,4 +1,4 @@
-import IPAddresses
+import MartletIPAddresses
 import SwiftASN1
 import X509
 

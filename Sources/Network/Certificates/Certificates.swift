@@ -6,8 +6,8 @@
 // Guarantees: the module uses only values, with no files and no clock. Parsing any input returns a
 // value or throws `MalformedBytes`. No private key is retained or printed.
 
-import ByteCoding
-import IPAddresses
+import MartletByteCoding
+import MartletIPAddresses
 import SwiftASN1
 import X509
 

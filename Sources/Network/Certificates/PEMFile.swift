@@ -1,4 +1,4 @@
-import JSONCoding
+import MartletJSONCoding
 import SwiftASN1
 
 /// The blocks of a PEM file (RFC 7468). Text outside the blocks is ignored, such as the

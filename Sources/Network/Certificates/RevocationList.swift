@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 import SwiftASN1
 
 /// Certificate revocation lists (RFC 5280, section 5).

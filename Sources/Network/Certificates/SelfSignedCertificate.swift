@@ -1,5 +1,5 @@
 import Crypto
-import IPAddresses
+import MartletIPAddresses
 import SwiftASN1
 import X509
 

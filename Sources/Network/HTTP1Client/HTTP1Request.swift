@@ -1,4 +1,4 @@
-import IPAddresses
+import MartletIPAddresses
 import NIOCore
 import NIOHTTP1
 import NIOPosix

@@ -1,4 +1,4 @@
-import CZlib
+import CMartletZlib
 
 /// Decompresses gzip messages (RFC 1952).
 enum Gzip {
@@ -47,7 +47,7 @@ enum Gzip {
         let piece = [UInt8](unsafeUninitializedCapacity: pieceBytes) { buffer, count in
             stream.next_out = buffer.baseAddress
             stream.avail_out = UInt32(buffer.count)
-            code = CZlib.inflate(&stream, Z_NO_FLUSH)
+            code = CMartletZlib.inflate(&stream, Z_NO_FLUSH)
             count = buffer.count - Int(stream.avail_out)
         }
         message += piece

@@ -1,4 +1,4 @@
-import TextDecoding
+import MartletTextDecoding
 
 /// The percent encoding of `grpc-message` (gRPC over HTTP/2, "Responses").
 package enum PercentCoding {

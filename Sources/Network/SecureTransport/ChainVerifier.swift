@@ -1,4 +1,4 @@
-import Certificates
+import MartletCertificates
 
 /// Decides whether a presented certificate chain is trusted.
 ///

@@ -1,4 +1,4 @@
-import FileAccess
+import MartletFileAccess
 
 #if canImport(Glibc)
     import Glibc

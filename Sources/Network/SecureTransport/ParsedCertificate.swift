@@ -1,5 +1,5 @@
-import CPathValidation
-import Certificates
+import CMartletPathValidation
+import MartletCertificates
 import NIOSSL
 
 /// A certificate prepared for path validation.

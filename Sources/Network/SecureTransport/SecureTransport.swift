@@ -9,7 +9,7 @@
 // - Existing connections stay open when files change, and unusable files change nothing.
 // - No message contains any part of a private key.
 
-import Certificates
+import MartletCertificates
 import NIOSSL
 
 /// The path of a TLS file, and the setting that specifies it.

@@ -1,5 +1,5 @@
-import Certificates
-import IPAddresses
+import MartletCertificates
+import MartletIPAddresses
 import NIOCore
 import NIOSSL
 import NIOTLS

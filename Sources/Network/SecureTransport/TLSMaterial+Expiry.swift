@@ -1,4 +1,4 @@
-import Certificates
+import MartletCertificates
 
 extension TLSMaterial {
     /// The certificate in this side's chain that expires first. Nil for a self-signed `--auto-tls`

@@ -1,5 +1,5 @@
-import ByteCoding
-import Certificates
+import MartletByteCoding
+import MartletCertificates
 import NIOSSL
 import Synchronization
 

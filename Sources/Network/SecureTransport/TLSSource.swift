@@ -1,4 +1,4 @@
-import Certificates
+import MartletCertificates
 import NIOSSL
 
 /// Supplies each new connection with the current version of a side's TLS files.

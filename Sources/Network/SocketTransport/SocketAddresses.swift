@@ -1,5 +1,5 @@
 import Glibc
-import IPAddresses
+import MartletIPAddresses
 import NIOCore
 
 /// Creates a non-blocking TCP socket for the address's family.

@@ -1,4 +1,4 @@
-import CEpoll
+import CMartletEpoll
 import Dispatch
 import Glibc
 import NIOCore

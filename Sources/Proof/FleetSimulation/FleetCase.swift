@@ -1,6 +1,6 @@
 import Glibc
-import RollingCore
-import TestSupport
+import MartletRollingCore
+import MartletTestSupport
 
 /// One of all small cases of a rolling change: up to three instances, each in some condition, and
 /// one or two changes. The limit and the latencies are drawn from the case's number.

@@ -1,5 +1,5 @@
 import FoundationEssentials
-import RollingCore
+import MartletRollingCore
 
 /// What stays when a supervisor replaces an instance.
 final class FleetMachine {

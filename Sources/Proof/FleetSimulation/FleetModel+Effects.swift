@@ -1,5 +1,5 @@
 import Glibc
-import RollingCore
+import MartletRollingCore
 
 /// Plays the parts of kvctl's `ProgramRunner` and of the program.
 extension FleetModel {

@@ -1,5 +1,5 @@
 import Glibc
-import RollingCore
+import MartletRollingCore
 
 /// How instances begin and end.
 extension FleetModel {

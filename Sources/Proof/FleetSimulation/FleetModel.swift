@@ -1,6 +1,6 @@
 import FoundationEssentials
-import RollingCore
-import TestSupport
+import MartletRollingCore
+import MartletTestSupport
 
 /// Instances of `ProgramState` with simulated programs, supervisors and a store. Times are in
 /// milliseconds.

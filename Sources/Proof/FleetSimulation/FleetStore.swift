@@ -1,5 +1,5 @@
 import FoundationEssentials
-import RollingCore
+import MartletRollingCore
 
 /// The store of `FleetModel`: one value for each prefix, a canary, and the application's keys.
 struct FleetStore {

@@ -1,5 +1,5 @@
 import FoundationEssentials
-import RollingCore
+import MartletRollingCore
 
 /// The value of one prefix, named after what it does to a program.
 enum FleetValue: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import RollingCore
+import MartletRollingCore
 
 /// A broken promise, or another fault that `FleetModel` has seen.
 package struct FleetViolation: Equatable, Sendable {

@@ -1,4 +1,4 @@
-import TestSupport
+import MartletTestSupport
 
 /// Generates and runs the test cases of one target.
 public struct Fuzzer {

@@ -1,4 +1,4 @@
-import TestSupport
+import MartletTestSupport
 
 /// Mutates byte strings, deterministically for a given seed.
 public struct Mutator {

@@ -1,6 +1,6 @@
 import ArgumentParser
 import Foundation
-import Fuzzing
+import MartletFuzzing
 
 /// Runs fuzz targets for any number of cases, and replays failures.
 @main

@@ -1,7 +1,7 @@
 import ArgumentParser
 import Foundation
-import Fuzzing
-import Watchdog
+import MartletFuzzing
+import MartletWatchdog
 
 /// Runs cases in a child process, so that a case that crashes it can be identified and saved.
 struct RunCommand: ParsableCommand {

@@ -1,5 +1,5 @@
-import CAsyncIO
-import DurableLog
+import CMartletAsyncIO
+import MartletDurableLog
 
 #if canImport(Glibc)
     import Glibc

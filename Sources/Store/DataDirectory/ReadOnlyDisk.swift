@@ -1,4 +1,4 @@
-import DurableLog
+import MartletDurableLog
 import Glibc
 
 /// A read-only `Disk`, for running recovery code that cleans up on a directory that must not

@@ -1,4 +1,4 @@
-import CCRC32C
+import CMartletCRC32C
 
 /// CRC-32C (Castagnoli), computed eight bytes at a time with the CPU instruction if available, and
 /// with lookup tables otherwise.

@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 
 /// The random 128-bit ID of a data directory. It lets peers detect a member that has lost its
 /// directory, and with it its votes.

@@ -1,4 +1,4 @@
-import Bounds
+import MartletBounds
 
 // DurableLog: a member's write-ahead log and snapshot files, as a state machine.
 //

@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 
 /// The layout of a segment: a header sector, followed by sector-aligned batches.
 enum LogFormat {

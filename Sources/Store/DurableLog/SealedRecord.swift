@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 
 /// A small file in the data directory: magic, body and CRC-32C, always replaced as a whole.
 package protocol SealedRecord {

@@ -1,5 +1,5 @@
-import ByteCoding
-import CLZ4
+import MartletByteCoding
+import CMartletLZ4
 
 /// Names of snapshot files: `snap-` and the index in sixteen hexadecimal digits.
 public enum SnapshotName {

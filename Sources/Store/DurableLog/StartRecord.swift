@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 
 /// The file `starts`: one random ID for each process start on this directory, newest last.
 ///

@@ -1,4 +1,4 @@
-import Bounds
+import MartletBounds
 import EtcdWire
 
 /// One member's replicated map: the result of applying all committed entries in order.

@@ -1,5 +1,5 @@
 import EtcdWire
-import Replica
+import MartletReplica
 
 /// A request for a lock or for leadership, until it reaches the front of the queue or has left it.
 /// It has no I/O: each method takes an event, and returns the effects for its shell to execute.

@@ -1,6 +1,6 @@
-import DurableLog
+import MartletDurableLog
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// Accessors for the simulator and tests. Only `corruptState` changes a replica, and all but
 /// `stateBytes` are cheap enough to call after each event.

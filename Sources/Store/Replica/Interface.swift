@@ -1,7 +1,7 @@
-import DurableLog
+import MartletDurableLog
 import EtcdWire
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// A client's unary request.
 public struct ClientRequest: Sendable {

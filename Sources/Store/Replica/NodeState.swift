@@ -1,8 +1,8 @@
-import Bounds
-import DurableLog
+import MartletBounds
+import MartletDurableLog
 import EtcdWire
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// The state that all components of a `Replica` share: Raft, the store, the log, the current time,
 /// and the effects of the event being handled. It depends on none of the components.

@@ -1,6 +1,6 @@
-import DurableLog
+import MartletDurableLog
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// The state recovered from a member's data directory at startup.
 public struct RecoveredReplica: Sendable {

@@ -1,6 +1,6 @@
 import EtcdWire
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// Applies committed entries and received snapshots to the store, and notifies the components.
 extension Replica {

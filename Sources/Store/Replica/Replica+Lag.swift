@@ -1,6 +1,6 @@
 import EtcdWire
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// Sends the clients of a member that is behind (`LagMonitor`) elsewhere.
 extension Replica {

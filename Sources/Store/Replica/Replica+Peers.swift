@@ -1,6 +1,6 @@
-import DurableLog
+import MartletDurableLog
 import EtcdWire
-import RaftCore
+import MartletRaftCore
 
 /// Routes peers' messages and changes of their connections to the components.
 extension Replica {

@@ -1,7 +1,7 @@
-import DurableLog
+import MartletDurableLog
 import EtcdWire
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// The state that the shell reads between events. Frequent queries have mutating getters although
 /// they change nothing, because the compiler copies the whole replica before a nonmutating call

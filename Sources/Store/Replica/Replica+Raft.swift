@@ -1,6 +1,6 @@
-import DurableLog
+import MartletDurableLog
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// Routes Raft's effects and the log's outputs to the components.
 extension Replica {

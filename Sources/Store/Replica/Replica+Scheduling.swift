@@ -1,5 +1,5 @@
 import EtcdWire
-import RaftCore
+import MartletRaftCore
 
 /// Continues the work that earlier turns have left, as far as this turn's budget allows.
 extension Replica {

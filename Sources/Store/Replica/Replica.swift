@@ -1,6 +1,6 @@
-import DurableLog
+import MartletDurableLog
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 // Replica: one member of the cluster as a state machine.
 //

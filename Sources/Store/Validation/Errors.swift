@@ -1,5 +1,5 @@
-import ConfigDocuments
-import JSONCoding
+import MartletConfigDocuments
+import MartletJSONCoding
 
 /// The reason that a value fails validation, for the client that wrote it.
 ///

@@ -1,4 +1,4 @@
-import PrefixMap
+import MartletPrefixMap
 
 /// The validation rules of a store, each for one key or for all keys with a prefix.
 public typealias RuleSet = PrefixMap<ValidationRule>

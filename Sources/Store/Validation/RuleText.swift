@@ -1,6 +1,6 @@
-import JSONCoding
-import TextDecoding
-import YAMLParsing
+import MartletJSONCoding
+import MartletTextDecoding
+import MartletYAMLParsing
 
 /// The text form of a rule, which users type and the store holds: a type name, optionally followed
 /// by a space and an argument.

@@ -1,4 +1,4 @@
-import RegularExpressions
+import MartletRegularExpressions
 
 /// The remaining step budget of a validation.
 struct StepBudget {

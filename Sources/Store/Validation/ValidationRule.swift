@@ -11,8 +11,8 @@
 // Limitations
 // - A schema can refer only to its own subschemas.
 
-import ConfigDocuments
-import JSONCoding
+import MartletConfigDocuments
+import MartletJSONCoding
 
 /// A constraint on the values of one key, or of all keys with a prefix.
 public struct ValidationRule: Sendable {

@@ -1,4 +1,4 @@
-import YAMLParsing
+import MartletYAMLParsing
 
 /// Why a document cannot be read. It never quotes a value, which may be a secret.
 package struct DocumentError: Error, Equatable, Sendable, CustomStringConvertible {

@@ -1,4 +1,4 @@
-import TextDecoding
+import MartletTextDecoding
 
 /// The syntax of a configuration file.
 package enum DocumentFormat: String, Sendable, CaseIterable {

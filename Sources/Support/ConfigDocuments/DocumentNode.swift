@@ -1,4 +1,4 @@
-import YAMLParsing
+import MartletYAMLParsing
 
 /// A value in a configuration file of any format. Scalars are kept as the strings that were
 /// written.

@@ -1,5 +1,5 @@
-import JSONCoding
-import YAMLParsing
+import MartletJSONCoding
+import MartletYAMLParsing
 
 /// Reads configuration files for kvctl, `KVConfiguration` and validation rules.
 ///

@@ -1,4 +1,4 @@
-import TextDecoding
+import MartletTextDecoding
 
 /// Normalizes the encodings and line endings in which editors save files.
 package enum DocumentText {

@@ -1,4 +1,4 @@
-import JSONCoding
+import MartletJSONCoding
 
 /// The cache file with the last known configuration, used if no endpoint is reachable at startup.
 /// Only its owner can read it.

@@ -1,4 +1,4 @@
-import Settings
+import MartletSettings
 
 #if canImport(Glibc)
     import Glibc

@@ -1,4 +1,4 @@
-import JSONCoding
+import MartletJSONCoding
 
 #if canImport(FoundationEssentials)
     import FoundationEssentials

@@ -1,4 +1,4 @@
-import TextDecoding
+import MartletTextDecoding
 
 /// A Pike VM, which runs all threads of a program in lockstep: it reads each character once, and
 /// executes each instruction at most once for it. Threads are kept in priority order.

@@ -1,4 +1,4 @@
-import TextDecoding
+import MartletTextDecoding
 
 /// A regular expression in the RE2 syntax of Go's `regexp`. Matching time is at most proportional
 /// to the input's length times the pattern's, so no pattern or input can hang it.

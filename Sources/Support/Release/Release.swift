@@ -1,4 +1,4 @@
-import CRelease
+import CMartletRelease
 
 /// The identity of this build, which all programs share.
 package enum Release {

@@ -1,4 +1,4 @@
-import JSONCoding
+import MartletJSONCoding
 import Logging
 
 /// The output format of log lines.

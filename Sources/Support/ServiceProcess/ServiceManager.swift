@@ -1,4 +1,4 @@
-import CServiceProcess
+import CMartletServiceProcess
 import Glibc
 
 /// Notifies systemd of this process's state, for units with `Type=notify` (sd_notify(3)).

@@ -1,4 +1,4 @@
-import TextDecoding
+import MartletTextDecoding
 
 // Arguments, environment variables and file names need not be UTF-8, but pass through code that
 // takes strings. Each invalid byte is therefore mapped to a private-use character, and mapped back

@@ -1,5 +1,5 @@
-import JSONCoding
-import TextDecoding
+import MartletJSONCoding
+import MartletTextDecoding
 
 extension YAMLNode {
     /// Reads JSON into the same tree. libyaml cannot: it rejects surrogate pairs and long keys.

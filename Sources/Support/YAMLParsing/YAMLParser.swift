@@ -1,5 +1,5 @@
-import CYAML
-import TextDecoding
+import CMartletYAML
+import MartletTextDecoding
 
 /// A wrapper around libyaml's event parser. Events include anchors, tags and whether a scalar was
 /// quoted; the caller builds the tree.

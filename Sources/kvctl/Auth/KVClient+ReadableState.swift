@@ -1,5 +1,5 @@
 import KVClient
-import SecureTransport
+import MartletSecureTransport
 
 extension KVClient {
     /// Reads the keys under a prefix, or those that the user's permissions within it cover.

@@ -1,6 +1,6 @@
-import ClientCommand
+import MartletClientCommand
 import FoundationEssentials
-import JSONCoding
+import MartletJSONCoding
 import KVClient
 
 extension Printer {

@@ -1,8 +1,8 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 import Glibc
 import KVClient
-import Settings
+import MartletSettings
 
 /// `kvctl user …`.
 struct UserCommand: AsyncParsableCommand {

@@ -1,7 +1,7 @@
-import ClientCommand
-import FileAccess
+import MartletClientCommand
+import MartletFileAccess
 import Glibc
-import Settings
+import MartletSettings
 
 /// A directory of dated backups. Several processes and machines may use it at once, without a lock:
 /// each stages its download under a unique name, and removes only backups older than its own.

@@ -1,4 +1,4 @@
-import JSONCoding
+import MartletJSONCoding
 import KVCore
 
 /// What an export to etcd's format contains, and what it leaves out.

@@ -1,8 +1,8 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 import Crypto
 import EtcdBackup
-import FileAccess
+import MartletFileAccess
 import Glibc
 import KVClient
 import KVCore

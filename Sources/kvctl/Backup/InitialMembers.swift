@@ -1,11 +1,11 @@
-import ClientCommand
+import MartletClientCommand
 import Crypto
-import DurableLog
-import IPAddresses
+import MartletDurableLog
+import MartletIPAddresses
 import KVCore
-import Replica
-import Settings
-import SocketTransport
+import MartletReplica
+import MartletSettings
+import MartletSocketTransport
 
 /// The initial members of a restored cluster. This member votes at once, and the others are
 /// promoted when they have caught up.

@@ -1,7 +1,7 @@
-import DataDirectory
-import DurableLog
+import MartletDataDirectory
+import MartletDurableLog
 import Glibc
-import ServiceProcess
+import MartletServiceProcess
 import Synchronization
 
 /// Defers SIGINT, SIGTERM and SIGHUP while the program has work to finish or clean up.

@@ -1,9 +1,9 @@
-import ClientCommand
-import DataDirectory
-import DurableLog
+import MartletClientCommand
+import MartletDataDirectory
+import MartletDurableLog
 import Glibc
 import KVCore
-import Replica
+import MartletReplica
 
 /// Creates the data directory of a restore, completely or not at all.
 ///

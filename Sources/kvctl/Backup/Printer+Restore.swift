@@ -1,6 +1,6 @@
-import JSONCoding
+import MartletJSONCoding
 import KVCore
-import Replica
+import MartletReplica
 
 /// The result of a restore.
 struct RestoreReport {

@@ -1,12 +1,12 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 import Crypto
-import FileAccess
+import MartletFileAccess
 import Glibc
-import JSONCoding
+import MartletJSONCoding
 import KVCore
-import Replica
-import Settings
+import MartletReplica
+import MartletSettings
 
 extension SnapshotCommand {
     struct Restore: ParsableCommand {

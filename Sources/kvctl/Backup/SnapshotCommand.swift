@@ -1,9 +1,9 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 import EtcdBackup
-import FileAccess
+import MartletFileAccess
 import Glibc
-import JSONCoding
+import MartletJSONCoding
 import KVClient
 
 /// `kvctl snapshot …`.

@@ -1,5 +1,5 @@
-import ClientCommand
-import DurableLog
+import MartletClientCommand
+import MartletDurableLog
 
 /// The checksummed, compressed container around a snapshot's content.
 enum SnapshotContainer {

@@ -1,5 +1,5 @@
-import ByteCoding
-import ClientCommand
+import MartletByteCoding
+import MartletClientCommand
 import EtcdBackup
 import KVClient
 import KVCore

@@ -1,5 +1,5 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 import KVClient
 
 /// Chooses the member that a snapshot is downloaded from.

@@ -1,9 +1,9 @@
-import ClientCommand
-import DataDirectory
-import DurableLog
+import MartletClientCommand
+import MartletDataDirectory
+import MartletDurableLog
 import Glibc
 import KVCore
-import Replica
+import MartletReplica
 
 /// Reads the data directory of a stopped member, for a restore or an export. It never
 /// modifies the directory.

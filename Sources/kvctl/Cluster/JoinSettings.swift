@@ -1,4 +1,4 @@
-import JSONCoding
+import MartletJSONCoding
 import KVClient
 
 /// The settings with which an added member joins its cluster.

@@ -1,8 +1,8 @@
 import ArgumentParser
-import JSONCoding
-import ClientCommand
+import MartletJSONCoding
+import MartletClientCommand
 import KVClient
-import Settings
+import MartletSettings
 
 /// `kvctl member …`.
 struct MemberCommand: AsyncParsableCommand {

@@ -1,8 +1,8 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 import EtcdWire
 import KVClient
-import Settings
+import MartletSettings
 
 extension MemberCommand {
     struct Replace: AsyncParsableCommand {

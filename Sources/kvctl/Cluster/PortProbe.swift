@@ -1,8 +1,8 @@
-import HTTP1Client
+import MartletHTTP1Client
 import KVClient
 import NIOCore
 import NIOPosix
-import SecureTransport
+import MartletSecureTransport
 
 /// Finds out what is at a client port where a gRPC request failed. It needs no login, because it
 /// uses the health endpoints, which a member serves even while it starts.

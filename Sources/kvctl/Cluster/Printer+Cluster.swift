@@ -1,5 +1,5 @@
 import EtcdMessages
-import JSONCoding
+import MartletJSONCoding
 import KVClient
 
 extension Printer {

@@ -1,7 +1,7 @@
 import EtcdWire
-import JSONCoding
+import MartletJSONCoding
 import KVClient
-import Settings
+import MartletSettings
 
 /// The result of one endpoint's health check.
 struct EndpointHealth {

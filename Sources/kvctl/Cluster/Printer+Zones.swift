@@ -1,5 +1,5 @@
 import EtcdWire
-import JSONCoding
+import MartletJSONCoding
 import KVClient
 
 extension Printer {

@@ -1,5 +1,5 @@
 import KVClient
-import Replica
+import MartletReplica
 
 /// The fence and restore notices in a status's `errors` field.
 extension Etcd.StatusResponse {

@@ -1,6 +1,6 @@
 import ArgumentParser
-import JSONCoding
-import Release
+import MartletJSONCoding
+import MartletRelease
 
 /// `kvctl version`.
 struct VersionCommand: ParsableCommand {

@@ -1,8 +1,8 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 import Glibc
 import KVClient
-import Settings
+import MartletSettings
 
 /// Lists the names from the cluster that can complete a command line, for `CompletionScript`.
 enum NameCompletion {

@@ -1,5 +1,5 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 
 /// A place in a command line that takes a name from the cluster.
 struct NamePosition: Equatable {

@@ -1,4 +1,4 @@
-import Settings
+import MartletSettings
 
 /// An unfinished command line, split into words as by a shell. Nothing in it is expanded.
 struct ShellLine {

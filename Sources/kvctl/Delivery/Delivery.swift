@@ -1,7 +1,7 @@
-import ClientCommand
-import FileAccess
+import MartletClientCommand
+import MartletFileAccess
 import FoundationEssentials
-import Settings
+import MartletSettings
 
 /// Turns values into the files, the directory and the environment that a program reads.
 struct Delivery {

@@ -1,6 +1,6 @@
 import ArgumentParser
-import ClientCommand
-import ConfigDocuments
+import MartletClientCommand
+import MartletConfigDocuments
 
 /// The options with which `kvctl watch` and `kvctl run` turn keys into files and settings.
 struct DeliveryOptions: ParsableArguments {

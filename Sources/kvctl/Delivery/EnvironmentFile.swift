@@ -1,6 +1,6 @@
 import KVClient
-import Settings
-import TextDecoding
+import MartletSettings
+import MartletTextDecoding
 
 /// The `NAME=VALUE` lines that shells, systemd and dotenv libraries read.
 enum EnvironmentFile {

@@ -1,6 +1,6 @@
-import ClientCommand
-import ConfigDocuments
-import Settings
+import MartletClientCommand
+import MartletConfigDocuments
+import MartletSettings
 
 /// The entries that `--expand` makes of one prefix: plain keys, and the settings of the keys that
 /// hold documents.

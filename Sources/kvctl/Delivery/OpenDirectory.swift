@@ -1,6 +1,6 @@
-import ClientCommand
+import MartletClientCommand
 import Glibc
-import Settings
+import MartletSettings
 
 /// A directory that is accessed through its descriptor, so that replacing it with a link cannot
 /// redirect a write or a removal.

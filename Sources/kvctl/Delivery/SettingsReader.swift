@@ -1,7 +1,7 @@
-import ClientCommand
-import ConfigDocuments
-import Settings
-import TextDecoding
+import MartletClientCommand
+import MartletConfigDocuments
+import MartletSettings
+import MartletTextDecoding
 
 /// Turns the keys of ordered prefixes into settings.
 struct SettingsReader {

@@ -1,6 +1,6 @@
-import ClientCommand
-import ConfigDocuments
-import Settings
+import MartletClientCommand
+import MartletConfigDocuments
+import MartletSettings
 
 /// Replaces Spring's `${NAME}` and `${NAME:default}` where that cannot be left to the program.
 struct SpringPlaceholders {

@@ -1,7 +1,7 @@
-import ClientCommand
+import MartletClientCommand
 import KVClient
 import KVRollouts
-import Settings
+import MartletSettings
 
 /// The rollout subscriber of `--as`, for one key range.
 struct Subscription: Sendable {

@@ -1,6 +1,6 @@
-import ClientCommand
+import MartletClientCommand
 import Glibc
-import Settings
+import MartletSettings
 
 /// A directory with one file per key, all of which change together.
 ///

@@ -1,6 +1,6 @@
-import ClientCommand
-import FileAccess
-import JSONCoding
+import MartletClientCommand
+import MartletFileAccess
+import MartletJSONCoding
 
 /// A file that mirrors a key range, for programs that read their configuration from a file.
 struct SyncedFile {

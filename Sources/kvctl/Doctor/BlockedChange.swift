@@ -1,6 +1,6 @@
 import FoundationEssentials
 import KVClient
-import TextDecoding
+import MartletTextDecoding
 
 /// A rolling change that an instance reports as stopped or stalled.
 struct BlockedChange: Sendable {

@@ -4,7 +4,7 @@ import Glibc
 import KVClient
 import NIOCore
 import NIOPosix
-import Settings
+import MartletSettings
 
 /// Collects the status of all members, concurrently and with short timeouts.
 ///

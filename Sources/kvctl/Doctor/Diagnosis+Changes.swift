@@ -1,6 +1,6 @@
-import ClientCommand
+import MartletClientCommand
 import KVClient
-import Settings
+import MartletSettings
 
 /// Rolling changes that have stopped or stalled.
 extension Diagnosis {

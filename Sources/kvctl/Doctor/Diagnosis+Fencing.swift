@@ -1,8 +1,8 @@
-import ClientCommand
+import MartletClientCommand
 import EtcdWire
 import KVClient
-import Replica
-import Settings
+import MartletReplica
+import MartletSettings
 
 /// Two clusters that claim the same members. Only a fence shows which one the operator wants, so
 /// all other advice states its condition and the writes that it discards.

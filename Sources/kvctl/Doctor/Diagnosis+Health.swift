@@ -1,4 +1,4 @@
-import ClientCommand
+import MartletClientCommand
 import EtcdWire
 import KVClient
 

@@ -1,6 +1,6 @@
-import ClientCommand
+import MartletClientCommand
 import KVClient
-import Settings
+import MartletSettings
 
 /// Members that are stopped, partitioned, starting, or that reject this client.
 extension Diagnosis {

@@ -1,5 +1,5 @@
 import KVClient
-import Replica
+import MartletReplica
 
 extension Diagnosis {
     static let restoreRemedy = Remedy(

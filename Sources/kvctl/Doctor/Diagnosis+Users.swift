@@ -1,6 +1,6 @@
-import ClientCommand
+import MartletClientCommand
 import EtcdWire
-import Settings
+import MartletSettings
 
 /// Users with an empty password.
 extension Diagnosis {

@@ -1,7 +1,7 @@
-import ClientCommand
+import MartletClientCommand
 import EtcdWire
 import KVClient
-import Settings
+import MartletSettings
 
 /// Derives problems and their remedies from a cluster's state. Performs no I/O.
 struct Diagnosis {

@@ -1,4 +1,4 @@
-import ClientCommand
+import MartletClientCommand
 import EtcdWire
 
 /// The remedies that depend on how a member is run. Where no command is known, a shell comment

@@ -1,7 +1,7 @@
 import EtcdMessages
 import EtcdWire
 import KVClient
-import Settings
+import MartletSettings
 
 /// The members that respond with one cluster ID. Revisions cannot identify the right one of two
 /// clusters, because any restore raises them, even a mistaken one.

@@ -1,4 +1,4 @@
-import JSONCoding
+import MartletJSONCoding
 
 extension Printer {
     func findings(_ findings: [Finding]) -> [UInt8] {

@@ -1,6 +1,6 @@
 import ArgumentParser
-import ClientCommand
-import JSONCoding
+import MartletClientCommand
+import MartletJSONCoding
 import KVClient
 
 /// `kvctl confirm`.

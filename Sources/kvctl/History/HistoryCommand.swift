@@ -1,11 +1,11 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 import EtcdWire
 import FoundationEssentials
-import JSONCoding
+import MartletJSONCoding
 import KVClient
 import KVCore
-import Settings
+import MartletSettings
 
 /// `kvctl history …`.
 struct HistoryCommand: AsyncParsableCommand {

@@ -1,8 +1,8 @@
-import ClientCommand
+import MartletClientCommand
 import EtcdWire
 import FoundationEssentials
 import KVClient
-import Settings
+import MartletSettings
 
 /// A command's KEY argument, which covers a key and the keys under it.
 struct Subtree: Equatable {

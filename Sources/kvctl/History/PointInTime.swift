@@ -1,7 +1,7 @@
 import ArgumentParser
 import FoundationEssentials
 import Glibc
-import Settings
+import MartletSettings
 
 /// An argument that is a revision, a local time, or a duration before now.
 enum PointInTime: ExpressibleByArgument, Equatable {

@@ -1,8 +1,8 @@
 import EtcdWire
 import FoundationEssentials
-import JSONCoding
+import MartletJSONCoding
 import KVClient
-import LineDiff
+import MartletLineDiff
 
 extension Printer {
     /// - Parameter namesKeys: whether to print each change's key.

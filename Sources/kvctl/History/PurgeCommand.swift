@@ -1,9 +1,9 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 import EtcdWire
-import JSONCoding
+import MartletJSONCoding
 import KVClient
-import Settings
+import MartletSettings
 
 extension HistoryCommand {
     /// `kvctl history purge`.

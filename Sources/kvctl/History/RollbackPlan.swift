@@ -1,7 +1,7 @@
-import ClientCommand
+import MartletClientCommand
 import FoundationEssentials
 import KVClient
-import Settings
+import MartletSettings
 
 extension StateDifference {
     /// Omits the keys that are or were attached to a lease, because their lifetime belongs to a

@@ -1,4 +1,4 @@
-import ClientCommand
+import MartletClientCommand
 import FoundationEssentials
 import KVClient
 import KVRollouts

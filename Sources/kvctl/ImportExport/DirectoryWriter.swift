@@ -1,7 +1,7 @@
-import ClientCommand
-import FileAccess
+import MartletClientCommand
+import MartletFileAccess
 import Glibc
-import Settings
+import MartletSettings
 
 /// Writes the files of an export. Unchanged files are not rewritten. Existing links are followed as
 /// `FileDestination` allows, and a key cannot create one.

@@ -1,7 +1,7 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 import Glibc
-import Settings
+import MartletSettings
 
 /// The regular files under a directory, following symbolic links. Names are bytes and need not be
 /// UTF-8.

@@ -1,9 +1,9 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 import FoundationEssentials
-import JSONCoding
+import MartletJSONCoding
 import KVClient
-import Settings
+import MartletSettings
 
 /// `kvctl import`.
 struct ImportCommand: AsyncParsableCommand {

@@ -1,7 +1,7 @@
-import ClientCommand
+import MartletClientCommand
 import FoundationEssentials
 import KVClient
-import Settings
+import MartletSettings
 
 /// The files that an import must write, because their content differs from the store, and the keys
 /// that it must delete.

@@ -1,8 +1,8 @@
-import ClientCommand
+import MartletClientCommand
 import EtcdWire
 import FoundationEssentials
 import KVClient
-import Settings
+import MartletSettings
 import Synchronization
 
 /// Writes the changes of an import, in one transaction or in concurrent batches.

@@ -1,7 +1,7 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 import Glibc
-import Settings
+import MartletSettings
 
 /// A pattern for relative paths, as in `.gitignore` but without negation.
 struct PathPattern: ExpressibleByArgument {

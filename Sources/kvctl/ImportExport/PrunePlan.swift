@@ -1,8 +1,8 @@
-import ClientCommand
+import MartletClientCommand
 import EtcdWire
 import FoundationEssentials
 import KVClient
-import Settings
+import MartletSettings
 
 /// The keys that `import --prune` deletes: those under the prefix that have no file.
 struct PrunePlan {

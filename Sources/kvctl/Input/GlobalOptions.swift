@@ -1,6 +1,6 @@
 import ArgumentParser
-import ClientCommand
-import JSONCoding
+import MartletClientCommand
+import MartletJSONCoding
 import KVClient
 
 /// The flags that every command takes.

@@ -1,8 +1,8 @@
-import ClientCommand
-import FileAccess
+import MartletClientCommand
+import MartletFileAccess
 import Glibc
 import KVClient
-import Settings
+import MartletSettings
 
 /// A file that is read in chunks at any offset, because it may be larger than memory.
 final class InputFile {

@@ -1,6 +1,6 @@
-import ClientCommand
+import MartletClientCommand
 import Glibc
-import Settings
+import MartletSettings
 
 /// A question to the user at the terminal.
 enum Question {

@@ -1,4 +1,4 @@
-import ClientCommand
+import MartletClientCommand
 
 /// Adds the right form to the usage errors of commands that users of other tools tend to guess wrong.
 enum UsageHints {

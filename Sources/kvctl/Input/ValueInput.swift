@@ -1,5 +1,5 @@
-import ClientCommand
-import Settings
+import MartletClientCommand
+import MartletSettings
 
 /// A value on the command line.
 enum ValueInput {

@@ -1,5 +1,5 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 import EtcdWire
 import KVClient
 

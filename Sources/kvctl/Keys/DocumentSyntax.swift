@@ -1,6 +1,6 @@
-import ConfigDocuments
-import Settings
-import Validation
+import MartletConfigDocuments
+import MartletSettings
+import MartletValidation
 
 /// Checks the syntax of an edited value, whichever validation rule applies to it.
 enum DocumentSyntax {

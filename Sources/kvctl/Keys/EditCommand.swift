@@ -1,10 +1,10 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 import FoundationEssentials
 import Glibc
-import JSONCoding
+import MartletJSONCoding
 import KVClient
-import Settings
+import MartletSettings
 
 /// `kvctl edit`.
 struct EditCommand: AsyncParsableCommand {

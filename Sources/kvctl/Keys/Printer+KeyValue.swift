@@ -1,4 +1,4 @@
-import JSONCoding
+import MartletJSONCoding
 import KVClient
 
 /// The parts of each pair to print.

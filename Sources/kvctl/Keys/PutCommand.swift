@@ -1,10 +1,10 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 import EtcdWire
 import FoundationEssentials
 import Glibc
 import KVClient
-import Settings
+import MartletSettings
 
 /// `kvctl put`.
 struct PutCommand: AsyncParsableCommand {

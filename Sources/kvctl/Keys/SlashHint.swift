@@ -1,5 +1,5 @@
 import KVClient
-import Settings
+import MartletSettings
 
 /// Hints for an argument that selects nothing, but would with or without a leading slash, or as a
 /// prefix. `config/` and `/config/` are different prefixes, which is easy to overlook.

@@ -1,8 +1,8 @@
 import ArgumentParser
 import FoundationEssentials
-import JSONCoding
+import MartletJSONCoding
 import KVClient
-import Settings
+import MartletSettings
 
 /// `kvctl ls`.
 struct ListCommand: AsyncParsableCommand {

@@ -1,8 +1,8 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 import FoundationEssentials
 import KVClient
-import Settings
+import MartletSettings
 
 /// `kvctl txn`.
 struct TxnCommand: AsyncParsableCommand {

@@ -1,7 +1,7 @@
-import ClientCommand
+import MartletClientCommand
 import FoundationEssentials
 import KVClient
-import Settings
+import MartletSettings
 
 /// Parses a transaction in etcdctl's format: comparisons, operations on success, and operations on
 /// failure. Each section ends with an empty line or the end of the input.

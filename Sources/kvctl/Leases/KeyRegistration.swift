@@ -1,7 +1,7 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 import KVClient
-import Settings
+import MartletSettings
 
 /// The options that register keys under a lease while a command runs.
 struct RegistrationOptions: ParsableArguments {

@@ -1,5 +1,5 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 
 /// `kvctl lease run`: keys that exist for as long as a command runs.
 struct LeaseRunCommand: AsyncParsableCommand {

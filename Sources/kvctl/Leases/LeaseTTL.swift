@@ -1,5 +1,5 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 
 /// A lease's time to live: a number of seconds as in etcdctl, or a duration with a unit.
 struct LeaseTTL: ExpressibleByArgument, Equatable, CustomStringConvertible {

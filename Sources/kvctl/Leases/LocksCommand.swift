@@ -1,10 +1,10 @@
 import ArgumentParser
-import ClientCommand
-import ConsulRecords
+import MartletClientCommand
+import MartletConsulRecords
 import FoundationEssentials
-import JSONCoding
+import MartletJSONCoding
 import KVClient
-import Settings
+import MartletSettings
 
 /// `kvctl locks`.
 struct LocksCommand: AsyncParsableCommand {

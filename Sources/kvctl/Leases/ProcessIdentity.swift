@@ -1,7 +1,7 @@
 import FoundationEssentials
 import Glibc
 import KVClient
-import Settings
+import MartletSettings
 
 /// A kvctl process, and the value of its lock's key. It omits the arguments, which may hold secrets.
 struct ProcessIdentity: Codable {

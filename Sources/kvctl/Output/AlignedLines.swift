@@ -1,4 +1,4 @@
-import ClientCommand
+import MartletClientCommand
 
 /// Rows with aligned columns and no borders.
 struct AlignedLines {

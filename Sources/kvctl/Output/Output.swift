@@ -1,7 +1,7 @@
-import ClientCommand
+import MartletClientCommand
 import Glibc
-import ServiceProcess
-import Settings
+import MartletServiceProcess
+import MartletSettings
 
 /// The output streams. Data goes to stdout, and everything else to stderr.
 enum Output {

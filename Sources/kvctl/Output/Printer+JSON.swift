@@ -1,5 +1,5 @@
-import ClientCommand
-import JSONCoding
+import MartletClientCommand
+import MartletJSONCoding
 import KVClient
 
 // etcdctl's JSON format: the API's field names, bytes in base64, and zero values omitted.

@@ -1,7 +1,7 @@
-import ClientCommand
+import MartletClientCommand
 import FoundationEssentials
 import KVClient
-import Settings
+import MartletSettings
 
 /// Formats responses in the selected output format. Commands write the result.
 struct Printer {

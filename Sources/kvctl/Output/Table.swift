@@ -1,4 +1,4 @@
-import ClientCommand
+import MartletClientCommand
 
 /// A table with borders, as etcdctl draws it. A cell may have several lines.
 struct Table {

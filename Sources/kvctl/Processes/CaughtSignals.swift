@@ -1,4 +1,4 @@
-import CGuard
+import CMartletGuard
 // Dispatch sources are thread-safe, but not marked `Sendable`. This one is only cancelled here.
 @preconcurrency import Dispatch
 import Glibc

@@ -1,9 +1,9 @@
-import CGuard
-import ClientCommand
+import CMartletGuard
+import MartletClientCommand
 import Dispatch
 import Glibc
-import ServiceProcess
-import Settings
+import MartletServiceProcess
+import MartletSettings
 
 /// A command that kvctl has started.
 final class ChildProcess: Sendable {

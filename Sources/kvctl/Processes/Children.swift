@@ -1,5 +1,5 @@
-import CGuard
-import ClientCommand
+import CMartletGuard
+import MartletClientCommand
 import Glibc
 import Synchronization
 

@@ -1,10 +1,10 @@
-import CServiceProcess
-import ClientCommand
+import CMartletServiceProcess
+import MartletClientCommand
 // Dispatch sources are thread-safe, but not marked `Sendable`.
 @preconcurrency import Dispatch
 import Glibc
-import ServiceProcess
-import Settings
+import MartletServiceProcess
+import MartletSettings
 import Synchronization
 
 /// Passes the sd_notify(3) messages of commands on to systemd, as kvctl's own.

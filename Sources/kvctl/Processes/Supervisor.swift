@@ -1,4 +1,4 @@
-import ClientCommand
+import MartletClientCommand
 import Glibc
 
 /// Runs the commands of `run`, `watch`, `lease run`, `lock` and `elect`, one at a time, and

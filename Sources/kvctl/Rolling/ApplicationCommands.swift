@@ -1,9 +1,9 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 import FoundationEssentials
-import JSONCoding
+import MartletJSONCoding
 import KVClient
-import RollingCore
+import MartletRollingCore
 
 /// The operator's side of rolling changes.
 extension ApplicationKeys {

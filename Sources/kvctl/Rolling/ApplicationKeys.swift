@@ -2,8 +2,8 @@ import ArgumentParser
 import EtcdWire
 import FoundationEssentials
 import KVClient
-import RollingCore
-import TextDecoding
+import MartletRollingCore
+import MartletTextDecoding
 
 /// The argument of `--app`, and the stored form of its `Application`.
 struct ApplicationKeys: ExpressibleByArgument, Sendable {

@@ -1,7 +1,7 @@
-import ClientCommand
+import MartletClientCommand
 import KVClient
-import RollingCore
-import Settings
+import MartletRollingCore
+import MartletSettings
 
 /// One instance's lease and writes under its application's keys.
 actor ApplicationSession {

@@ -1,5 +1,5 @@
 import KVClient
-import RollingCore
+import MartletRollingCore
 
 /// After the cluster has reverted an unconfirmed change, all instances run the stored values, but
 /// not those that a pipeline waits for.

@@ -1,9 +1,9 @@
-import ClientCommand
+import MartletClientCommand
 import FoundationEssentials
-import JSONCoding
+import MartletJSONCoding
 import KVClient
-import RollingCore
-import Settings
+import MartletRollingCore
+import MartletSettings
 
 /// An application's rolling change, as `kvctl rollout` shows it.
 struct RollingChange {

@@ -1,9 +1,9 @@
 import ArgumentParser
-import ClientCommand
-import HTTP1Client
+import MartletClientCommand
+import MartletHTTP1Client
 import NIOCore
 import NIOPosix
-import Settings
+import MartletSettings
 
 /// The options of `kvctl run` for rolling changes, and their readiness check.
 struct RollingOptions: ParsableArguments {

@@ -1,8 +1,8 @@
-import ClientCommand
+import MartletClientCommand
 import FoundationEssentials
 import KVClient
-import RollingCore
-import Settings
+import MartletRollingCore
+import MartletSettings
 
 /// Selects the changes under one prefix that a failed instance has applied.
 struct SuspectChanges {

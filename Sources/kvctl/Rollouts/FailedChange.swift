@@ -1,9 +1,9 @@
-import ClientCommand
+import MartletClientCommand
 import FoundationEssentials
-import JSONCoding
+import MartletJSONCoding
 import KVClient
 import KVRollouts
-import Settings
+import MartletSettings
 
 /// One change that an instance or a subscriber has failed with, and the command that reverts it.
 struct FailedChange {

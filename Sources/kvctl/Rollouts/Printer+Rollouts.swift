@@ -1,8 +1,8 @@
 import FoundationEssentials
-import JSONCoding
+import MartletJSONCoding
 import KVClient
 import KVRollouts
-import Settings
+import MartletSettings
 
 extension Printer {
     /// The rollouts, each subscriber's status, and the rolling changes.

@@ -1,10 +1,10 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 import FoundationEssentials
-import JSONCoding
+import MartletJSONCoding
 import KVClient
 import KVRollouts
-import Settings
+import MartletSettings
 
 /// `kvctl rollout …`.
 struct RolloutCommand: AsyncParsableCommand {

@@ -1,8 +1,8 @@
-import ClientCommand
+import MartletClientCommand
 import FoundationEssentials
 import KVClient
 import KVRollouts
-import Settings
+import MartletSettings
 
 /// A wait for the outcome of a rollout.
 struct RolloutWait {

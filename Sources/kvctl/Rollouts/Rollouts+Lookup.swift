@@ -1,7 +1,7 @@
-import ClientCommand
+import MartletClientCommand
 import FoundationEssentials
 import KVClient
-import Settings
+import MartletSettings
 
 extension Rollouts {
     /// Reads all rollouts, and finds the one that a command's argument names. Without one, the user

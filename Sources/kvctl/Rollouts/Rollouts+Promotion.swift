@@ -1,9 +1,9 @@
-import ClientCommand
+import MartletClientCommand
 import EtcdWire
 import FoundationEssentials
 import KVClient
 import KVRollouts
-import Settings
+import MartletSettings
 
 /// Promotion, which makes the staged values the stable ones.
 extension Rollouts {

@@ -1,9 +1,9 @@
-import ClientCommand
+import MartletClientCommand
 import EtcdWire
 import FoundationEssentials
 import KVClient
 import KVRollouts
-import Settings
+import MartletSettings
 
 /// The operator's side of rollouts: reading, starting, widening and ending them.
 struct Rollouts {

@@ -1,7 +1,7 @@
 import FoundationEssentials
 import KVClient
 import KVRollouts
-import Settings
+import MartletSettings
 
 /// A write of a stable value does not reach the subscribers that have a staged one.
 enum StagedOverrides {

@@ -1,5 +1,5 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 import KVClient
 
 /// How a wait for a canary rollout or a rolling change has ended. The raw values appear in JSON.

@@ -2,7 +2,7 @@ import EtcdWire
 import FoundationEssentials
 import KVClient
 import KVRollouts
-import RollingCore
+import MartletRollingCore
 
 /// Reads an application's proven version.
 extension ConfigurationSource {

@@ -1,10 +1,10 @@
-import ClientCommand
-import FileAccess
+import MartletClientCommand
+import MartletFileAccess
 import FoundationEssentials
 import KVClient
 import KVRollouts
-import RollingCore
-import Settings
+import MartletRollingCore
+import MartletSettings
 
 /// The values of all prefixes at one revision.
 struct ConfigurationState: Sendable {

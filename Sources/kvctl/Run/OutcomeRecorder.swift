@@ -1,4 +1,4 @@
-import FileAccess
+import MartletFileAccess
 
 /// Reports to the cluster and writes the cache file, in order and in the background, so that
 /// neither delays a restart.

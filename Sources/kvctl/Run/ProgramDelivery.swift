@@ -1,6 +1,6 @@
-import ClientCommand
+import MartletClientCommand
 import FoundationEssentials
-import RollingCore
+import MartletRollingCore
 
 /// Renders, validates and writes the values of `kvctl run`.
 struct ProgramDelivery {

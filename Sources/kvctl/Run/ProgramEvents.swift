@@ -1,5 +1,5 @@
 import KVClient
-import RollingCore
+import MartletRollingCore
 import Synchronization
 
 /// What `kvctl run` reacts to, in order. Of several pending states, only the latest is kept.

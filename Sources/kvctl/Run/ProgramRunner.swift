@@ -1,9 +1,9 @@
-import ClientCommand
+import MartletClientCommand
 import Glibc
 import KVClient
-import RollingCore
-import ServiceProcess
-import Settings
+import MartletRollingCore
+import MartletServiceProcess
+import MartletSettings
 
 /// Executes the effects of `ProgramState`, and turns their results into its events.
 struct ProgramRunner {

@@ -1,4 +1,4 @@
-import RollingCore
+import MartletRollingCore
 
 /// Finds the values that `kvctl run` starts with, and those to try if the program fails with them.
 struct ProgramStartup {

@@ -1,6 +1,6 @@
-import ClientCommand
-import JSONCoding
-import Settings
+import MartletClientCommand
+import MartletJSONCoding
+import MartletSettings
 
 extension RunCommand {
     /// `--explain`: prints how the values are resolved, and writes no file or key.

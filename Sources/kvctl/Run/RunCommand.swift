@@ -1,9 +1,9 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 import Glibc
 import KVClient
-import RollingCore
-import Settings
+import MartletRollingCore
+import MartletSettings
 
 /// `kvctl run`.
 struct RunCommand: AsyncParsableCommand {

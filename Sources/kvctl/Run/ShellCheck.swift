@@ -1,4 +1,4 @@
-import ClientCommand
+import MartletClientCommand
 import Glibc
 
 /// The command of `--check` or `--ready-command`.

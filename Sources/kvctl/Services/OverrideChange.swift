@@ -1,8 +1,8 @@
-import ClientCommand
+import MartletClientCommand
 import FoundationEssentials
 import KVClient
 import KVDiscovery
-import TextDecoding
+import MartletTextDecoding
 
 /// Sets or removes an override of the instance that a command line names.
 struct OverrideChange {

@@ -1,5 +1,5 @@
 import FoundationEssentials
-import JSONCoding
+import MartletJSONCoding
 import KVDiscovery
 
 extension Printer {

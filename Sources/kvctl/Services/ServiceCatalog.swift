@@ -1,8 +1,8 @@
-import ClientCommand
+import MartletClientCommand
 import FoundationEssentials
 import KVClient
 import KVDiscovery
-import TextDecoding
+import MartletTextDecoding
 
 /// The services and overrides in the store at one revision.
 struct ServiceCatalog {

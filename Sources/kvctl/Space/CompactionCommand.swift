@@ -1,5 +1,5 @@
 import ArgumentParser
-import JSONCoding
+import MartletJSONCoding
 import KVClient
 
 /// `kvctl compaction`.

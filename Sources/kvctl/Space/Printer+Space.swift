@@ -1,7 +1,7 @@
-import ClientCommand
+import MartletClientCommand
 import FoundationEssentials
-import JSONCoding
-import Settings
+import MartletJSONCoding
+import MartletSettings
 
 /// The largest prefixes.
 struct PrefixReport {

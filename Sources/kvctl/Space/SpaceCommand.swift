@@ -1,6 +1,6 @@
 import ArgumentParser
 import KVClient
-import Settings
+import MartletSettings
 
 /// `kvctl space`.
 struct SpaceCommand: AsyncParsableCommand {

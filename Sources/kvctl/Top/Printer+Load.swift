@@ -1,6 +1,6 @@
-import ClientCommand
+import MartletClientCommand
 import EtcdWire
-import JSONCoding
+import MartletJSONCoding
 
 extension Printer {
     private static let loadHeader: [String] = [

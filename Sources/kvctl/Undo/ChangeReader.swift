@@ -1,8 +1,8 @@
-import ClientCommand
+import MartletClientCommand
 import FoundationEssentials
 import KVClient
 import enum KVCore.RetainedVersions
-import Settings
+import MartletSettings
 
 /// Reads the part of a change that lies in a subtree, from the change history and, for what that
 /// lacks, from the revision history.

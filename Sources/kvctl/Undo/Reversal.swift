@@ -1,8 +1,8 @@
-import ClientCommand
+import MartletClientCommand
 import EtcdWire
 import FoundationEssentials
 import KVClient
-import Settings
+import MartletSettings
 
 /// The writes that bring a change's keys back to their old values.
 struct Reversal {

@@ -1,7 +1,7 @@
-import ClientCommand
+import MartletClientCommand
 import KVClient
 import KVRollouts
-import Settings
+import MartletSettings
 
 /// Carries out an `UndoChoice`, and explains it.
 extension UndoCommand {

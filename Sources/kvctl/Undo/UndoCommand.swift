@@ -1,11 +1,11 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 import EtcdWire
 import FoundationEssentials
 import Glibc
-import JSONCoding
+import MartletJSONCoding
 import KVClient
-import Settings
+import MartletSettings
 
 /// `kvctl undo`.
 struct UndoCommand: AsyncParsableCommand {

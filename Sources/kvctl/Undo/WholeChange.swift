@@ -1,7 +1,7 @@
 import EtcdWire
 import FoundationEssentials
 import KVClient
-import Settings
+import MartletSettings
 
 /// A change under all prefixes. A part of it can be a state that nobody has ever run.
 struct WholeChange {

@@ -1,4 +1,4 @@
-import Settings
+import MartletSettings
 
 /// Keys that a prefix matches in the middle of a name, as `config/port` matches
 /// `config/portal_url`. A prefix that ends in punctuation is taken as deliberate.

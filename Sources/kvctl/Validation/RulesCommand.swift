@@ -1,11 +1,11 @@
 import ArgumentParser
-import ClientCommand
+import MartletClientCommand
 import EtcdWire
 import FoundationEssentials
-import JSONCoding
+import MartletJSONCoding
 import KVClient
-import Settings
-import Validation
+import MartletSettings
+import MartletValidation
 
 /// `kvctl rules …`.
 struct RulesCommand: AsyncParsableCommand {

@@ -1,9 +1,9 @@
-import ClientCommand
+import MartletClientCommand
 import EtcdWire
 import FoundationEssentials
-import JSONCoding
+import MartletJSONCoding
 import KVClient
-import Validation
+import MartletValidation
 
 /// The cluster's validation rules.
 enum StoredRules {

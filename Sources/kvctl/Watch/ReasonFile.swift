@@ -1,4 +1,4 @@
-import ClientCommand
+import MartletClientCommand
 import Glibc
 
 /// The file in which a command can explain why it failed. The command finds it in

@@ -1,7 +1,7 @@
-import ClientCommand
+import MartletClientCommand
 import FoundationEssentials
 import KVClient
-import Settings
+import MartletSettings
 
 /// Writes files and runs a command for every change of a range. Runs never overlap, and no revision
 /// is skipped.

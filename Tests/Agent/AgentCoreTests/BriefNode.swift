@@ -1,6 +1,6 @@
-import ConfigDocuments
+import MartletConfigDocuments
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 extension DocumentNode {
     /// A compact JSON-like form, without line numbers or quotes around names.

@@ -3,7 +3,7 @@ import Logging
 import NIOPosix
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("TTL check IDs") struct CheckIDTests {
     private let services = ServiceFile(

@@ -1,9 +1,9 @@
 import NIOCore
 import NIOPosix
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("Health check timeouts", .failsOnHang) struct CheckTimeoutTests {
     /// Sends a fixed response and keeps the connection open.

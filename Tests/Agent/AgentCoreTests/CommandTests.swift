@@ -1,7 +1,7 @@
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("Running external commands", .failsOnHang) struct CommandTests {
     private func shell(_ line: String, timeout: Duration = hangLimit) async -> Command.Outcome {

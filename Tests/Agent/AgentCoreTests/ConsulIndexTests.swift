@@ -3,7 +3,7 @@ import KVClient
 import KVDiscovery
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 private func pair(_ key: String, _ value: String = "10.0.0.1:80", at revision: Int64)
     -> Etcd.KeyValue

@@ -1,11 +1,11 @@
-import ConsulRecords
+import MartletConsulRecords
 import Foundation
 import KVClient
 import NIOCore
-import TestSupport
+import MartletTestSupport
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("Consul's locks and transactions, on a model of the store")
 struct ConsulLockTests {

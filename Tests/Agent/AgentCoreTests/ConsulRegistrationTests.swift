@@ -1,11 +1,11 @@
-import ConfigDocuments
+import MartletConfigDocuments
 import Foundation
 import Logging
 import NIOCore
 import NIOPosix
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("Registrations and filters of the Consul API")
 struct ConsulRegistrationTests {

@@ -3,7 +3,7 @@ import NIOCore
 import Synchronization
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("The probe of the agent's contact with the leader") struct ContactProbeTests {
     /// A clock, and a store that responds at once or is silent until the timeout.

@@ -1,7 +1,7 @@
 import KVDiscovery
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("DNS lookups across the zone and the stored records") struct DNSLookupTests {
     private static func instance(

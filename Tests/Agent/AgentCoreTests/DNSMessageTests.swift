@@ -1,7 +1,7 @@
 import KVDiscovery
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("DNS messages on the wire") struct DNSMessageTests {
     private func response(

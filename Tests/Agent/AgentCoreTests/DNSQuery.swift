@@ -1,4 +1,4 @@
-@testable import AgentCore
+@testable import MartletAgentCore
 
 /// Builds queries in wire format.
 enum DNSQuery {

@@ -1,7 +1,7 @@
 import KVDiscovery
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("DNS queries and responses") struct DNSTests {
     private func catalog(count: Int = 2) -> InstanceCatalog {

@@ -1,8 +1,8 @@
 import Foundation
 import Testing
-import TextDecoding
+import MartletTextDecoding
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("Directories of definitions") final class DefinitionDirectoryTests {
     private let root = FileManager.default.temporaryDirectory.appending(path: "\(UUID())").path

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("The division of the agent's open files") struct DescriptorSharesTests {
     @Test(

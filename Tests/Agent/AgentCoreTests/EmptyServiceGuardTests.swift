@@ -1,7 +1,7 @@
 import KVDiscovery
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("Templates with a service that loses its last healthy instance")
 struct EmptyServiceGuardTests {

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("Installing rendered files") struct FileInstallerTests {
     private let directory = FileManager.default.temporaryDirectory

@@ -1,8 +1,8 @@
 import KVDiscovery
-import TestSupport
+import MartletTestSupport
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("Fuzzing of the agent's parsers") struct FuzzTests {
     private static let samples = [

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("The HCL parser") struct HCLReaderTests {
     @Test(

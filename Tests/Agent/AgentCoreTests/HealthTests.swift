@@ -4,7 +4,7 @@ import NIOPosix
 import Synchronization
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("Health check state transitions") struct HealthTests {
     private let start = ContinuousClock.now

@@ -2,10 +2,10 @@ import Foundation
 import KVClient
 import KVDiscovery
 import NIOHTTP1
-import TestSupport
+import MartletTestSupport
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("The indexes of the agent's catalog")
 struct InstanceCatalogTests {

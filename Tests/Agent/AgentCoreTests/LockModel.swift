@@ -1,10 +1,10 @@
-import ConsulRecords
+import MartletConsulRecords
 import Foundation
 import KVClient
 import NIOCore
-import TestSupport
+import MartletTestSupport
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 /// Clients contend for a lock or a semaphore as Go's client does, each through its own agent, while
 /// agents are cut off, frozen and killed, the leader changes, and an etcd client writes the held

@@ -1,9 +1,9 @@
 import NIOCore
 import NIOPosix
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("Credentials, UDP and HTTP/2 pings in checks") struct ProbeTests {
     /// Responds to a request once it is complete.

@@ -1,7 +1,7 @@
 import KVClient
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("The install and reload state machine") struct ReloadGroupTests {
     private let start = ContinuousClock.now

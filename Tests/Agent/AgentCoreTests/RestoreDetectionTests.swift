@@ -2,7 +2,7 @@ import KVClient
 import KVDiscovery
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("The agent's view after a restore")
 struct RestoreDetectionTests {

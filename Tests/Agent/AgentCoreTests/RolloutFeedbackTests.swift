@@ -1,6 +1,6 @@
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("Rollout status reports for templates") struct RolloutFeedbackTests {
     private typealias Files = [String: RolloutFeedback.FileState]

@@ -3,9 +3,9 @@ import KVDiscovery
 import Logging
 import NIOPosix
 import Testing
-import TextDecoding
+import MartletTextDecoding
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("Service definitions across files and the store") struct ServiceDefinitionSetTests {
     private static let web = #"{"service": {"name": "web", "id": "w", "port": 80}}"#

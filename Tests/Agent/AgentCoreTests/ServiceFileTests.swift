@@ -1,9 +1,9 @@
 import Foundation
 import KVDiscovery
 import Testing
-import TextDecoding
+import MartletTextDecoding
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("Service definition files") struct ServiceFileTests {
     private func read(_ text: String) -> ParsedFile<ServiceDefinition> {

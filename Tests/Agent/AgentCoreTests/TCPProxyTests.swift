@@ -2,10 +2,10 @@ import Dispatch
 import KVDiscovery
 import Logging
 import NIOPosix
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("TCP proxies") struct TCPProxyTests {
     @Test("concurrent connections and the rate of new connections are limited")

@@ -4,7 +4,7 @@ import Logging
 import NIOPosix
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("The state of TTL checks across restarts and registrations")
 final class TTLStateTests {

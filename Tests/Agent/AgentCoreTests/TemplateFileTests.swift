@@ -1,7 +1,7 @@
-import LineDiff
+import MartletLineDiff
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("Template definition files") struct TemplateFileTests {
     private func read(_ text: String, _ path: String = "/etc/x/a.yaml") -> ParsedFile<

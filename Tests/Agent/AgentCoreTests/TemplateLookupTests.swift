@@ -3,7 +3,7 @@ import KVClient
 import KVDiscovery
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("Key and service lookups in templates") struct TemplateLookupTests {
     private func state(_ values: [String: String]) -> RangeUpdate {

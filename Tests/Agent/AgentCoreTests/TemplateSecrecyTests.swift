@@ -2,7 +2,7 @@ import Foundation
 import KVClient
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("Redaction and key scopes of templates") struct TemplateSecrecyTests {
     private func render(

@@ -1,8 +1,8 @@
-import ConfigDocuments
+import MartletConfigDocuments
 import KVDiscovery
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("Zones in the agent") struct ZoneTests {
     private func instance(_ host: String, _ zone: String, port: Int) -> ServiceInstance {

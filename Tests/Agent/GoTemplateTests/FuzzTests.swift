@@ -1,7 +1,7 @@
-import TestSupport
+import MartletTestSupport
 import Testing
 
-@testable import GoTemplate
+@testable import MartletGoTemplate
 
 @Suite("Fuzzing of the template language")
 struct FuzzTests {

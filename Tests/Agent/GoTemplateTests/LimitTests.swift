@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@testable import GoTemplate
+@testable import MartletGoTemplate
 
 @Suite("Resource limits of templates")
 struct LimitTests {

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@testable import GoTemplate
+@testable import MartletGoTemplate
 
 /// Compares with the recorded output of Go's text/template for the same templates (`Reference`).
 @Suite("Templates render as Go renders them")

@@ -1,4 +1,4 @@
-@testable import GoTemplate
+@testable import MartletGoTemplate
 
 /// The data and functions for the templates in `Cases`. They mirror `Reference/language.go`.
 enum SampleData {

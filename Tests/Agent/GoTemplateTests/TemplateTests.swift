@@ -1,6 +1,6 @@
 import Testing
 
-@testable import GoTemplate
+@testable import MartletGoTemplate
 
 @Suite("The template API")
 struct TemplateTests {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import GoTemplate
+@testable import MartletGoTemplate
 
 @Suite("Templates that wait for missing data")
 struct WaitingTests {

@@ -1,9 +1,9 @@
-import TestSupport
+import MartletTestSupport
 import Foundation
-import GoTemplate
+import MartletGoTemplate
 import Testing
 
-@testable import TemplateFunctions
+@testable import MartletTemplateFunctions
 
 /// Renders a template, and returns its output, its waiting calls or its error as a string.
 func rendered(

@@ -1,8 +1,8 @@
-import GoTemplate
-import TestSupport
+import MartletGoTemplate
+import MartletTestSupport
 import Testing
 
-@testable import TemplateFunctions
+@testable import MartletTemplateFunctions
 
 @Suite("Fuzzing of template functions")
 struct FuzzTests {

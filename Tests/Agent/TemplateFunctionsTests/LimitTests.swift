@@ -1,8 +1,8 @@
 import Foundation
-import GoTemplate
+import MartletGoTemplate
 import Testing
 
-@testable import TemplateFunctions
+@testable import MartletTemplateFunctions
 
 @Suite("Resource limits of template functions")
 struct LimitTests {

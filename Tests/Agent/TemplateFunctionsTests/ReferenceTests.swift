@@ -1,8 +1,8 @@
 import Foundation
-import GoTemplate
+import MartletGoTemplate
 import Testing
 
-@testable import TemplateFunctions
+@testable import MartletTemplateFunctions
 
 /// Compares with the recorded results of Go's packages for the same calls
 /// (`Tests/Agent/GoTemplateTests/Reference`).

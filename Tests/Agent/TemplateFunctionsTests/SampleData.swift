@@ -1,6 +1,6 @@
 import Foundation
 
-@testable import TemplateFunctions
+@testable import MartletTemplateFunctions
 
 /// An in-memory data source for templates.
 struct SampleData: TemplateData {

@@ -1,6 +1,6 @@
 import Foundation
 
-@testable import TemplateFunctions
+@testable import MartletTemplateFunctions
 
 /// The data with which consul-template and confd rendered the samples.
 enum SampleFiles {

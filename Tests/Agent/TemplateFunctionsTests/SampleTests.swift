@@ -1,8 +1,8 @@
 import Foundation
-import GoTemplate
+import MartletGoTemplate
 import Testing
 
-@testable import TemplateFunctions
+@testable import MartletTemplateFunctions
 
 /// Compares with the recorded output of consul-template and confd; see `Samples/README.md`.
 @Suite("Templates compared with consul-template and confd")

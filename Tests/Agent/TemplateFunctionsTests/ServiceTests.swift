@@ -1,6 +1,6 @@
 import Testing
 
-@testable import TemplateFunctions
+@testable import MartletTemplateFunctions
 
 @Suite("Service functions in templates")
 struct ServiceTests {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import TemplateFunctions
+@testable import MartletTemplateFunctions
 
 @Suite("Key functions in templates")
 struct StoreTests {

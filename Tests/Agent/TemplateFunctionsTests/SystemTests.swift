@@ -1,6 +1,6 @@
 import Testing
 
-@testable import TemplateFunctions
+@testable import MartletTemplateFunctions
 
 @Suite("File, time and network functions in templates")
 struct SystemTests {

@@ -1,7 +1,7 @@
 import Glibc
 import Testing
 
-@testable import TemplateFunctions
+@testable import MartletTemplateFunctions
 
 @Suite("Calendar fields") struct ZonedTimeTests {
     @Test(

@@ -1,8 +1,8 @@
 import EtcdWire
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
-@testable import HTTP2
+@testable import MartletHTTP2
 @testable import KVClient
 
 @Suite("Retries and failover")

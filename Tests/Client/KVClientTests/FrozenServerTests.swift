@@ -1,6 +1,6 @@
 import NIOCore
 import NIOPosix
-import ProcessSupport
+import MartletProcessSupport
 import Synchronization
 import Testing
 

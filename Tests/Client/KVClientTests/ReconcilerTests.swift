@@ -1,4 +1,4 @@
-import TestSupport
+import MartletTestSupport
 import Testing
 
 @testable import KVClient

@@ -1,4 +1,4 @@
-import ConfigDocuments
+import MartletConfigDocuments
 import Configuration
 import Testing
 

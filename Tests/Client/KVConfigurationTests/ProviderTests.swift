@@ -1,5 +1,5 @@
 import Configuration
-import FileAccess
+import MartletFileAccess
 import Foundation
 import KVClient
 import Testing

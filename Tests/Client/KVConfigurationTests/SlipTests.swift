@@ -1,6 +1,6 @@
-import ConfigDocuments
+import MartletConfigDocuments
 import Configuration
-import FileAccess
+import MartletFileAccess
 import Foundation
 import KVClient
 import KVRollouts

@@ -1,4 +1,4 @@
-import JSONCoding
+import MartletJSONCoding
 import Testing
 
 @testable import KVDiscovery

@@ -1,9 +1,9 @@
 import Foundation
-import TestSupport
+import MartletTestSupport
 import Testing
 
-@testable import FleetSimulation
-@testable import RollingCore
+@testable import MartletFleetSimulation
+@testable import MartletRollingCore
 
 @Suite("Rolling changes in a fleet that does not stand still") struct FleetChurnTests {
     private static let prefixes = [FleetStore.shared] + FleetStore.regions

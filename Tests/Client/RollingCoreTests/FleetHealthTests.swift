@@ -1,9 +1,9 @@
 import Foundation
-import TestSupport
+import MartletTestSupport
 import Testing
 
-@testable import FleetSimulation
-@testable import RollingCore
+@testable import MartletFleetSimulation
+@testable import MartletRollingCore
 
 @Suite("Rolling changes with instances that are sick whatever the values are")
 struct FleetHealthTests {

@@ -1,9 +1,9 @@
 import Foundation
-import TestSupport
+import MartletTestSupport
 import Testing
 
-@testable import FleetSimulation
-@testable import RollingCore
+@testable import MartletFleetSimulation
+@testable import MartletRollingCore
 
 extension FleetModel {
     /// `MARTLET_TEST_SEEDS` sets their number.

@@ -1,7 +1,7 @@
-import ProcessSupport
+import MartletProcessSupport
 import EtcdWire
 import Foundation
-import TestSupport
+import MartletTestSupport
 import Testing
 
 @testable import EtcdBackup

@@ -1,10 +1,10 @@
 import EtcdMessages
 import EtcdWire
 import Foundation
-import JSONCoding
+import MartletJSONCoding
 import SwiftProtobuf
-import TestSupport
-import ProcessSupport
+import MartletTestSupport
+import MartletProcessSupport
 import Testing
 
 @testable import EtcdJSON

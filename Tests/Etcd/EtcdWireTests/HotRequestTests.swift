@@ -2,7 +2,7 @@ import EtcdMessages
 import EtcdWire
 import Foundation
 import SwiftProtobuf
-import TestSupport
+import MartletTestSupport
 import Testing
 
 /// Compares the in-place codec of each hot-path request with the generated type, in both

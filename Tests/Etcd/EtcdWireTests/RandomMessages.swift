@@ -1,6 +1,6 @@
 import EtcdMessages
 import EtcdWire
-import TestSupport
+import MartletTestSupport
 
 /// Random messages of the generated types, for comparison with the server's codecs.
 extension Seeded {

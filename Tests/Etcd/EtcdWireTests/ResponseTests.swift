@@ -1,6 +1,6 @@
 import EtcdMessages
 import EtcdWire
-import TestSupport
+import MartletTestSupport
 import Testing
 
 @Suite("Response encoders compared with the generated types")

@@ -1,5 +1,5 @@
 import KVCore
-import RaftCore
+import MartletRaftCore
 import Testing
 
 @testable import KVServer

@@ -1,11 +1,11 @@
-import DurableLog
+import MartletDurableLog
 import KVCore
-import RaftCore
-import TestSupport
+import MartletRaftCore
+import MartletTestSupport
 import Testing
 
 @testable import KVServer
-@testable import Replica
+@testable import MartletReplica
 
 /// Takes n1 through the decisions of its start and of its peers' hellos, in the order of `Server`.
 private struct Start {

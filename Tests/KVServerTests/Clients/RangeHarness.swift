@@ -1,10 +1,10 @@
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 import KVCore
 import NIOCore
 import NIOEmbedded
-import ProcessSupport
-import Replica
+import MartletProcessSupport
+import MartletReplica
 
 @testable import KVServer
 

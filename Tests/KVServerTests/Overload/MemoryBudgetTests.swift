@@ -2,7 +2,7 @@ import KVCore
 import Logging
 import NIOCore
 import NIOEmbedded
-import Replica
+import MartletReplica
 import Testing
 
 @testable import KVServer

@@ -1,14 +1,14 @@
-import ProcessSupport
+import MartletProcessSupport
 import EtcdWire
 import Foundation
-import HTTP2
+import MartletHTTP2
 import Logging
 import NIOCore
-import SocketTransport
+import MartletSocketTransport
 import Testing
 
 @testable import KVServer
-@testable import SecureTransport
+@testable import MartletSecureTransport
 
 /// Checks that a client certificate's common name reaches the handlers over HTTP/1.1 and gRPC.
 @Suite("The common name of a client certificate", .needs(.curl, .openssl), .serialized)

@@ -1,17 +1,17 @@
-import ProcessSupport
-import DurableLog
+import MartletProcessSupport
+import MartletDurableLog
 import Foundation
 import KVCore
 import Logging
 import NIOCore
 import NIOPosix
-import RaftCore
-import SocketTransport
+import MartletRaftCore
+import MartletSocketTransport
 import Synchronization
 import Testing
 
 @testable import KVServer
-@testable import Replica
+@testable import MartletReplica
 
 /// Tests the sender and receiver of snapshot transfers against a fake peer.
 @Suite("Snapshot links", .serialized, .failsOnHang)

@@ -1,4 +1,4 @@
-import TestSupport
+import MartletTestSupport
 import Foundation
 import Testing
 

@@ -1,9 +1,9 @@
-import ProcessSupport
+import MartletProcessSupport
 import Foundation
 import Testing
 
 @testable import KVServer
-@testable import SecureTransport
+@testable import MartletSecureTransport
 
 @Suite("TLS settings")
 struct TLSSettingsTests {

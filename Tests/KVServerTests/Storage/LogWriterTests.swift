@@ -1,10 +1,10 @@
-import DataDirectory
-import DurableLog
+import MartletDataDirectory
+import MartletDurableLog
 import Foundation
 import Logging
 import NIOCore
-import SocketTransport
-import TestSupport
+import MartletSocketTransport
+import MartletTestSupport
 import Testing
 
 @testable import KVServer

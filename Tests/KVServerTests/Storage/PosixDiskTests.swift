@@ -1,5 +1,5 @@
-import DataDirectory
-import DurableLog
+import MartletDataDirectory
+import MartletDurableLog
 import Foundation
 import Testing
 

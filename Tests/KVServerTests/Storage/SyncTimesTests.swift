@@ -1,4 +1,4 @@
-import DurableLog
+import MartletDurableLog
 import NIOCore
 import Testing
 

@@ -1,4 +1,4 @@
-import ServiceProcess
+import MartletServiceProcess
 import Testing
 
 @Suite("Escaping of log text")

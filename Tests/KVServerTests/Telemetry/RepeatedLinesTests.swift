@@ -1,4 +1,4 @@
-import ServiceProcess
+import MartletServiceProcess
 import Synchronization
 import Testing
 

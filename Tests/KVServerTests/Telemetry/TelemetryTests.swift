@@ -2,7 +2,7 @@ import EtcdWire
 import Foundation
 import KVCore
 import NIOCore
-import Replica
+import MartletReplica
 import Testing
 
 @testable import KVServer

@@ -1,8 +1,8 @@
-import ByteCoding
-import IPAddresses
+import MartletByteCoding
+import MartletIPAddresses
 import Testing
 
-@testable import Certificates
+@testable import MartletCertificates
 
 @Suite("Certificate parsing")
 struct CertificatesTests {

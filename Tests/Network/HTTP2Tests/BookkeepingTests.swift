@@ -1,8 +1,8 @@
 import NIOCore
-import TestSupport
+import MartletTestSupport
 import Testing
 
-@testable import HTTP2
+@testable import MartletHTTP2
 
 @Suite("Flow-control windows, flood limits and the stream table")
 struct BookkeepingTests {

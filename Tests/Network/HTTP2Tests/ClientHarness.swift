@@ -1,6 +1,6 @@
 import NIOCore
 
-@testable import HTTP2
+@testable import MartletHTTP2
 
 /// Drives a `ClientCore` with hand-built frames, as its handler would.
 final class ClientHarness {

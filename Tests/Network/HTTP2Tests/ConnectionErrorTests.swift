@@ -3,7 +3,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
-@testable import HTTP2
+@testable import MartletHTTP2
 
 @Suite("The text of a client's connection errors")
 struct ConnectionErrorTests {

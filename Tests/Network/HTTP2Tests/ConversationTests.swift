@@ -1,9 +1,9 @@
 import EtcdWire
 import NIOCore
-import TestSupport
+import MartletTestSupport
 import Testing
 
-@testable import HTTP2
+@testable import MartletHTTP2
 
 /// A client core and a server core joined by two byte pipes that deliver in random pieces.
 final class Conversation {

@@ -1,7 +1,7 @@
 import NIOCore
 import Testing
 
-@testable import HTTP2
+@testable import MartletHTTP2
 
 @Suite("The frame reader")
 struct FrameReaderTests {

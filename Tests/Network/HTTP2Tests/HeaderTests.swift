@@ -1,10 +1,10 @@
 import EtcdWire
 import NIOCore
 import NIOHPACK
-import TestSupport
+import MartletTestSupport
 import Testing
 
-@testable import HTTP2
+@testable import MartletHTTP2
 
 @Suite("Encoding and validation of header blocks")
 struct HeaderTests {

@@ -3,7 +3,7 @@ import NIOCore
 import NIOPosix
 import Testing
 
-@testable import HTTP2
+@testable import MartletHTTP2
 
 /// A test service whose behaviour depends on the request's path.
 private final class PathService: GRPCService {

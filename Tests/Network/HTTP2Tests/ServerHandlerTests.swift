@@ -4,7 +4,7 @@ import NIOEmbedded
 import NIOHTTP1
 import Testing
 
-@testable import HTTP2
+@testable import MartletHTTP2
 
 /// Records the events that it receives, and responds through closures that the test sets.
 final class RecordingService: GRPCService {

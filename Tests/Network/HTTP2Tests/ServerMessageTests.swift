@@ -2,7 +2,7 @@ import EtcdWire
 import NIOCore
 import Testing
 
-@testable import HTTP2
+@testable import MartletHTTP2
 
 @Suite("Request messages and responses in the server core")
 struct ServerMessageTests {

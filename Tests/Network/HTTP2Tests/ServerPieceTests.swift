@@ -1,9 +1,9 @@
 import EtcdWire
 import NIOCore
-import TestSupport
+import MartletTestSupport
 import Testing
 
-@testable import HTTP2
+@testable import MartletHTTP2
 
 @Suite("Response messages sent in pieces")
 struct ServerPieceTests {

@@ -2,7 +2,7 @@ import NIOCore
 import NIOHPACK
 import Testing
 
-@testable import HTTP2
+@testable import MartletHTTP2
 
 /// One test for each rule of RFC 9113 that a client can follow or violate.
 @Suite("The server follows and enforces RFC 9113")

@@ -2,7 +2,7 @@ import EtcdWire
 import NIOCore
 import NIOHPACK
 
-@testable import HTTP2
+@testable import MartletHTTP2
 
 /// An HTTP/2 frame that is encoded and parsed independently of the code under test.
 struct TestFrame: Equatable, CustomStringConvertible {

@@ -2,7 +2,7 @@ import Glibc
 import NIOCore
 import Testing
 
-@testable import SocketTransport
+@testable import MartletSocketTransport
 
 @Suite("Address families")
 struct AddressTests {

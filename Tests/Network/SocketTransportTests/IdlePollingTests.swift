@@ -1,10 +1,10 @@
 import Glibc
 import NIOCore
-import ProcessSupport
+import MartletProcessSupport
 import Synchronization
 import Testing
 
-@testable import SocketTransport
+@testable import MartletSocketTransport
 
 @Suite("Busy-polling before sleeping")
 struct IdlePollingTests {

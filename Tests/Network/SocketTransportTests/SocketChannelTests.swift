@@ -3,7 +3,7 @@ import NIOCore
 import Synchronization
 import Testing
 
-@testable import SocketTransport
+@testable import MartletSocketTransport
 
 @Suite("SocketChannel")
 struct SocketChannelTests {

@@ -1,10 +1,10 @@
 import Glibc
 import NIOCore
 import NIOPosix
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
-@testable import SocketTransport
+@testable import MartletSocketTransport
 
 /// Tests the connector and the listener against NIOPosix and plain sockets.
 @Suite("Connecting and listening", .failsOnHang)

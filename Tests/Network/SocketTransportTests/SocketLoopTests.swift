@@ -2,7 +2,7 @@ import NIOCore
 import Synchronization
 import Testing
 
-@testable import SocketTransport
+@testable import MartletSocketTransport
 
 @Suite("The event loop")
 struct SocketLoopTests {

@@ -1,7 +1,7 @@
 import Glibc
 import NIOCore
-import ProcessSupport
-import SocketTransport
+import MartletProcessSupport
+import MartletSocketTransport
 import Testing
 
 /// A channel's last handler, which records events and bytes and lets a test wait for them.

@@ -1,8 +1,8 @@
-import ConfigDocuments
-import Fuzzing
+import MartletConfigDocuments
+import MartletFuzzing
 import Testing
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 @Suite("The fuzz checks of the agent's parsers detect each violation")
 struct AgentCanaryTests {

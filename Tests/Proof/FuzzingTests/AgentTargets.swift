@@ -1,7 +1,7 @@
-import ConfigDocuments
-import AgentCore
-import Fuzzing
-import GoTemplate
+import MartletConfigDocuments
+import MartletAgentCore
+import MartletFuzzing
+import MartletGoTemplate
 import KVDiscovery
 
 /// Checks that an error names a line of the input.

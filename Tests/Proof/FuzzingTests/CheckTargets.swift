@@ -1,7 +1,7 @@
-import Fuzzing
+import MartletFuzzing
 import NIOCore
 
-@testable import AgentCore
+@testable import MartletAgentCore
 
 /// Fuzzes service and health check definitions, up to the request that a probe would send. Nothing
 /// is sent.

@@ -1,5 +1,5 @@
 import Foundation
-import Fuzzing
+import MartletFuzzing
 import Testing
 
 /// Returns the corpus of a target, sorted by file name.

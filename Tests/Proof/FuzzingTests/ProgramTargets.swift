@@ -1,10 +1,10 @@
-import ClientCommand
-import DurableLog
-import Fuzzing
+import MartletClientCommand
+import MartletDurableLog
+import MartletFuzzing
 import KVClient
 import KVCore
 import NIOCore
-import Replica
+import MartletReplica
 
 @testable import KVServer
 @testable import kvctl

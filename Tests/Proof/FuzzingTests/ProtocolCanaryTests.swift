@@ -1,12 +1,12 @@
 import EtcdMessages
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 import KVCore
 import NIOHPACK
 import Testing
 
-@testable import Fuzzing
-@testable import HTTP2
+@testable import MartletFuzzing
+@testable import MartletHTTP2
 
 /// Whether `body` throws a violation of this property.
 func breaks(_ property: String, _ body: () throws -> Void) -> Bool {

@@ -1,12 +1,12 @@
-import ByteCoding
-import DurableLog
+import MartletByteCoding
+import MartletDurableLog
 import KVCore
-import RaftCore
-import Replica
-import TestSupport
+import MartletRaftCore
+import MartletReplica
+import MartletTestSupport
 import Testing
 
-@testable import Fuzzing
+@testable import MartletFuzzing
 
 /// Regression tests for bugs that fuzzing found, each minimized. Unless noted otherwise, each input
 /// trapped before the fix.

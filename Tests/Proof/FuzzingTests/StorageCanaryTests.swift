@@ -1,15 +1,15 @@
-import Certificates
+import MartletCertificates
 import EtcdBackup
 import EtcdWire
 import KVCore
-import RaftCore
-import TestSupport
+import MartletRaftCore
+import MartletTestSupport
 import Testing
-import Validation
+import MartletValidation
 
-@testable import DurableLog
-@testable import Fuzzing
-@testable import Replica
+@testable import MartletDurableLog
+@testable import MartletFuzzing
+@testable import MartletReplica
 
 @Suite("The fuzz checks of logs, snapshots and members detect each violation")
 struct StorageCanaryTests {

@@ -1,9 +1,9 @@
-import Bounds
-import RaftCore
-import Replica
+import MartletBounds
+import MartletRaftCore
+import MartletReplica
 import Testing
 
-@testable import Simulation
+@testable import MartletSimulation
 
 @Suite("Bounds in simulation runs")
 struct BoundsTests {

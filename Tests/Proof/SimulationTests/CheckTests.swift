@@ -1,8 +1,8 @@
-import DurableLog
-import RaftCore
+import MartletDurableLog
+import MartletRaftCore
 import Testing
 
-@testable import Simulation
+@testable import MartletSimulation
 
 /// Every check must fail when its invariant is violated. A check that cannot fail proves nothing.
 @Suite("The simulator's invariant checks")

@@ -4,7 +4,7 @@ import KVCore
 import SwiftProtobuf
 import Testing
 
-@testable import Simulation
+@testable import MartletSimulation
 
 @Suite("The simulator's lock checks")
 final class LockOracleTests {

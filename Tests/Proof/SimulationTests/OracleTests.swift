@@ -2,12 +2,12 @@ import EtcdMessages
 import EtcdWire
 import Foundation
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 import SwiftProtobuf
 import Testing
 
-@testable import Simulation
+@testable import MartletSimulation
 
 /// Each of the oracle's checks must fail when a member gives a wrong response.
 @Suite("The simulator's oracle")

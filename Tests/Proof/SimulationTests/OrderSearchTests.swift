@@ -1,7 +1,7 @@
-import RaftCore
+import MartletRaftCore
 import Testing
 
-@testable import Simulation
+@testable import MartletSimulation
 
 @Suite("The linearizability checker")
 struct OrderSearchTests {

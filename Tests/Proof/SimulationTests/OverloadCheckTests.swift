@@ -1,11 +1,11 @@
 import EtcdMessages
 import EtcdWire
 import KVCore
-import RaftCore
+import MartletRaftCore
 import Testing
 
-@testable import Replica
-@testable import Simulation
+@testable import MartletReplica
+@testable import MartletSimulation
 
 /// Each test gives a check the behaviour that it forbids, and the nearest behaviour that it allows.
 @Suite("The simulator's overload and staleness checks")

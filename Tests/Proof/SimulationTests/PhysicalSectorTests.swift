@@ -1,8 +1,8 @@
-import DurableLog
-import RaftCore
+import MartletDurableLog
+import MartletRaftCore
 import Testing
 
-@testable import Simulation
+@testable import MartletSimulation
 
 /// The reason for the deployment guide's requirement on disks. Batches are aligned to 512 bytes, so
 /// several share a physical sector of 4 KiB.

@@ -1,8 +1,8 @@
-import DurableLog
+import MartletDurableLog
 import Testing
 
-@testable import Replica
-@testable import Simulation
+@testable import MartletReplica
+@testable import MartletSimulation
 
 @Suite("A simulated restore on several members")
 struct RestoreRunTests {

@@ -1,11 +1,11 @@
 import EtcdWire
-import DurableLog
+import MartletDurableLog
 import KVCore
-import RaftCore
+import MartletRaftCore
 import Testing
 
-@testable import Replica
-@testable import Simulation
+@testable import MartletReplica
+@testable import MartletSimulation
 
 /// Rare histories in which the simulator must not report a false violation or inject an
 /// unsurvivable fault.

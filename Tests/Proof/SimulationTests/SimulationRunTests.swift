@@ -1,8 +1,8 @@
 import KVCore
-import RaftCore
+import MartletRaftCore
 import Testing
 
-@testable import Simulation
+@testable import MartletSimulation
 
 @Suite("A simulation run")
 struct SimulationRunTests {

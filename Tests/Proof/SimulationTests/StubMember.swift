@@ -1,6 +1,6 @@
-import RaftCore
+import MartletRaftCore
 
-@testable import Simulation
+@testable import MartletSimulation
 
 /// A stub member whose state a test sets.
 struct StubMember: MemberView {

@@ -2,12 +2,12 @@ import EtcdMessages
 import EtcdWire
 import Foundation
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 import SwiftProtobuf
 import Testing
 
-@testable import Simulation
+@testable import MartletSimulation
 
 /// The oracle must detect members that disclose data without permission or deny a permitted
 /// request.

@@ -1,6 +1,6 @@
 import Glibc
 import Testing
-import Watchdog
+import MartletWatchdog
 
 @Suite("The watchdog of kvsim and kvfuzz")
 struct WatchdogTests {

@@ -1,7 +1,7 @@
-import TestSupport
+import MartletTestSupport
 import Testing
 
-@testable import DurableLog
+@testable import MartletDurableLog
 
 /// Tests CRC-32C, both with the CPU instruction and with lookup tables.
 struct CRC32CTests {

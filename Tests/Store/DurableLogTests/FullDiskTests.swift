@@ -1,5 +1,5 @@
-import DurableLog
-import TestSupport
+import MartletDurableLog
+import MartletTestSupport
 import Testing
 
 @Suite("A log on a full disk")

@@ -1,5 +1,5 @@
-import DurableLog
-import TestSupport
+import MartletDurableLog
+import MartletTestSupport
 
 let testIdentity = DirectoryIdentity(
     clusterID: 7, memberID: 11, directoryID: DirectoryID(high: 13, low: 17))

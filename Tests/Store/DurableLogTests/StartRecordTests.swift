@@ -1,7 +1,7 @@
-import TestSupport
+import MartletTestSupport
 import Testing
 
-@testable import DurableLog
+@testable import MartletDurableLog
 
 @Suite("The start record of a data directory")
 struct StartRecordTests {

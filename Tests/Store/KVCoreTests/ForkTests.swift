@@ -1,5 +1,5 @@
 import EtcdWire
-import TestSupport
+import MartletTestSupport
 import Testing
 
 @testable import KVCore

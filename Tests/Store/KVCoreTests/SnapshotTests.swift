@@ -1,6 +1,6 @@
-import ByteCoding
+import MartletByteCoding
 import EtcdWire
-import TestSupport
+import MartletTestSupport
 import Testing
 
 @testable import KVCore

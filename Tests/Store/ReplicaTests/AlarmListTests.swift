@@ -2,7 +2,7 @@ import EtcdMessages
 import KVCore
 import Testing
 
-@testable import Replica
+@testable import MartletReplica
 
 @Suite("Listing alarms")
 struct AlarmListTests {

@@ -1,10 +1,10 @@
 import EtcdWire
 import KVCore
-import RaftCore
-import TestSupport
+import MartletRaftCore
+import MartletTestSupport
 import Testing
 
-@testable import Replica
+@testable import MartletReplica
 
 /// The leader compacts the history after its retention period, and when writes need the space.
 @Suite("Automatic compaction")

@@ -1,9 +1,9 @@
 import EtcdMessages
 import EtcdWire
 import KVCore
-import RaftCore
-import Replica
-import TestSupport
+import MartletRaftCore
+import MartletReplica
+import MartletTestSupport
 import Testing
 
 @Suite("A cluster of replicas")

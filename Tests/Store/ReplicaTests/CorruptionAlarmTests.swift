@@ -1,10 +1,10 @@
 import EtcdWire
 import KVCore
-import RaftCore
-import TestSupport
+import MartletRaftCore
+import MartletTestSupport
 import Testing
 
-@testable import Replica
+@testable import MartletReplica
 
 /// A member whose state has diverged is detected, stops serving and is repaired.
 @Suite("Corruption alarms")

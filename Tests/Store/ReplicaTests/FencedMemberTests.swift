@@ -1,7 +1,7 @@
-import DurableLog
+import MartletDurableLog
 import KVCore
-import Replica
-import TestSupport
+import MartletReplica
+import MartletTestSupport
 import Testing
 
 @Suite("Fencing")

@@ -2,7 +2,7 @@ import EtcdWire
 import KVCore
 import Testing
 
-@testable import Replica
+@testable import MartletReplica
 
 @Suite("The first write of a new cluster")
 struct FirstWriteTests {

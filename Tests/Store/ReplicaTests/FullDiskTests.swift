@@ -1,8 +1,8 @@
-import DurableLog
+import MartletDurableLog
 import EtcdWire
-import RaftCore
-import Replica
-import TestSupport
+import MartletRaftCore
+import MartletReplica
+import MartletTestSupport
 import Testing
 
 @Suite("A member whose disk is full")

@@ -1,8 +1,8 @@
-import DurableLog
-import RaftCore
+import MartletDurableLog
+import MartletRaftCore
 import Testing
 
-@testable import Replica
+@testable import MartletReplica
 
 @Suite("Leases in a cluster")
 struct LeaseTests {

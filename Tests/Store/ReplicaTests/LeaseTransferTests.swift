@@ -1,7 +1,7 @@
 import EtcdWire
-import RaftCore
-import Replica
-import TestSupport
+import MartletRaftCore
+import MartletReplica
+import MartletTestSupport
 import Testing
 
 @Suite("Leases while the leader cannot propose")

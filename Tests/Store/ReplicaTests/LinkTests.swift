@@ -1,10 +1,10 @@
 import EtcdWire
 import KVCore
-import RaftCore
-import TestSupport
+import MartletRaftCore
+import MartletTestSupport
 import Testing
 
-@testable import Replica
+@testable import MartletReplica
 
 @Suite("Requests over unreliable links")
 struct LinkTests {

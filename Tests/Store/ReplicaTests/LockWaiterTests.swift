@@ -1,7 +1,7 @@
 import EtcdWire
-import Locks
-import Replica
-import TestSupport
+import MartletLocks
+import MartletReplica
+import MartletTestSupport
 import Testing
 
 /// Clients that give up, retry and lock again, against a real store. A seed decides when each

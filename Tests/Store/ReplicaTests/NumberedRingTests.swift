@@ -1,7 +1,7 @@
-import TestSupport
+import MartletTestSupport
 import Testing
 
-@testable import Replica
+@testable import MartletReplica
 
 struct NumberedRingTests {
     @Test(

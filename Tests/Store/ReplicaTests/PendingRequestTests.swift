@@ -1,9 +1,9 @@
 import EtcdWire
-import RaftCore
-import TestSupport
+import MartletRaftCore
+import MartletTestSupport
 import Testing
 
-@testable import Replica
+@testable import MartletReplica
 
 @Suite("Pending requests and deadlines")
 struct PendingRequestTests {

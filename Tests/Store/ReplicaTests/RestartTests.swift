@@ -1,6 +1,6 @@
-import DurableLog
-import Replica
-import TestSupport
+import MartletDurableLog
+import MartletReplica
+import MartletTestSupport
 import Testing
 
 @Suite("A restarted member")

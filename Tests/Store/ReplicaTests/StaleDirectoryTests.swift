@@ -1,10 +1,10 @@
-import DurableLog
+import MartletDurableLog
 import KVCore
-import RaftCore
-import TestSupport
+import MartletRaftCore
+import MartletTestSupport
 import Testing
 
-@testable import Replica
+@testable import MartletReplica
 
 /// Data directories that are rolled back, by a backup or a virtual machine snapshot.
 @Suite("Stale data directories")

@@ -1,9 +1,9 @@
 import EtcdWire
 import KVCore
-import RaftCore
+import MartletRaftCore
 import Testing
 
-@testable import Replica
+@testable import MartletReplica
 
 @Suite("Forwarded writes during a leadership transfer")
 struct SuccessionTests {

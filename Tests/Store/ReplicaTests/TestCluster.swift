@@ -1,9 +1,9 @@
-import DurableLog
+import MartletDurableLog
 import EtcdWire
 import KVCore
-import RaftCore
-import Replica
-import TestSupport
+import MartletRaftCore
+import MartletReplica
+import MartletTestSupport
 
 /// A cluster of production replicas on simulated disks and links, in one thread and virtual time.
 final class TestCluster {

@@ -1,7 +1,7 @@
 import Foundation
-import TestSupport
+import MartletTestSupport
 import Testing
-import Validation
+import MartletValidation
 
 @Suite("Validation limits")
 struct BoundTests {

@@ -1,5 +1,5 @@
 import Testing
-import Validation
+import MartletValidation
 
 @Suite("Validation rules of cluster version 6")
 struct DocumentRuleTests {

@@ -1,8 +1,8 @@
-import JSONCoding
-import TestSupport
+import MartletJSONCoding
+import MartletTestSupport
 import Testing
 
-@testable import Validation
+@testable import MartletValidation
 
 @Suite("Exact numbers")
 struct NumberTests {

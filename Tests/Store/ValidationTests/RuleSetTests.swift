@@ -1,6 +1,6 @@
-import TestSupport
+import MartletTestSupport
 import Testing
-import Validation
+import MartletValidation
 
 @Suite("Rule lookup by longest prefix")
 struct RuleSetTests {

@@ -1,5 +1,5 @@
 import Testing
-import Validation
+import MartletValidation
 
 @Suite("Validation rule types and their syntax")
 struct RuleTests {

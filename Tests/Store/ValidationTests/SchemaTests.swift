@@ -1,6 +1,6 @@
 import Foundation
 import Testing
-import Validation
+import MartletValidation
 
 @Suite("JSON Schema validation")
 struct SchemaTests {

@@ -1,5 +1,5 @@
-import ConfigDocuments
-import TestSupport
+import MartletConfigDocuments
+import MartletTestSupport
 import Testing
 
 @Suite("Layers and profiles") struct DocumentLayersTests {

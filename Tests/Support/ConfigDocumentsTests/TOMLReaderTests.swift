@@ -1,6 +1,6 @@
 import Testing
 
-import ConfigDocuments
+import MartletConfigDocuments
 
 @Suite("The TOML parser") struct TOMLReaderTests {
     private func brief(_ node: DocumentNode) -> String {

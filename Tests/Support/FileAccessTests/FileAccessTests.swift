@@ -1,7 +1,7 @@
-import FileAccess
+import MartletFileAccess
 import Foundation
-import ProcessSupport
-import Settings
+import MartletProcessSupport
+import MartletSettings
 import Testing
 
 @Suite("Bounded reads, atomic writes and the local cache") final class FileAccessTests: Sendable {

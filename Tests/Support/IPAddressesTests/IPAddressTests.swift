@@ -1,4 +1,4 @@
-import IPAddresses
+import MartletIPAddresses
 import Testing
 
 @Suite("IP addresses") struct IPAddressTests {

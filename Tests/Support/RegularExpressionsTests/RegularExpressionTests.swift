@@ -1,5 +1,5 @@
 import Foundation
-import RegularExpressions
+import MartletRegularExpressions
 import Testing
 
 @Suite("Regular expressions")

@@ -1,4 +1,4 @@
-import Settings
+import MartletSettings
 import Testing
 
 @Suite("Go durations") struct GoDurationTests {

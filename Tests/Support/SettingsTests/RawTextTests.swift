@@ -1,4 +1,4 @@
-import Settings
+import MartletSettings
 import Testing
 
 @Suite("Lossless conversion between bytes and strings")

@@ -1,5 +1,5 @@
 import Testing
-import TextDecoding
+import MartletTextDecoding
 
 @Suite("Escaping for terminals")
 struct TerminalTextTests {

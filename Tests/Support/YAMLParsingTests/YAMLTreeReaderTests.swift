@@ -1,7 +1,7 @@
 import Foundation
-import TestSupport
+import MartletTestSupport
 import Testing
-import YAMLParsing
+import MartletYAMLParsing
 
 @Suite("The YAML tree reader") struct YAMLTreeReaderTests {
     private func read(

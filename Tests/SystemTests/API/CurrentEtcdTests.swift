@@ -1,6 +1,6 @@
 import EtcdMessages
 import Foundation
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 /// Small things that scripts and tools written for etcd 3.7 rely on.

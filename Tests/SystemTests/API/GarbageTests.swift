@@ -1,9 +1,9 @@
-import DurableLog
+import MartletDurableLog
 import Foundation
 import NIOCore
 import NIOPosix
-import ProcessSupport
-import TestSupport
+import MartletProcessSupport
+import MartletTestSupport
 import Testing
 
 @testable import KVServer

@@ -1,8 +1,8 @@
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 import NIOCore
 import NIOPosix
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 /// Oversized requests and HTTP/2 frame floods.

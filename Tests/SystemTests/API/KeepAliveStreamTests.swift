@@ -1,6 +1,6 @@
 import EtcdMessages
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 import Testing
 
 /// Keep-alive streams that are half-closed or cancelled with many renewals in flight.

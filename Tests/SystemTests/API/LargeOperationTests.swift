@@ -1,7 +1,7 @@
 import EtcdMessages
 import EtcdWire
 import Foundation
-import HTTP2
+import MartletHTTP2
 import SwiftProtobuf
 import Testing
 

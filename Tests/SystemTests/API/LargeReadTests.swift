@@ -1,8 +1,8 @@
-import ProcessSupport
+import MartletProcessSupport
 import EtcdMessages
 import EtcdWire
 import Foundation
-import HTTP2
+import MartletHTTP2
 import NIOCore
 import NIOPosix
 import Testing

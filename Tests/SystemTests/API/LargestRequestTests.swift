@@ -1,4 +1,4 @@
-import HTTP2
+import MartletHTTP2
 import Testing
 
 @Suite("Requests as large as the flag allows", .serialized)

@@ -1,9 +1,9 @@
 import EtcdMessages
 import EtcdWire
 import Foundation
-import HTTP2
+import MartletHTTP2
 import KVClient
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 /// `KV.RangeStream`, and the client's reads of large ranges.

@@ -1,7 +1,7 @@
-import ProcessSupport
+import MartletProcessSupport
 import EtcdWire
 import Foundation
-import HTTP2
+import MartletHTTP2
 import NIOCore
 import Testing
 

@@ -1,7 +1,7 @@
 import EtcdMessages
 import EtcdWire
-import HTTP2
-import ProcessSupport
+import MartletHTTP2
+import MartletProcessSupport
 import Testing
 
 /// Ordinary use at scale: many watches and many leases.

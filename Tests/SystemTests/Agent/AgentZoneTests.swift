@@ -1,9 +1,9 @@
 import Foundation
 import KVClient
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
-@testable import ClientGuide
+@testable import MartletClientGuide
 
 @Suite("An agent with a zone", .serialized)
 struct AgentZoneTests {

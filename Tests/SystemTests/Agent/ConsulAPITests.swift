@@ -1,5 +1,5 @@
 import Foundation
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 @Suite("Consul's HTTP API on kvagent", .needs(.python3), .serialized)

@@ -1,5 +1,5 @@
 import Foundation
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 @Suite("Canary rollouts for Consul clients", .needs(.curl), .serialized)

@@ -1,7 +1,7 @@
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 import NIOCore
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 /// Requests with a `grpc-timeout` that the server enforces.

@@ -1,7 +1,7 @@
 import EtcdMessages
 import Foundation
 import KVClient
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 @Suite("withLeadership and setLastWill", .serialized, .failsOnHang)

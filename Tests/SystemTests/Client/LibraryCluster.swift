@@ -1,6 +1,6 @@
 import KVClient
 import Logging
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 /// One member with authentication, and the user `app`, whose role allows all keys.

@@ -1,6 +1,6 @@
 import Foundation
 import KVClient
-import ProcessSupport
+import MartletProcessSupport
 import Synchronization
 import Testing
 

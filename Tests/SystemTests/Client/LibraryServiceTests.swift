@@ -3,7 +3,7 @@ import KVClient
 import KVConfiguration
 import KVDiscovery
 import KVRollouts
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 @Suite("Services and watches in an application", .serialized, .failsOnHang)

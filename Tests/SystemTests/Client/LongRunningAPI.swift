@@ -2,7 +2,7 @@ import KVClient
 import KVConfiguration
 import KVDiscovery
 import KVRollouts
-import ProcessSupport
+import MartletProcessSupport
 import ServiceLifecycle
 import Synchronization
 

@@ -1,4 +1,4 @@
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 @Suite("Running clients come back by themselves", .needs(.python3), .serialized)

@@ -1,7 +1,7 @@
 import InMemoryLogging
 import KVClient
 import Logging
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 @Suite("Typed transactions, leader changes and logging", .serialized, .failsOnHang)

@@ -1,6 +1,6 @@
-import ProcessSupport
-import DataDirectory
-import DurableLog
+import MartletProcessSupport
+import MartletDataDirectory
+import MartletDurableLog
 import Foundation
 import KVCore
 import Testing

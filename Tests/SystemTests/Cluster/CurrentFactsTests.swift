@@ -1,4 +1,4 @@
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 @Suite("Decisions that must rest on current facts", .needs(.python3), .serialized)

@@ -1,12 +1,12 @@
-import ProcessSupport
-import DataDirectory
-import DurableLog
+import MartletProcessSupport
+import MartletDataDirectory
+import MartletDurableLog
 import Foundation
 import KVCore
-import RaftCore
+import MartletRaftCore
 import Testing
 
-@testable import Replica
+@testable import MartletReplica
 
 @Suite("A diverged member", .serialized)
 struct DataCorruptionTests {

@@ -1,6 +1,6 @@
 import Foundation
-import ProcessSupport
-import TestSupport
+import MartletProcessSupport
+import MartletTestSupport
 import Testing
 
 /// Disaster recovery: n0 and n1 are lost, the cluster is restored from n2, and they return.

@@ -1,5 +1,5 @@
 import Foundation
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 /// `--max-cluster-version`. `Scripts/upgrade-test.sh` tests the rollback with real releases.

@@ -1,4 +1,4 @@
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 @Suite("Members that run, but are impaired", .needs(.python3))

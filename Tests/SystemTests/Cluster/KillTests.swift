@@ -1,5 +1,5 @@
 import Foundation
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 private let ramDisk: URL? = ProcessCluster.ramDisk(freeBytes: 512 << 20)

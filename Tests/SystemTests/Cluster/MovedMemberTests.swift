@@ -1,6 +1,6 @@
 import Foundation
-import ProcessSupport
-import TestSupport
+import MartletProcessSupport
+import MartletTestSupport
 import Testing
 
 @Suite("A member whose peer URL changes")

@@ -1,6 +1,6 @@
-import ProcessSupport
+import MartletProcessSupport
 import Foundation
-import TestSupport
+import MartletTestSupport
 import Testing
 
 /// Disaster recovery: the surviving data becomes a new cluster.

@@ -1,5 +1,5 @@
 import Foundation
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 @Suite("Configuration files with kvctl", .serialized)

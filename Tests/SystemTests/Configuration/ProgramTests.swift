@@ -1,4 +1,4 @@
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 @Suite("Process trees", .serialized, .needs(.python3))

@@ -1,5 +1,5 @@
 import Foundation
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 /// `kvctl run`, with shell scripts that know nothing about the store as its programs.

@@ -1,5 +1,5 @@
 import Foundation
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 /// The files and the directory that `kvctl watch` writes, and the slips around them.

@@ -1,4 +1,4 @@
-import ProcessSupport
+import MartletProcessSupport
 import Foundation
 
 /// Puts numbered keys through several members, and records the acknowledged ones.

@@ -1,5 +1,5 @@
 import Foundation
-import ProcessSupport
+import MartletProcessSupport
 
 /// Stops a process. Its threads keep running after `kill`, until one of them takes the signal.
 func freeze(_ process: Int32) async throws {

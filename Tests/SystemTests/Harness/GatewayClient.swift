@@ -2,7 +2,7 @@ import Foundation
 import NIOCore
 import NIOHTTP1
 import NIOPosix
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 /// An HTTP/1.1 connection to the JSON gateway.

@@ -1,6 +1,6 @@
 import Foundation
-import ProcessSupport
-import TestSupport
+import MartletProcessSupport
+import MartletTestSupport
 import Testing
 
 /// Locates and runs the scripts in the `Python` directory.

@@ -1,6 +1,6 @@
 import EtcdMessages
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 import Synchronization
 
 /// Stops a load between two requests. Cancelling its task would abandon the request in flight.

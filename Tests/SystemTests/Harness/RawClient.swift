@@ -1,9 +1,9 @@
 import EtcdMessages
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 import NIOCore
 import NIOPosix
-import ProcessSupport
+import MartletProcessSupport
 
 /// A minimal client for one member. It never retries, so every outcome is the server's own.
 struct RawClient: Sendable {

@@ -1,4 +1,4 @@
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 /// etcdctl against one member of a cluster.
@@ -9,7 +9,7 @@ struct Etcdctl {
     func run(
         _ arguments: String..., on member: Int = 0, input: String? = nil
     ) throws -> (output: String, errors: String, code: Int32) {
-        try ProcessSupport.run(
+        try MartletProcessSupport.run(
             "etcdctl",
             ["--endpoints", "127.0.0.1:\(cluster.clientPorts[member])"]
                 + (user.map { ["--user", $0] } ?? []) + arguments,

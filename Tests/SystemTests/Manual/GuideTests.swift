@@ -1,12 +1,12 @@
 import Foundation
 import KVClient
 import KVDiscovery
-import ManualSupport
-import ProcessSupport
-import TestSupport
+import MartletManualSupport
+import MartletProcessSupport
+import MartletTestSupport
 import Testing
 
-@testable import ClientGuide
+@testable import MartletClientGuide
 
 @Suite("The client guide's examples", .serialized, .failsOnHang)
 struct GuideTests {

@@ -1,5 +1,5 @@
-import ManualSupport
-import ProcessSupport
+import MartletManualSupport
+import MartletProcessSupport
 import Testing
 
 /// CONTRIBUTING.md describes the markers.

@@ -1,7 +1,7 @@
 import Foundation
-import ManualSupport
-import ProcessSupport
-import TestSupport
+import MartletManualSupport
+import MartletProcessSupport
+import MartletTestSupport
 import Testing
 
 @Suite("The manual's links")

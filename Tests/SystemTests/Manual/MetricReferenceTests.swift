@@ -1,5 +1,5 @@
 import Foundation
-import TestSupport
+import MartletTestSupport
 import Testing
 
 @Suite("The reference of metrics") struct MetricReferenceTests {

@@ -1,6 +1,6 @@
 import Foundation
-import IPAddresses
-import ProcessSupport
+import MartletIPAddresses
+import MartletProcessSupport
 import Testing
 
 @testable import KVServer

@@ -1,8 +1,8 @@
-import ProcessSupport
+import MartletProcessSupport
 import Foundation
 import NIOCore
 import NIOPosix
-import SocketTransport
+import MartletSocketTransport
 import Testing
 
 @testable import KVServer

@@ -1,9 +1,9 @@
-import ProcessSupport
-import TestSupport
+import MartletProcessSupport
+import MartletTestSupport
 import EtcdMessages
 import EtcdWire
 import Foundation
-import HTTP2
+import MartletHTTP2
 import Testing
 
 @testable import KVServer

@@ -1,11 +1,11 @@
 import EtcdMessages
 import EtcdWire
 import Foundation
-import HTTP2
+import MartletHTTP2
 import NIOCore
 import NIOPosix
-import ProcessSupport
-import TestSupport
+import MartletProcessSupport
+import MartletTestSupport
 import Testing
 
 /// Tests real processes under many concurrent clients and with silent connections.

@@ -1,5 +1,5 @@
-import ProcessSupport
-import TestSupport
+import MartletProcessSupport
+import MartletTestSupport
 import Foundation
 import Testing
 

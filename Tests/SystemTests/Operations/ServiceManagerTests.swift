@@ -1,6 +1,6 @@
 import Foundation
-import ProcessSupport
-import ServiceProcess
+import MartletProcessSupport
+import MartletServiceProcess
 import Testing
 
 /// systemd's side of `Type=notify`: a datagram socket that receives a member's notifications.

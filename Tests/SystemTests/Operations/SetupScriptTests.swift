@@ -1,6 +1,6 @@
 import Foundation
-import ProcessSupport
-import TestSupport
+import MartletProcessSupport
+import MartletTestSupport
 import Testing
 
 @Suite("The scripts that build, start and install the programs", .needs(.python3), .serialized)

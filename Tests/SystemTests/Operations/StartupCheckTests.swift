@@ -1,6 +1,6 @@
-import ProcessSupport
+import MartletProcessSupport
 import Foundation
-import TestSupport
+import MartletTestSupport
 import Testing
 
 @Suite("kvserver check", .serialized)

@@ -1,5 +1,5 @@
-import ProcessSupport
-import DurableLog
+import MartletProcessSupport
+import MartletDurableLog
 import Foundation
 import Testing
 

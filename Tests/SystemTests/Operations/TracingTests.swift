@@ -1,8 +1,8 @@
-import ProcessSupport
+import MartletProcessSupport
 import EtcdMessages
 import EtcdWire
 import Foundation
-import HTTP2
+import MartletHTTP2
 import Testing
 
 /// Real members export spans to a collector and log slow and failed requests. The collector decodes

@@ -1,7 +1,7 @@
-import Certificates
+import MartletCertificates
 import Foundation
-import IPAddresses
-import ProcessSupport
+import MartletIPAddresses
+import MartletProcessSupport
 import Testing
 
 @testable import KVServer

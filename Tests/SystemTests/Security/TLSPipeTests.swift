@@ -1,5 +1,5 @@
 import Foundation
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 @Suite("A pipe in place of a TLS file", .serialized)

@@ -1,4 +1,4 @@
-import ProcessSupport
+import MartletProcessSupport
 import Foundation
 import Testing
 

@@ -1,7 +1,7 @@
-import ProcessSupport
-import TestSupport
+import MartletProcessSupport
+import MartletTestSupport
 import Foundation
-import CWebUI
+import CMartletWebUI
 import Testing
 
 /// The web UI, tested in Debian's Chromium.

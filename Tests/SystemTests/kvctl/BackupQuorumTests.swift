@@ -1,6 +1,6 @@
 import Foundation
 import KVClient
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 @Suite("Backups without a quorum")

@@ -1,4 +1,4 @@
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 @Suite("kvctl in a team's ordinary week", .serialized, .needs(.python3))

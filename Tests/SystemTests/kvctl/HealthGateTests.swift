@@ -1,7 +1,7 @@
 import EtcdWire
 import Foundation
 import KVCore
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 @Suite("doctor and endpoint health as gates", .serialized)

@@ -1,5 +1,5 @@
 import Foundation
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 /// Runs every kvctl command with `-w json`. A new command fails the test until it is added here.

@@ -1,5 +1,5 @@
 import Foundation
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 @Suite("kvctl's hints for a leading slash and a forgotten --prefix", .serialized)

@@ -1,5 +1,5 @@
 import Foundation
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 @Suite("kvctl put --ttl", .serialized)

@@ -1,7 +1,7 @@
 import Foundation
 import KVClient
 import KVDiscovery
-import ProcessSupport
+import MartletProcessSupport
 import Synchronization
 import Testing
 

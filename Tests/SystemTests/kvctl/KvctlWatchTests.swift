@@ -1,6 +1,6 @@
-import ProcessSupport
+import MartletProcessSupport
 import Foundation
-import HTTP2
+import MartletHTTP2
 import Testing
 
 /// `kvctl watch … -- COMMAND` against real members.

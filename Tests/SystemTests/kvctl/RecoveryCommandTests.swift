@@ -1,4 +1,4 @@
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 @Suite("Recovery commands", .needs(.python3))

@@ -1,6 +1,6 @@
 import Foundation
-import ProcessSupport
-import TestSupport
+import MartletProcessSupport
+import MartletTestSupport
 import Testing
 
 /// `etcd_api/round_trip.py` restores exports with etcd itself.

@@ -1,4 +1,4 @@
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 /// Interactive use of `kvctl`: at a terminal, with Ctrl-C and an editor.

@@ -1,6 +1,6 @@
 import Foundation
 import KVClient
-import ProcessSupport
+import MartletProcessSupport
 import Testing
 
 /// `kvctl top`, and its table in the web UI.

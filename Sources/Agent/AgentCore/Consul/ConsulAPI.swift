@@ -1,10 +1,10 @@
-import JSONCoding
+import MartletJSONCoding
 import KVClient
 import KVDiscovery
 import Logging
 import NIOCore
 import NIOHTTP1
-import Settings
+import MartletSettings
 import Synchronization
 
 /// Consul's HTTP API for services, keys and sessions: admits requests and routes them.

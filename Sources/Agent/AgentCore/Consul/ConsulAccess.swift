@@ -1,7 +1,7 @@
 import Crypto
-import IPAddresses
+import MartletIPAddresses
 import NIOHTTP1
-import Settings
+import MartletSettings
 
 /// Access control for the Consul API, whose callers all act with the agent's permissions.
 package struct ConsulAccess: Sendable {

@@ -1,8 +1,8 @@
 import KVClient
 import NIOCore
 import NIOHTTP1
-import Settings
-import TextDecoding
+import MartletSettings
+import MartletTextDecoding
 
 /// A failed request: Consul's status code, and the cause as plain text.
 struct ConsulError: Error, Sendable {

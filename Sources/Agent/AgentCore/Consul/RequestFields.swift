@@ -1,5 +1,5 @@
-import JSONCoding
-import TextDecoding
+import MartletJSONCoding
+import MartletTextDecoding
 
 /// An object in a request body, read as Go does: names match in any case, and null is no value.
 struct RequestFields {

@@ -1,6 +1,6 @@
-import FileAccess
+import MartletFileAccess
 import Logging
-import SecureTransport
+import MartletSecureTransport
 import Synchronization
 
 /// The token of the Consul API. A changed file is read again, and the last usable token is kept.

@@ -1,4 +1,4 @@
-import IPAddresses
+import MartletIPAddresses
 
 /// A resource record.
 package struct DNSRecord: Hashable, Sendable {

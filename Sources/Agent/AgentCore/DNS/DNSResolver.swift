@@ -1,6 +1,6 @@
 import KVClient
 import Logging
-import TextDecoding
+import MartletTextDecoding
 
 /// Resolves DNS queries from the stored records and the service directory.
 actor DNSResolver {

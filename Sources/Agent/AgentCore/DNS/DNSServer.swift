@@ -1,6 +1,6 @@
 import NIOCore
 import NIOPosix
-import SocketTransport
+import MartletSocketTransport
 
 /// Serves DNS over UDP and TCP.
 package struct DNSServer: Sendable {

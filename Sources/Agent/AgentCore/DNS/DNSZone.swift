@@ -1,7 +1,7 @@
 import HashTreeCollections
-import IPAddresses
+import MartletIPAddresses
 import KVDiscovery
-import TextDecoding
+import MartletTextDecoding
 
 /// Resolves services and nodes under the names that Consul uses:
 ///

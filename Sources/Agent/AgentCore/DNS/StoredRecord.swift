@@ -1,5 +1,5 @@
-import JSONCoding
-import TextDecoding
+import MartletJSONCoding
+import MartletTextDecoding
 
 /// A record in the SkyDNS format, which CoreDNS and external-dns also use: a JSON object under a
 /// key that has the name's labels in reverse order, such as `/skydns/com/example/web/1`.

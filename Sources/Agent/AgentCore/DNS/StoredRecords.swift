@@ -1,5 +1,5 @@
-import IPAddresses
-import TextDecoding
+import MartletIPAddresses
+import MartletTextDecoding
 
 /// Resolves the names that have SkyDNS records in the store.
 package struct StoredRecords: Sendable {

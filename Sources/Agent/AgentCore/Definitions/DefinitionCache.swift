@@ -1,6 +1,6 @@
-import FileAccess
-import JSONCoding
-import TextDecoding
+import MartletFileAccess
+import MartletJSONCoding
+import MartletTextDecoding
 
 /// The last valid definitions, for a restart during an outage or while a file is invalid.
 ///

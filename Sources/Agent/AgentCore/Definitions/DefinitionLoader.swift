@@ -1,7 +1,7 @@
-import FileAccess
+import MartletFileAccess
 import KVClient
 import Logging
-import TextDecoding
+import MartletTextDecoding
 
 /// Watches the definitions of one kind, in directories and in the store, and delivers them whenever
 /// they change.

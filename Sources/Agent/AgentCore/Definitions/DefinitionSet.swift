@@ -1,4 +1,4 @@
-import TextDecoding
+import MartletTextDecoding
 
 /// All definitions of one kind, from directories and from the store. While a file is invalid, its
 /// last valid definitions stay in effect.

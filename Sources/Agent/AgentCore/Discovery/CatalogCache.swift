@@ -1,7 +1,7 @@
-import FileAccess
+import MartletFileAccess
 import FoundationEssentials
 import KVDiscovery
-import TextDecoding
+import MartletTextDecoding
 
 /// The files from which an agent serves instances when it starts during an outage.
 struct CatalogCache: Sendable {

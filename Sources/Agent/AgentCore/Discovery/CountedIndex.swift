@@ -1,5 +1,5 @@
 import HashTreeCollections
-import TextDecoding
+import MartletTextDecoding
 
 /// Maps each term to a set of values. A value stays until it is removed as often as it was added.
 struct CountedIndex<Term: Hashable & Sendable, Value: Hashable & Sendable>: Sendable {

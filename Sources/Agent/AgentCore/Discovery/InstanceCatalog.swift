@@ -1,8 +1,8 @@
 import HashTreeCollections
-import IPAddresses
+import MartletIPAddresses
 import KVClient
 import KVDiscovery
-import TextDecoding
+import MartletTextDecoding
 
 /// All instances and nodes, with the indexes that DNS, templates and Consul's API read.
 ///

@@ -4,7 +4,7 @@ import KVDiscovery
 import Logging
 import NIOPosix
 import Synchronization
-import TextDecoding
+import MartletTextDecoding
 
 /// Follows the instances in the store, and keeps the local cache for a start during an outage.
 actor InstanceFollower {

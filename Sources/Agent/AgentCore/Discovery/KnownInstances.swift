@@ -3,7 +3,7 @@ import FoundationEssentials
 import HashTreeCollections
 import KVClient
 import KVDiscovery
-import TextDecoding
+import MartletTextDecoding
 
 /// The agent's view of all instances, and whether that view is complete.
 struct KnownInstances: Sendable {

@@ -1,5 +1,5 @@
-import ConfigDocuments
-import JSONCoding
+import MartletConfigDocuments
+import MartletJSONCoding
 import KVDiscovery
 
 /// A node's record in the store, so that a node without services is listed too. The key has no

@@ -1,8 +1,8 @@
 import FoundationEssentials
-import IPAddresses
-import JSONCoding
-import Settings
-import TextDecoding
+import MartletIPAddresses
+import MartletJSONCoding
+import MartletSettings
+import MartletTextDecoding
 
 /// The URL of an HTTP check or of a redirect, which can contain `user:password@`.
 struct CheckURL {

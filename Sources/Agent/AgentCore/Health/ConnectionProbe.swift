@@ -1,10 +1,10 @@
 import Glibc
-import HTTP1Client
+import MartletHTTP1Client
 import KVDiscovery
 import NIOCore
 import NIOPosix
-import SecureTransport
-import Settings
+import MartletSecureTransport
+import MartletSettings
 
 /// The TCP check, and the connection setup that other probes share.
 enum ConnectionProbe {

@@ -1,6 +1,6 @@
 import EtcdWire
-import HTTP2
-import IPAddresses
+import MartletHTTP2
+import MartletIPAddresses
 import KVDiscovery
 import NIOCore
 

@@ -1,4 +1,4 @@
-import HTTP1Client
+import MartletHTTP1Client
 import KVDiscovery
 import NIOCore
 

@@ -1,7 +1,7 @@
 import FoundationEssentials
 import KVDiscovery
 import Logging
-import TextDecoding
+import MartletTextDecoding
 
 /// Runs the health checks of all services on this node, and publishes the resulting instances.
 ///

@@ -1,7 +1,7 @@
-import HTTP1Client
+import MartletHTTP1Client
 import NIOCore
 import NIOHTTP1
-import TextDecoding
+import MartletTextDecoding
 
 /// The request of an HTTP check, validated so that it can be sent as it is.
 struct ProbeRequest {

@@ -1,10 +1,10 @@
-import ConfigDocuments
-import FileAccess
+import MartletConfigDocuments
+import MartletFileAccess
 import FoundationEssentials
-import JSONCoding
+import MartletJSONCoding
 import KVDiscovery
 import Logging
-import TextDecoding
+import MartletTextDecoding
 
 /// Saves the state of TTL checks. Unlike other checks, the agent cannot run them again after a
 /// restart, and the store forgets them when the agent's lease expires.

@@ -1,6 +1,6 @@
 import FoundationEssentials
 import Logging
-import TextDecoding
+import MartletTextDecoding
 
 /// The last state of each TTL check, in memory and in its file.
 struct TTLStates {

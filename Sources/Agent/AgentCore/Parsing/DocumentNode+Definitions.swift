@@ -1,6 +1,6 @@
-import ConfigDocuments
-import JSONCoding
-import YAMLParsing
+import MartletConfigDocuments
+import MartletJSONCoding
+import MartletYAMLParsing
 
 // Definition files. Their maps can repeat a name, which `FileObject` merges or reports.
 extension DocumentNode {

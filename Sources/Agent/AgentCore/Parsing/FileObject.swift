@@ -1,5 +1,5 @@
-import ConfigDocuments
-import Settings
+import MartletConfigDocuments
+import MartletSettings
 
 /// Decodes the properties of an object one by one. Names match regardless of case and separators:
 /// `DeregisterCriticalServiceAfter` is `deregister_critical_service_after`. `finish` rejects unused

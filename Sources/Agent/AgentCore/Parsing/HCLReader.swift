@@ -1,5 +1,5 @@
-import ConfigDocuments
-import TextDecoding
+import MartletConfigDocuments
+import MartletTextDecoding
 
 /// Parses the HCL of consul-template and Consul agent files: attributes, and blocks in braces.
 /// Blocks with the same name form a list.

@@ -1,5 +1,5 @@
 import KVDiscovery
-import Settings
+import MartletSettings
 
 /// The definition of a TCP proxy from a local port to a service's instances.
 package struct ProxyDefinition: Definition {

@@ -1,4 +1,4 @@
-import ConfigDocuments
+import MartletConfigDocuments
 
 /// A file of TCP proxy definitions: a `ports` list, or a single definition at the top level.
 package enum ProxyFile {

@@ -2,9 +2,9 @@ import KVDiscovery
 import Logging
 import NIOCore
 import NIOPosix
-import SocketTransport
+import MartletSocketTransport
 import Synchronization
-import TextDecoding
+import MartletTextDecoding
 
 /// Listens on a local port and forwards connections to a service's healthy instances.
 package final class TCPProxy: Sendable {

@@ -1,7 +1,7 @@
-import JSONCoding
+import MartletJSONCoding
 import KVClient
 import KVDiscovery
-import TextDecoding
+import MartletTextDecoding
 
 /// Which instance IDs belong to this node's name, whichever process has registered them: a
 /// recreated container finds its predecessor's keys. Performs no I/O.

@@ -1,10 +1,10 @@
-import ConsulRecords
+import MartletConsulRecords
 import KVClient
 import KVDiscovery
 import Logging
 import NIOCore
 import Synchronization
-import TextDecoding
+import MartletTextDecoding
 
 /// Declares the keys of this node and its instances to a `KeyReconciler`, and settles conflicts
 /// with other nodes over instance IDs.

@@ -1,10 +1,10 @@
-import ConfigDocuments
-import HTTP2
-import JSONCoding
+import MartletConfigDocuments
+import MartletHTTP2
+import MartletJSONCoding
 import KVDiscovery
 import NIOCore
 import NIOHTTP1
-import TextDecoding
+import MartletTextDecoding
 
 /// The agent's HTTP routes.
 struct AgentRouter: Sendable {

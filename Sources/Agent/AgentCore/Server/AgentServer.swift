@@ -2,7 +2,7 @@ import Logging
 import NIOCore
 import NIOHTTP1
 import NIOPosix
-import SocketTransport
+import MartletSocketTransport
 
 /// The agent's HTTP server.
 package struct AgentServer: Sendable {

@@ -1,4 +1,4 @@
-import JSONCoding
+import MartletJSONCoding
 import NIOCore
 import NIOHTTP1
 

@@ -1,4 +1,4 @@
-import IPAddresses
+import MartletIPAddresses
 import Logging
 import Synchronization
 

@@ -1,5 +1,5 @@
 import KVDiscovery
-import Settings
+import MartletSettings
 
 extension CheckDefinition {
     private static let defaultScriptTimeout = Duration.seconds(30)

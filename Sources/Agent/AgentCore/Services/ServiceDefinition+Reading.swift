@@ -1,6 +1,6 @@
-import ConfigDocuments
+import MartletConfigDocuments
 import KVDiscovery
-import Settings
+import MartletSettings
 
 extension ServiceDefinition {
     /// The limit per service, because each check needs a task, and a process or connection while it

@@ -1,5 +1,5 @@
 import KVDiscovery
-import TextDecoding
+import MartletTextDecoding
 
 /// The definition of a service instance on this node.
 package struct ServiceDefinition: Definition {

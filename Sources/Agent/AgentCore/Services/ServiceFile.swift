@@ -1,5 +1,5 @@
-import ConfigDocuments
-import TextDecoding
+import MartletConfigDocuments
+import MartletTextDecoding
 
 /// A file of service definitions in Consul's format, with `service`, `services`, `check` and
 /// `checks`. It can also hold a single service at the top level.

@@ -1,5 +1,5 @@
 import KVDiscovery
-import TextDecoding
+import MartletTextDecoding
 
 /// A check outside a service. It belongs to the service that its `service_id` names, in any file,
 /// or else to the node, and thereby to all services.

@@ -1,5 +1,5 @@
 import KVDiscovery
-import TextDecoding
+import MartletTextDecoding
 
 /// Keeps a service's last instances in a rendered file when it has none in service. The rest of the
 /// file stays up to date.

@@ -1,5 +1,5 @@
 import Logging
-import SecureTransport
+import MartletSecureTransport
 
 /// Executes the steps of a `ReloadGroup`. Each reload command has its own deployer, so that a slow
 /// command delays no other.

@@ -1,4 +1,4 @@
-import FileAccess
+import MartletFileAccess
 import FoundationEssentials
 import Glibc
 

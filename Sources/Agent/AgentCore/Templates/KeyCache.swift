@@ -1,5 +1,5 @@
 import KVClient
-import TemplateFunctions
+import MartletTemplateFunctions
 
 /// The cached key prefixes that templates read. It is a value type, so that a template sees one
 /// consistent state while it renders.

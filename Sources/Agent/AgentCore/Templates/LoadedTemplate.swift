@@ -1,8 +1,8 @@
 import FoundationEssentials
 import Glibc
-import GoTemplate
-import SecureTransport
-import TemplateFunctions
+import MartletGoTemplate
+import MartletSecureTransport
+import MartletTemplateFunctions
 
 /// A parsed template, and the files that it depends on.
 struct LoadedTemplate {

@@ -1,6 +1,6 @@
 import FoundationEssentials
 import Glibc
-import TemplateFunctions
+import MartletTemplateFunctions
 
 /// The network interface addresses of this node.
 enum NetworkInterfaces {

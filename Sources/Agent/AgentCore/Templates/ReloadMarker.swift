@@ -1,6 +1,6 @@
-import FileAccess
+import MartletFileAccess
 import Glibc
-import JSONCoding
+import MartletJSONCoding
 
 /// A file that exists from the first installed file until the reload succeeds. An agent that is
 /// restarted in between still runs the command, and can still restore the previous files.

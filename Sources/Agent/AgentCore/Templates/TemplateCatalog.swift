@@ -1,7 +1,7 @@
 import HashTreeCollections
 import KVDiscovery
-import TemplateFunctions
-import TextDecoding
+import MartletTemplateFunctions
+import MartletTextDecoding
 
 /// The services and nodes that a template sees.
 struct TemplateCatalog {

@@ -1,6 +1,6 @@
-import ConfigDocuments
-import Settings
-import TemplateFunctions
+import MartletConfigDocuments
+import MartletSettings
+import MartletTemplateFunctions
 
 /// consul-template's top-level `wait` and `default_delimiters`. Because it merges the files of a
 /// directory, they apply to the templates of all files in and below the file's directory.

@@ -1,5 +1,5 @@
-import GoTemplate
-import TemplateFunctions
+import MartletGoTemplate
+import MartletTemplateFunctions
 
 /// The definition of a file to render from a template.
 package struct TemplateDefinition: Definition {

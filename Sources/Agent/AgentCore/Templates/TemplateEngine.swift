@@ -1,7 +1,7 @@
 import KVClient
 import KVRollouts
 import Logging
-import TemplateFunctions
+import MartletTemplateFunctions
 
 /// Renders all templates, and renders each again when data that it read changes.
 ///

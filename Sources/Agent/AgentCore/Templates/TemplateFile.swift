@@ -1,5 +1,5 @@
-import ConfigDocuments
-import TemplateFunctions
+import MartletConfigDocuments
+import MartletTemplateFunctions
 
 /// A file of template definitions, with the setting names of consul-template or confd.
 package struct TemplateFile {

@@ -1,8 +1,8 @@
 import FoundationEssentials
 import Glibc
 import KVDiscovery
-import TemplateFunctions
-import TextDecoding
+import MartletTemplateFunctions
+import MartletTextDecoding
 
 /// The data of one rendering: a consistent state of the keys and services. It records the
 /// template's dependencies.
@@ -182,12 +182,12 @@ final class TemplateView: TemplateData {
         return catalog.map { .known($0.services) } ?? .notYet
     }
 
-    func instances(of service: String) -> LookupResult<[TemplateFunctions.ServiceInstance]> {
+    func instances(of service: String) -> LookupResult<[MartletTemplateFunctions.ServiceInstance]> {
         dependencies.insert(.catalog(.service(service.lowercased().exact)))
         guard let catalog else { return .notYet }
         return .known(
             catalog.instances(matching: service).map {
-                TemplateFunctions.ServiceInstance($0, on: catalog.node(of: $0))
+                MartletTemplateFunctions.ServiceInstance($0, on: catalog.node(of: $0))
             })
     }
 
@@ -242,7 +242,7 @@ final class TemplateView: TemplateData {
     func interfaces() -> LookupResult<[InterfaceAddress]> { .known(NetworkInterfaces.addresses) }
 }
 
-extension TemplateFunctions.ServiceInstance {
+extension MartletTemplateFunctions.ServiceInstance {
     fileprivate init(_ instance: KVDiscovery.ServiceInstance, on node: ServiceNode) {
         // A file's service without an ID keeps the node name. Templates written for released
         // versions use it as a unique server name, which the service name is not.
@@ -263,7 +263,7 @@ extension TemplateFunctions.ServiceInstance {
     }
 }
 
-extension TemplateFunctions.ServiceInstance.Status {
+extension MartletTemplateFunctions.ServiceInstance.Status {
     fileprivate init(_ status: KVDiscovery.ServiceInstance.Status) {
         switch status {
         case .passing: self = .passing

@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// Removes the values that a template read from text that the agent does not control, such as the
 /// output of a check command. It cannot recognise a value that the template has encoded.

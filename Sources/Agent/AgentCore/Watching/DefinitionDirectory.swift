@@ -1,5 +1,5 @@
 import FoundationEssentials
-import SecureTransport
+import MartletSecureTransport
 
 /// A directory of definition files.
 package struct DefinitionDirectory: Hashable, Sendable {

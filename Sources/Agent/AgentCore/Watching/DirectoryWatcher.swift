@@ -1,5 +1,5 @@
-import FileAccess
-import TextDecoding
+import MartletFileAccess
+import MartletTextDecoding
 
 /// Yields the definition files of a directory, and again whenever one of them changes.
 ///

@@ -1,4 +1,4 @@
-import TextDecoding
+import MartletTextDecoding
 
 /// The escaping functions `html`, `urlquery` and `js`.
 enum Escaping {

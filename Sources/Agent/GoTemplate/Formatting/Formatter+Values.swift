@@ -1,4 +1,4 @@
-import TextDecoding
+import MartletTextDecoding
 
 extension Formatter {
     /// Writes a top-level value.

@@ -1,4 +1,4 @@
-import TextDecoding
+import MartletTextDecoding
 
 /// Formats values as Go's `fmt` does, for `print`, `println`, `printf` and template output. A verb
 /// that does not apply to its value produces a `%!verb(…)` marker, never an error.

@@ -1,4 +1,4 @@
-import TextDecoding
+import MartletTextDecoding
 
 /// Quotes and unquotes Go string literals.
 package enum Quoting {

@@ -1,4 +1,4 @@
-import TextDecoding
+import MartletTextDecoding
 
 /// Splits a template into tokens.
 struct Lexer {

@@ -1,4 +1,4 @@
-import TextDecoding
+import MartletTextDecoding
 
 /// A syntax node that an error message can refer to.
 protocol Node: AnyObject, Sendable {

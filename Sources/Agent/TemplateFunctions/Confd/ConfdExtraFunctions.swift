@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// Functions that newer builds of confd have. Most are sprig's.
 enum ConfdExtraFunctions {

@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// confd's string and number functions. Most are from Go's standard library, and take the string
 /// first.

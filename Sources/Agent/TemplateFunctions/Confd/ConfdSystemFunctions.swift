@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// confd's functions for the environment, files and network.
 struct ConfdSystemFunctions {

@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// confd's functions that read the store. In confd, all keys begin with a slash.
 struct KeyFunctions {

@@ -1,5 +1,5 @@
-import GoTemplate
-import TextDecoding
+import MartletGoTemplate
+import MartletTextDecoding
 
 /// A glob pattern such as `/app/*/port`. `*` and `?` do not match a slash, and `[a-z]` is a
 /// character class.

@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// consul-template's functions on lists and maps.
 enum CollectionFunctions {

@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// `byTag`, `byPort` and `byMeta`, which group instances.
 enum GroupingFunctions {

@@ -1,5 +1,5 @@
-import GoTemplate
-import IPAddresses
+import MartletGoTemplate
+import MartletIPAddresses
 
 /// `sockaddr`, whose argument is a nested template over this machine's interface addresses.
 struct InterfaceFunctions {

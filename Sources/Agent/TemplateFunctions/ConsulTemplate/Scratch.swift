@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// consul-template's `scratch`: temporary key-value storage for one rendering.
 final class Scratch: Object {

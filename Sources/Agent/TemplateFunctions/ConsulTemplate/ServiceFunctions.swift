@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// `service`, `nodes` and the other catalog functions.
 struct ServiceFunctions {

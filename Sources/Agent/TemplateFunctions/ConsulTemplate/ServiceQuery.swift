@@ -1,5 +1,5 @@
-import GoTemplate
-import TextDecoding
+import MartletGoTemplate
+import MartletTextDecoding
 
 /// The parsed argument of `service "tag.name@datacenter~near|states"`.
 struct ServiceQuery {

@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// Converts services, instances and nodes to consul-template's types.
 enum ServiceRecords {

@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// `key`, `ls` and the other functions that read the store.
 struct StoreFunctions {

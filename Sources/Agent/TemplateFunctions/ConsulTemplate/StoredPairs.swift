@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// Converts key-value pairs to consul-template's types.
 enum StoredPairs {

@@ -1,6 +1,6 @@
 import Crypto
-import GoTemplate
-import JSONCoding
+import MartletGoTemplate
+import MartletJSONCoding
 
 /// consul-template's string functions. They take the string last, so that it can be piped in.
 enum StringFunctions {

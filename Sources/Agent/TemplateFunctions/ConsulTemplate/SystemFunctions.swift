@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// consul-template's functions for files, the environment, the time and nested templates.
 struct SystemFunctions {

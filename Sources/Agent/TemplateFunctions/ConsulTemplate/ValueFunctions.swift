@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// consul-template's parsing, serialization and arithmetic functions.
 enum ValueFunctions {

@@ -1,5 +1,5 @@
-import GoTemplate
-import JSONCoding
+import MartletGoTemplate
+import MartletJSONCoding
 
 /// Converts JSON to template values. As in Go, every number becomes a float.
 enum JSONValues {

@@ -1,5 +1,5 @@
-import GoTemplate
-import TextDecoding
+import MartletGoTemplate
+import MartletTextDecoding
 
 /// Serializes values as Go's `encoding/json` does: with sorted keys, and by default with `<`, `>`
 /// and `&` escaped.

@@ -1,5 +1,5 @@
-import GoTemplate
-import TextDecoding
+import MartletGoTemplate
+import MartletTextDecoding
 
 /// Serializes maps as TOML: plain values first, then tables, each in key order.
 struct TOMLWriter {

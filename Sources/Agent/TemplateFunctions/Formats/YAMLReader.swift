@@ -1,6 +1,6 @@
-import GoTemplate
-import JSONCoding
-import YAMLParsing
+import MartletGoTemplate
+import MartletJSONCoding
+import MartletYAMLParsing
 
 /// Converts YAML to template values, using libyaml.
 enum YAMLReader {

@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// Resolves plain (unquoted) YAML scalars by the rules of YAML 1.1, as go-yaml does: `yes` is true,
 /// and `010` is eight.

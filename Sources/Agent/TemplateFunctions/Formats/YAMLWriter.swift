@@ -1,7 +1,7 @@
-import CYAML
-import GoTemplate
-import JSONCoding
-import TextDecoding
+import CMartletYAML
+import MartletGoTemplate
+import MartletJSONCoding
+import MartletTextDecoding
 
 /// Serializes values as YAML with libyaml, in the style of go-yaml: lists are not indented, and
 /// strings are quoted only if they would be parsed as another type.

@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// The functions of the sprig library, which consul-template provides with the prefix `sprig_`.
 /// They coerce almost any value to a string or number.

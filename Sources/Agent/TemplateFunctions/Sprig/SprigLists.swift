@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// sprig's list functions. They return new lists and do not modify their arguments.
 enum SprigLists {

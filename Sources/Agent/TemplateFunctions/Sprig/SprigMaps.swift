@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// sprig's map functions. Keys are sorted, whereas Go's order is random.
 enum SprigMaps {

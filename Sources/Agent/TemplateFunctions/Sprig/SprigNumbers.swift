@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// sprig's number functions. A non-numeric value is treated as zero.
 enum SprigNumbers {

@@ -1,7 +1,7 @@
 import Crypto
-import GoTemplate
-import JSONCoding
-import TextDecoding
+import MartletGoTemplate
+import MartletJSONCoding
+import MartletTextDecoding
 
 /// sprig's string functions, which take the string last.
 enum SprigStrings {

@@ -1,5 +1,5 @@
-import GoTemplate
-import Settings
+import MartletGoTemplate
+import MartletSettings
 
 /// sprig's date and time functions.
 struct SprigTimes {

@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// sprig's functions for defaults, conversion and reflection.
 enum SprigValues {

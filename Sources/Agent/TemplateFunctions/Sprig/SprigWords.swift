@@ -1,5 +1,5 @@
-import GoTemplate
-import TextDecoding
+import MartletGoTemplate
+import MartletTextDecoding
 
 /// sprig's functions for case conversion and word wrapping.
 enum SprigWords {

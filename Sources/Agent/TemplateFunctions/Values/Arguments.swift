@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 extension Function.Call {
     /// The bytes of a string argument.

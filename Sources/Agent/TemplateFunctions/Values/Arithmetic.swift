@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// Arithmetic on mixed numeric types. The result is a float if either operand is, or else signed if
 /// either is. Overflow wraps around, as in Go.

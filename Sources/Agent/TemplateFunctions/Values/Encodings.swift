@@ -1,5 +1,5 @@
-import GoTemplate
-import JSONCoding
+import MartletGoTemplate
+import MartletJSONCoding
 
 /// Base64 and hexadecimal encoding.
 enum Encodings {

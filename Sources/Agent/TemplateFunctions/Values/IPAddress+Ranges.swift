@@ -1,4 +1,4 @@
-import IPAddresses
+import MartletIPAddresses
 
 /// The address ranges that `sockaddr` templates select by.
 extension IPAddress {

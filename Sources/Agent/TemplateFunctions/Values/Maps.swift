@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// Deep merging of maps.
 enum Maps {

@@ -1,6 +1,6 @@
-import GoTemplate
-import RegularExpressions
-import TextDecoding
+import MartletGoTemplate
+import MartletRegularExpressions
+import MartletTextDecoding
 
 /// A regular expression whose work is charged to a rendering's meter.
 struct MeteredExpression {

@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// Parses numbers and booleans as Go's `strconv` does.
 enum Numbers {

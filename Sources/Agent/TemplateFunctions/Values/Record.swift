@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// An immutable struct value, such as a key-value pair, an instance or a node.
 final class Record: Object {

@@ -1,5 +1,5 @@
-import GoTemplate
-import TextDecoding
+import MartletGoTemplate
+import MartletTextDecoding
 
 /// The functions of Go's `strings` and `bytes` packages, with byte-identical results.
 enum Strings {

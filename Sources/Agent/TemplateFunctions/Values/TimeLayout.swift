@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// Formats times with Go's reference layouts, in which `2006-01-02` means year, month and day.
 enum TimeLayout {

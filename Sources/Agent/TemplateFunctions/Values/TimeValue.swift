@@ -1,4 +1,4 @@
-import GoTemplate
+import MartletGoTemplate
 
 /// Go's `time.Time` and its methods, as in `datetime.Format "2006-01-02"` and `datetime.Year`.
 final class TimeValue: Object {

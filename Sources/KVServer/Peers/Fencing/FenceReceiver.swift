@@ -1,8 +1,8 @@
-import DataDirectory
-import DurableLog
+import MartletDataDirectory
+import MartletDurableLog
 import Logging
-import Replica
-import ServiceProcess
+import MartletReplica
+import MartletServiceProcess
 
 /// The superseded side of fencing. A fenced member keeps its data and its ports, so that it can
 /// report to clients and operators why it does not serve. Used on its loop only.

@@ -1,5 +1,5 @@
-import ByteCoding
-import Replica
+import MartletByteCoding
+import MartletReplica
 
 /// The response to a `Fence`, which is sent on a separate peer connection. Releases without fencing
 /// close the connection instead.

@@ -1,9 +1,9 @@
-import DataDirectory
-import DurableLog
+import MartletDataDirectory
+import MartletDurableLog
 import EtcdWire
 import Logging
 import NIOCore
-import Replica
+import MartletReplica
 
 /// The restored side of fencing. It notifies the source cluster's members that they are superseded,
 /// and retries until each has confirmed.

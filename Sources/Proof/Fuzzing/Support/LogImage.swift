@@ -1,6 +1,6 @@
-import ByteCoding
-import DurableLog
-import TestSupport
+import MartletByteCoding
+import MartletDurableLog
+import MartletTestSupport
 
 /// A log directory encoded as one byte string. Each segment is stored without its trailing zeroes,
 /// prefixed with the number of remaining sectors.

@@ -1,9 +1,9 @@
-import DurableLog
+import MartletDurableLog
 import EtcdWire
 import KVCore
-import RaftCore
-import Replica
-import TestSupport
+import MartletRaftCore
+import MartletReplica
+import MartletTestSupport
 
 /// Logs as a member writes them: entries, votes, truncations, compactions, segment changes.
 enum LogSeeds {

@@ -1,5 +1,5 @@
-import DurableLog
-import TestSupport
+import MartletDurableLog
+import MartletTestSupport
 
 /// Runs a log against a memory disk until no operation is pending.
 struct LogWriter: ~Copyable {

@@ -1,9 +1,9 @@
-import DurableLog
+import MartletDurableLog
 import EtcdWire
 import KVCore
-import RaftCore
-import Replica
-import TestSupport
+import MartletRaftCore
+import MartletReplica
+import MartletTestSupport
 
 /// Runs one production replica. Disk operations complete immediately, and sent frames are
 /// collected.

@@ -1,4 +1,4 @@
-import HTTP2
+import MartletHTTP2
 
 /// Checks that an HTTP/2 engine sends only valid frames in an order that RFC 9113 allows, whatever
 /// it receives.

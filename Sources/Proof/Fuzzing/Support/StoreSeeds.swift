@@ -1,10 +1,10 @@
-import DurableLog
+import MartletDurableLog
 import EtcdMessages
 import EtcdWire
 import KVCore
-import RaftCore
-import Replica
-import TestSupport
+import MartletRaftCore
+import MartletReplica
+import MartletTestSupport
 
 /// Valid entries and stores.
 enum StoreSeeds {

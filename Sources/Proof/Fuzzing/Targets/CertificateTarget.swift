@@ -1,5 +1,5 @@
-import ByteCoding
-import Certificates
+import MartletByteCoding
+import MartletCertificates
 
 /// Fuzzes the certificates that peers present, and the operator's PEM files and CRLs.
 public struct CertificateTarget: FuzzTarget {

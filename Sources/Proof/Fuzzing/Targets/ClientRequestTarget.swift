@@ -1,10 +1,10 @@
-import DurableLog
+import MartletDurableLog
 import EtcdMessages
 import EtcdWire
 import KVCore
-import RaftCore
-import Replica
-import TestSupport
+import MartletRaftCore
+import MartletReplica
+import MartletTestSupport
 
 /// Fuzzes client requests to the leader of a single-member cluster. Each part of an input is one
 /// request: its first byte selects the kind, and the rest is the message.

@@ -1,6 +1,6 @@
 import EtcdBackup
 import KVCore
-import TestSupport
+import MartletTestSupport
 
 /// Fuzzes the import of an etcd snapshot into a store.
 public struct EtcdBackupTarget: FuzzTarget {

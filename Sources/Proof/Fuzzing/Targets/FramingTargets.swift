@@ -1,4 +1,4 @@
-import HTTP2
+import MartletHTTP2
 import NIOCore
 import NIOHPACK
 

@@ -1,8 +1,8 @@
 import EtcdWire
-import HTTP2
+import MartletHTTP2
 import NIOCore
 import NIOHPACK
-import TestSupport
+import MartletTestSupport
 
 /// Fuzzes the HTTP/2 server with bytes from a client, starting with the connection preface.
 public struct HTTP2ServerTarget: FuzzTarget {

@@ -1,7 +1,7 @@
 import EtcdJSON
 import EtcdMessages
 import EtcdWire
-import JSONCoding
+import MartletJSONCoding
 import SwiftProtobuf
 
 /// Fuzzes the JSON gateway's transcoder. The first byte of an input selects the message type. The

@@ -1,5 +1,5 @@
-import DurableLog
-import TestSupport
+import MartletDurableLog
+import MartletTestSupport
 
 /// Fuzzes recovery with corruption of synced logs. The first byte of an input selects the log. Each
 /// further five bytes describe one fault: its kind, segment, offset (two bytes) and data.

@@ -1,9 +1,9 @@
-import ByteCoding
-import DurableLog
+import MartletByteCoding
+import MartletDurableLog
 import KVCore
-import RaftCore
-import Replica
-import TestSupport
+import MartletRaftCore
+import MartletReplica
+import MartletTestSupport
 
 /// Fuzzes recovery with arbitrary log contents. An input is a `LogImage`.
 public struct LogTarget: FuzzTarget {

@@ -1,9 +1,9 @@
-import ByteCoding
-import DurableLog
+import MartletByteCoding
+import MartletDurableLog
 import KVCore
-import RaftCore
-import Replica
-import TestSupport
+import MartletRaftCore
+import MartletReplica
+import MartletTestSupport
 
 /// Fuzzes a member with frames from its two peers. The first byte of an input selects the member's
 /// role. Each further part is a frame prefixed with its sender, a connection event or a timer

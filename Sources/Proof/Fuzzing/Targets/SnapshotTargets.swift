@@ -1,9 +1,9 @@
-import ByteCoding
-import DurableLog
+import MartletByteCoding
+import MartletDurableLog
 import EtcdWire
 import KVCore
-import Replica
-import TestSupport
+import MartletReplica
+import MartletTestSupport
 
 /// Fuzzes the decoder of a snapshot's blocks, repairing their hashes.
 public struct SnapshotContentTarget: FuzzTarget {

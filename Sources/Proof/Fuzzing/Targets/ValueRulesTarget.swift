@@ -1,4 +1,4 @@
-import Validation
+import MartletValidation
 
 /// Fuzzes validation rules and the values that they check. An input is a rule, a zero byte and a
 /// value.

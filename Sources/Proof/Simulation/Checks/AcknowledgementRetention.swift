@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Checks that a member keeps the entries it has acknowledged until the term ends, because a leader
 /// never removes an entry (thesis 3.5, leader append-only).

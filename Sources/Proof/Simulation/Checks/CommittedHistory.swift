@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Checks that committed entries never change and that all members agree on them (thesis 3.5, state
 /// machine safety). It records the index, term and hash chain of every committed entry.

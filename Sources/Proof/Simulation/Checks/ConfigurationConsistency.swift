@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Checks that a member uses the newest configuration in its log, committed or not (thesis 4.1).
 /// Two logs with the same last entry must have the same configuration.

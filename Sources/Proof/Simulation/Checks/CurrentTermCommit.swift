@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Checks that a leader commits by counting replicas only for entries of its own term (thesis
 /// 3.6.2), and changes the membership only after committing such an entry (the 2015 erratum to

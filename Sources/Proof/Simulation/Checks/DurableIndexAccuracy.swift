@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Checks that a member's log is on disk up to its durable index, because a leader counts that
 /// index towards a commit.

@@ -1,6 +1,6 @@
-import DurableLog
-import RaftCore
-import Replica
+import MartletDurableLog
+import MartletRaftCore
+import MartletReplica
 
 /// A model of a member's durable log, built by observing its disk writes rather than its own state.
 ///

@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Checks that each leader was elected in its term by a quorum of its configuration (thesis 3.4). A
 /// vote is counted when it is sent.

@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Checks that a term has at most one leader, and that no member follows any other member in that
 /// term (thesis 3.4).

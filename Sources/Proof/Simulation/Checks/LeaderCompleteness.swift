@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Checks that a leader has every entry that was committed before its term (thesis 3.6.3).
 struct LeaderCompleteness {

@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Checks that a leader steps down if no majority of voters has responded for an election timeout
 /// (thesis 6.2). Responses from other members are ignored.

@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Checks that two logs with an entry of the same index and term are equal up to that entry (thesis
 /// 3.5).

@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Checks that each peer's log is on disk up to the leader's match index for it, and that a match
 /// index never decreases within a term (thesis 3.5).

@@ -1,5 +1,5 @@
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// The member state that the checks inspect after each event. `Replica` implements it in a
 /// simulation run, and a stub implements it in the tests of the checks.

@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Checks that a running process never lowers its term, commit index or applied index, never
 /// changes its vote within a term, and applies only committed entries.

@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Checks that a leader's log has at most one uncommitted configuration (thesis 4.1).
 struct OneConfigurationChange {

@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Checks transfers by priority. A leader must transfer only to a higher priority, not right after
 /// its election, not to a member whose disk has long been full, and not soon after a failed

@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Checks that a leader gives a follower a read index only if a quorum was in its term after the
 /// follower asked (thesis 6.4). Messages are counted when they are sent.

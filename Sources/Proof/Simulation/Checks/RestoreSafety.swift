@@ -1,4 +1,4 @@
-import Replica
+import MartletReplica
 
 /// Checks that a restore on several members abandons no write and no member, and ends with at most
 /// one serving cluster. A member that has reached the source cluster may serve only with a

@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Checks that members with the same applied index have the same state, also across snapshots and
 /// restarts.

@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Checks that only candidates start terms: a pre-vote raises no member's term (thesis 9.6).
 struct TermOrigin {

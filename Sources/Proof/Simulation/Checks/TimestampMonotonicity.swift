@@ -1,5 +1,5 @@
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// Checks that the timestamps of committed entries never decrease, except after a timestamp from a
 /// clock that was more than 10 seconds ahead.

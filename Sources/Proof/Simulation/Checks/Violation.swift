@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// A violated invariant.
 public struct Violation: Error, Sendable, CustomStringConvertible {

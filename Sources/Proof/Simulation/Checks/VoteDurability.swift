@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Checks that a member votes for at most one candidate per term, even across crashes (thesis 3.4),
 /// and that the term of its promises never decreases.

@@ -1,7 +1,7 @@
 import EtcdWire
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// The simulated clients: sessions that send requests, watchers, and the oracle that checks their
 /// responses.

@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Checks the lease guarantees that clients rely on.
 ///

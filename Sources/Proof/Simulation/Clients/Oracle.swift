@@ -1,10 +1,10 @@
-import ByteCoding
+import MartletByteCoding
 import EtcdMessages
 import EtcdWire
 import Foundation
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 import SwiftProtobuf
 
 /// Checks every response against a model of the store.

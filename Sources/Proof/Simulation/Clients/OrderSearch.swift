@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// A linearizability checker. It searches for an order of a register's operations that respects
 /// real time and explains each read.

@@ -1,7 +1,7 @@
 import EtcdMessages
 import Foundation
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 import SwiftProtobuf
 
 /// The times and values of single-key operations as clients observed them, without revisions.

@@ -1,6 +1,6 @@
 import EtcdMessages
 import Foundation
-import RaftCore
+import MartletRaftCore
 
 /// Generates random client requests.
 struct RequestGenerator {

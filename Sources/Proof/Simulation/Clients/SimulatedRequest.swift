@@ -1,10 +1,10 @@
-import ByteCoding
+import MartletByteCoding
 import EtcdMessages
 import EtcdWire
 import Foundation
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 import SwiftProtobuf
 
 /// Identifies a request for the whole run. It is sent as an unknown protobuf field, so that the

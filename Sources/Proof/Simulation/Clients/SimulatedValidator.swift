@@ -1,6 +1,6 @@
 import EtcdWire
 import KVCore
-import Replica
+import MartletReplica
 import Synchronization
 
 /// Replaces the server's value validator. Any byte string is a rule, which rejects the values whose

@@ -1,5 +1,5 @@
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// Generates changes to users and roles. It first creates root and enables authentication, then
 /// makes random changes.

@@ -2,7 +2,7 @@ import EtcdMessages
 import EtcdWire
 import Foundation
 import KVCore
-import RaftCore
+import MartletRaftCore
 import SwiftProtobuf
 
 /// Checks that a watch receives exactly the changes in its range from its start revision on: once,

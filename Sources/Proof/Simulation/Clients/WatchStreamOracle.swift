@@ -1,6 +1,6 @@
 import EtcdMessages
 import EtcdWire
-import RaftCore
+import MartletRaftCore
 
 /// Checks the responses on a watch stream, for all of its watches.
 struct WatchStreamOracle {

@@ -1,7 +1,7 @@
 import EtcdWire
-import Locks
-import RaftCore
-import Replica
+import MartletLocks
+import MartletRaftCore
+import MartletReplica
 
 /// A client that locks, gives up, retries at any member with the same lease, unlocks and locks
 /// again. Its connections can die silently, and it can leave for good without revoking its lease.

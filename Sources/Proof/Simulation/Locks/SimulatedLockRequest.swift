@@ -1,7 +1,7 @@
 import EtcdWire
-import Locks
-import RaftCore
-import Replica
+import MartletLocks
+import MartletRaftCore
+import MartletReplica
 
 /// Executes the effects of a `LockWaiter`, like the server's `CoordinationRequest` and
 /// `LockWaiterShell`, and tells the oracle when the request has nothing left in progress.

@@ -1,7 +1,7 @@
 import EtcdWire
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// Runs the store operations of one request on one process, like the server's `StoreAccess`. No
 /// callback runs once that process has ended.

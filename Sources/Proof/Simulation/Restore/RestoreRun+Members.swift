@@ -1,7 +1,7 @@
-import DurableLog
+import MartletDurableLog
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// The work that kvserver does around a replica: starting, joining, exchanging restore records and
 /// executing effects.

@@ -1,9 +1,9 @@
-import DurableLog
+import MartletDurableLog
 import EtcdMessages
 import EtcdWire
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// A simulation run in which an operator restores a backup on several members.
 ///

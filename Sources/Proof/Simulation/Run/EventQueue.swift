@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// A priority queue of events, ordered by time and then by scheduling order.
 struct EventQueue<Event> {

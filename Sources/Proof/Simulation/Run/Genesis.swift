@@ -1,8 +1,8 @@
-import ByteCoding
-import DurableLog
+import MartletByteCoding
+import MartletDurableLog
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// The initial log position and store of a run: empty, just below an integer boundary that the run
 /// then crosses, or restored from an earlier run.

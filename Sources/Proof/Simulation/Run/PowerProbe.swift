@@ -1,6 +1,6 @@
-import DurableLog
-import RaftCore
-import Replica
+import MartletDurableLog
+import MartletRaftCore
+import MartletReplica
 
 /// Simulates power failures on copies of a disk, without affecting the run. One run thus tests many
 /// crashes.

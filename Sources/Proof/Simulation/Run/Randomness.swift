@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Random draws that avoid the standard library's algorithms, so that a seed gives the same results
 /// everywhere.

@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// The outcome and statistics of a simulation run.
 public struct RunResult: Sendable {

@@ -1,6 +1,6 @@
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// The bounds at which work is split, deferred or rejected (`Bound`), made so small that a few
 /// requests reach them.

@@ -1,5 +1,5 @@
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// The fault profiles that some seeds add. Each produces histories that are otherwise rare.
 extension Scenario {

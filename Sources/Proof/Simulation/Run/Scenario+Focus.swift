@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Short runs that stress one mechanism, without the faults that would hide its failure. A restart
 /// or a new leader, for example, repairs what only a retry should.

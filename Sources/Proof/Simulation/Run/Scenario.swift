@@ -1,6 +1,6 @@
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// The parameters that a seed determines: cluster size, settings, faults and workload.
 public struct Scenario: Sendable {

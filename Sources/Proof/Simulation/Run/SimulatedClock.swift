@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// A member's monotonic clock: it runs a little fast or slow, and may jump ahead.
 struct SimulatedClock {

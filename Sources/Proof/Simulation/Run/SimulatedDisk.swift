@@ -1,5 +1,5 @@
-import DurableLog
-import RaftCore
+import MartletDurableLog
+import MartletRaftCore
 
 /// A member's data directory, with two images of each sector: the page cache's and the durable one.
 ///

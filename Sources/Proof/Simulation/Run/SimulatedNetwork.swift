@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Decides which members can reach each other and when their frames arrive.
 ///

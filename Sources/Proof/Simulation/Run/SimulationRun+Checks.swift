@@ -1,8 +1,8 @@
-import DurableLog
+import MartletDurableLog
 import EtcdWire
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// Feeds the members' state and messages to the invariant checks.
 extension SimulationRun {

@@ -1,8 +1,8 @@
 import EtcdMessages
 import EtcdWire
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// Sends the clients' requests and checks their responses.
 extension SimulationRun {

@@ -1,7 +1,7 @@
-import DurableLog
+import MartletDurableLog
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// State corruption: a member's in-memory state diverges, the others detect it, and an operator
 /// resyncs the member.

@@ -1,7 +1,7 @@
 import EtcdWire
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// A request that the sessions never send, from a caller who lacks its permission.
 struct ForbiddenRequest {

@@ -1,7 +1,7 @@
-import DurableLog
+import MartletDurableLog
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// Disaster recovery: all data directories but one are lost, and a second run starts from its
 /// restore.

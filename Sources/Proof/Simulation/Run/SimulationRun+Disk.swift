@@ -1,6 +1,6 @@
-import DurableLog
-import RaftCore
-import Replica
+import MartletDurableLog
+import MartletRaftCore
+import MartletReplica
 
 /// Runs disk operations. Lanes run in parallel, and the operations of one lane run in order.
 extension SimulationRun {

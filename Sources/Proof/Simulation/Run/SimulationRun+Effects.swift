@@ -1,9 +1,9 @@
-import ByteCoding
-import DurableLog
+import MartletByteCoding
+import MartletDurableLog
 import EtcdWire
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// Executes the effects of replicas.
 extension SimulationRun {

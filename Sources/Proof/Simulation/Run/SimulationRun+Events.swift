@@ -1,8 +1,8 @@
-import DurableLog
+import MartletDurableLog
 import EtcdWire
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// The events of a run, and their dispatch to members, clients and faults.
 extension SimulationRun {

@@ -2,8 +2,8 @@ import EtcdMessages
 import EtcdWire
 import Foundation
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// Purges and the reads of the API extensions, by every kind of user. The model has no change
 /// history, so it checks only permissions and identities. The state hashes verify that members

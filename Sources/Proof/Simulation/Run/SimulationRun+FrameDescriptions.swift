@@ -1,5 +1,5 @@
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// Describes frames for the trace.
 extension SimulationRun {

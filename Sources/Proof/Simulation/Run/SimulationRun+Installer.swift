@@ -1,7 +1,7 @@
 import EtcdWire
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// An installer that grows a new cluster through etcd's membership requests. Like kubeadm, it
 /// repeats each request until it has taken effect, and starts members only later.

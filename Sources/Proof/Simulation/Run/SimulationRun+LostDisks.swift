@@ -1,5 +1,5 @@
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// Data directories that are lost, or rolled back to a stale copy.
 extension SimulationRun {

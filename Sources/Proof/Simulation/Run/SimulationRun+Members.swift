@@ -1,8 +1,8 @@
-import DurableLog
+import MartletDurableLog
 import EtcdWire
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// The life cycle of members: creation, start, crash and restart.
 extension SimulationRun {

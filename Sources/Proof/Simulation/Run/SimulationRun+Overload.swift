@@ -1,7 +1,7 @@
 import EtcdWire
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// Greedy clients, memory pressure and hung disks, and the guarantees that hold under them.
 extension SimulationRun {

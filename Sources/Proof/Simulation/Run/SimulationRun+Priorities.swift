@@ -1,7 +1,7 @@
 import EtcdWire
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// Leader priorities: the transfers during a run, and where leadership settles at its end.
 extension SimulationRun {

@@ -1,7 +1,7 @@
 import EtcdWire
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// Streams large ranges as the server does: in steps that interleave with other events.
 extension SimulationRun {

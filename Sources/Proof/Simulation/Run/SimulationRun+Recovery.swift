@@ -1,7 +1,7 @@
 import EtcdWire
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// Tracks whether the healed majority serves requests again in time.
 struct RecoveryMonitor {

@@ -1,6 +1,6 @@
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// Checks that nothing outdated reaches the log or a client: a cancelled write, a lagging member's
 /// watches, or its backup.

@@ -1,6 +1,6 @@
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// Rolling upgrades and downgrades, one member at a time.
 extension SimulationRun {

@@ -1,7 +1,7 @@
 import EtcdMessages
 import EtcdWire
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// The watch clients. Each has one stream with one or more watches.
 extension SimulationRun {

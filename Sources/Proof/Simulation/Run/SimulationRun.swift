@@ -1,8 +1,8 @@
-import DurableLog
+import MartletDurableLog
 import EtcdWire
 import KVCore
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// One simulation run: a cluster, its clients and its faults, all derived from one seed.
 ///

@@ -1,5 +1,5 @@
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// A fault that is injected when a member reaches a vulnerable state. Each could happen by chance
 /// in one run in a thousand; targeting makes it happen in one in ten.

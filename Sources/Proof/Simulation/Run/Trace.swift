@@ -1,5 +1,5 @@
-import ByteCoding
-import RaftCore
+import MartletByteCoding
+import MartletRaftCore
 
 /// Records the events of a run: always as a hash, and optionally as readable lines.
 struct Trace {

@@ -1,5 +1,5 @@
-import RaftCore
-import Replica
+import MartletRaftCore
+import MartletReplica
 
 /// Cuts power at every disk call of scripted scenarios, with several kinds of torn write each. The
 /// coverage is exhaustive rather than random.

@@ -1,5 +1,5 @@
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// A way to simplify a scenario without changing the other values drawn from its seed.
 public enum Simplification: String, CaseIterable, Sendable {

@@ -1,6 +1,6 @@
 import ArgumentParser
 import Foundation
-import Simulation
+import MartletSimulation
 import Synchronization
 
 struct CrashPointsCommand: ParsableCommand {

@@ -1,5 +1,5 @@
 import ArgumentParser
-import FleetSimulation
+import MartletFleetSimulation
 import Foundation
 import Synchronization
 

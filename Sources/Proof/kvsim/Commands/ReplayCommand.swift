@@ -1,5 +1,5 @@
 import ArgumentParser
-import Simulation
+import MartletSimulation
 
 struct ReplayCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

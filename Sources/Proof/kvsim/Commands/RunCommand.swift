@@ -1,7 +1,7 @@
 import ArgumentParser
-import Bounds
+import MartletBounds
 import Foundation
-import Simulation
+import MartletSimulation
 import Synchronization
 
 struct RunCommand: ParsableCommand {

@@ -1,5 +1,5 @@
 import ArgumentParser
-import Simulation
+import MartletSimulation
 
 extension Simplification: ExpressibleByArgument {}
 

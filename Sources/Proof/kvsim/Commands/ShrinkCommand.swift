@@ -1,5 +1,5 @@
 import ArgumentParser
-import Simulation
+import MartletSimulation
 import Synchronization
 
 struct ShrinkCommand: ParsableCommand {

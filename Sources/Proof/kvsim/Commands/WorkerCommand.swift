@@ -1,8 +1,8 @@
 import ArgumentParser
-import FleetSimulation
+import MartletFleetSimulation
 import Foundation
-import Simulation
-import Watchdog
+import MartletSimulation
+import MartletWatchdog
 
 extension Workers.Mode: ExpressibleByArgument {}
 

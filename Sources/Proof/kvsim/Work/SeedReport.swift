@@ -1,6 +1,6 @@
-import Bounds
-import FleetSimulation
-import Simulation
+import MartletBounds
+import MartletFleetSimulation
+import MartletSimulation
 
 /// The result of one seed, in a form that a worker process prints and its parent parses.
 struct SeedReport {

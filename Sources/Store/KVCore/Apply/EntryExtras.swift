@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 
 /// The metadata that an entry carries in addition to its request.
 ///

@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 
 /// The operation that a log entry performs on the store. The raw values are part of the storage
 /// format and must never be renumbered.

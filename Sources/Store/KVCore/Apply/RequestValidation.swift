@@ -1,4 +1,4 @@
-import Bounds
+import MartletBounds
 import EtcdWire
 
 /// The stateless checks of requests, in etcd's order.

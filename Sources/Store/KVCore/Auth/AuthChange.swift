@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 import EtcdWire
 
 /// A change to users, roles or the authentication setting.

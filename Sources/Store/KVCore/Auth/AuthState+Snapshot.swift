@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 
 /// The state as block 7 of a snapshot (`SnapshotFormat`).
 extension AuthState {

@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 
 /// The data that a member needs to verify a password for a user name, which need not exist.
 public struct PasswordRecord: Equatable, Sendable {

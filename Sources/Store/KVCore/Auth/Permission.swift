@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 import EtcdWire
 
 /// Read or write access to a range of keys (`authpb.Permission`).

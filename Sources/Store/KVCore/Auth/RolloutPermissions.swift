@@ -1,5 +1,5 @@
 import EtcdWire
-import JSONCoding
+import MartletJSONCoding
 
 /// The additional permissions that a request needs for keys under `martlet/rollouts/`. These keys
 /// determine the values that subscribers see for other keys, so permission for them alone is not

@@ -1,4 +1,4 @@
-import Bounds
+import MartletBounds
 import EtcdWire
 
 /// Sorted by revision, then by key: the oldest changes come first.

@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 
 /// Says which command wrote a revision. The client supplies it, so it grants nothing, and readers
 /// group only the revisions of one user.

@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 
 /// The author, time and reason of a change, where known. It is informational: correctness does not
 /// depend on it.

@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 import EtcdWire
 
 /// One change of a key in the change history, with its author. It survives compaction.

@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 
 /// For each key prefix, the revision of the last deletion that the change history did not record. A
 /// key without any record has not existed since that revision.

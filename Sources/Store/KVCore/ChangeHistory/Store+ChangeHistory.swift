@@ -1,6 +1,6 @@
-import Bounds
+import MartletBounds
 import EtcdWire
-import PrefixMap
+import MartletPrefixMap
 
 // Recording and querying the change history, which retains manual changes and their previous values
 // beyond compaction.

@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 
 /// Maps wall clock times to revisions, so that users can query by time. The resolution is one
 /// second for the last minutes, and half a percent of the age for earlier times.

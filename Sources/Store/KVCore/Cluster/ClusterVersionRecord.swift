@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 
 /// The cluster version and the quota. Both are replicated, so all members use the same values
 /// regardless of their flags.

@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 
 /// The cluster's record of a member's data directory, used to detect a stale copy.
 ///

@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 
 /// A member's role in consensus.
 public enum MemberRole: UInt8, Sendable, CaseIterable {

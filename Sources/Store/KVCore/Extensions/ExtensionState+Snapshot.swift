@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 
 // Blocks 8 to 10 of a snapshot (`SnapshotFormat`).
 

@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 
 /// An incremental, order-sensitive 64-bit hash.
 ///

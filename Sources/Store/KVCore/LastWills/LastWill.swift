@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 import EtcdWire
 
 /// One key's change in a confirmed commit. It is reverted if its lease expires or is revoked before

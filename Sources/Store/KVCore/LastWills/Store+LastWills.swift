@@ -1,4 +1,4 @@
-import Bounds
+import MartletBounds
 import EtcdWire
 
 // Confirmed commits and last wills, which both act when a lease expires or is revoked.

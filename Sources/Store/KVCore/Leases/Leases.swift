@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 
 /// The replicated state of a lease. It has no deadline, because apply has no clock.
 public struct LeaseInfo: Equatable, Sendable {

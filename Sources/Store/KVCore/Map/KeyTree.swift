@@ -1,4 +1,4 @@
-import Bounds
+import MartletBounds
 
 /// The primary sort criterion of a ``KeyTree``; ties are sorted by key.
 protocol TreeOrder {

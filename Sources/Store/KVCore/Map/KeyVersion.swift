@@ -1,4 +1,4 @@
-import CPrefetch
+import CMartletPrefetch
 
 /// The fixed part of a version; key and value bytes follow it in the same allocation.
 struct VersionHeader {

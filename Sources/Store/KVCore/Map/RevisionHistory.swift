@@ -1,4 +1,4 @@
-import Bounds
+import MartletBounds
 
 /// The revision history: every change since the last compaction, in the order of application.
 ///

@@ -1,4 +1,4 @@
-import Bounds
+import MartletBounds
 import EtcdWire
 
 /// Reads ranges from one state of the map: the store's current state, or a view.

@@ -1,4 +1,4 @@
-import Bounds
+import MartletBounds
 import EtcdWire
 
 /// The large ranges that a member is reading, and the views that it reads them from.

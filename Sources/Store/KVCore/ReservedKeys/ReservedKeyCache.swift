@@ -1,5 +1,5 @@
 import EtcdWire
-import PrefixMap
+import MartletPrefixMap
 
 /// The settings that the reserved keys hold, indexed by the key prefix that each applies to.
 struct ReservedKeyCache {

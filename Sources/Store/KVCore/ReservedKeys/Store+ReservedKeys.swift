@@ -1,5 +1,5 @@
 import EtcdWire
-import PrefixMap
+import MartletPrefixMap
 
 // The reserved keys that configure the store: validation rules, and change history retention.
 

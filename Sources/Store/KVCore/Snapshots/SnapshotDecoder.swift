@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 
 /// An error in decoding a snapshot's content.
 public enum SnapshotError: Error, Equatable, Sendable {

@@ -1,5 +1,5 @@
-import Bounds
-import ByteCoding
+import MartletBounds
+import MartletByteCoding
 
 /// Encodes a view, piece by piece; the layout is in `SnapshotFormat.swift`.
 ///

@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 
 /// Builds the tree, the version chains and the revision history from a snapshot's versions in
 /// linear time. Keys arrive sorted, and revision and sub-revision give each change's position in

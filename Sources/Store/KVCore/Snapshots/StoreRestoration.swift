@@ -1,4 +1,4 @@
-import ByteCoding
+import MartletByteCoding
 import EtcdWire
 
 // A restore creates a new cluster from an old cluster's store, or from etcd's keys and leases.

@@ -1,4 +1,4 @@
-import Bounds
+import MartletBounds
 
 /// Encoded events for one watcher, in order. Each is field 11 of a `WatchResponse`.
 ///

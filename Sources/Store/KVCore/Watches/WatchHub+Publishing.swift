@@ -1,4 +1,4 @@
-import Bounds
+import MartletBounds
 
 /// Matches new changes with the synced watchers, and delivers them, one revision at a time.
 ///

@@ -1,4 +1,4 @@
-import Bounds
+import MartletBounds
 import EtcdWire
 
 /// Checks watchers against changed permissions or a replaced store, in steps.

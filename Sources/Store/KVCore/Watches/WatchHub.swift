@@ -1,4 +1,4 @@
-import Bounds
+import MartletBounds
 import EtcdWire
 
 /// All watches of one member.

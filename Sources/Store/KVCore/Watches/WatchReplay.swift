@@ -1,4 +1,4 @@
-import Bounds
+import MartletBounds
 
 /// One watcher's turn in a catch-up round.
 struct CatchUpTurn {

@@ -1,5 +1,5 @@
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// The cluster version and the quota (`ClusterVersionRecord`), which the leader derives from the
 /// members' profiles.

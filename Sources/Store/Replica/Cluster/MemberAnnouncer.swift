@@ -1,5 +1,5 @@
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// Publishes this member's attributes, and retries until the store holds them.
 struct MemberAnnouncer: ~Copyable {

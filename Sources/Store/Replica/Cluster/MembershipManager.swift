@@ -1,6 +1,6 @@
 import EtcdWire
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// Membership changes, one voter at a time (thesis chapter 4).
 ///

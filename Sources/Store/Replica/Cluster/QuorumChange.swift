@@ -1,5 +1,5 @@
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// A change of the voters that the leader holds back until the new quorum has proven that it is in
 /// contact and caught up. Earlier contact proves neither: the member may have stopped since.

@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Requests that need a higher cluster version. They wait briefly before they are rejected, because
 /// a new cluster raises its version just after startup.

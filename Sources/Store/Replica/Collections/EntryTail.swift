@@ -1,5 +1,5 @@
-import Bounds
-import RaftCore
+import MartletBounds
+import MartletRaftCore
 
 /// The payloads of the newest entries, in memory.
 ///

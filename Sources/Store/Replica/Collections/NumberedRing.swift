@@ -1,4 +1,4 @@
-import Bounds
+import MartletBounds
 
 /// A map for keys that are added in roughly ascending order and removed in roughly the same order.
 ///

@@ -1,5 +1,5 @@
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// The settings of automatic compaction.
 public struct HistorySettings: Equatable, Sendable {

@@ -1,6 +1,6 @@
-import ByteCoding
+import MartletByteCoding
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// Expires the change history by age. Only the leader proposes this.
 struct ChangeRetention: ~Copyable {

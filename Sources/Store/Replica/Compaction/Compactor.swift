@@ -1,7 +1,7 @@
-import DurableLog
+import MartletDurableLog
 import EtcdWire
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// Requests compactions, and frees compacted history in bounded steps. `AutoCompactionPolicy` is
 /// its policy.

@@ -1,5 +1,5 @@
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// This member's reaction to a corruption alarm.
 ///

@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Detects a hung or very slow disk: a log write that has been outstanding for an election timeout.
 ///

@@ -1,6 +1,6 @@
 import EtcdWire
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// Decides whether this member is behind: for three election timeouts, it has not applied an index
 /// that a majority had applied. One election timeout without an overdue index ends that state.

@@ -1,6 +1,6 @@
-import DurableLog
+import MartletDurableLog
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// Proposes this member's periodic reports, which detect two kinds of failure.
 ///

@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Keeps a restarted member out of consensus until its peers have checked that its data directory
 /// is not stale.

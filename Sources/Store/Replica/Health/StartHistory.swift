@@ -1,6 +1,6 @@
-import ByteCoding
-import DurableLog
-import RaftCore
+import MartletByteCoding
+import MartletDurableLog
+import MartletRaftCore
 
 /// The processes that have run on a data directory, and where each found the end of the log.
 ///

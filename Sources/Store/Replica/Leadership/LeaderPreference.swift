@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Leader priority: announces this member's placement, orders campaigns, and returns leadership to
 /// a preferred voter.

@@ -1,5 +1,5 @@
 import EtcdWire
-import RaftCore
+import MartletRaftCore
 
 /// MoveLeader requests, which wait until a leadership transfer has succeeded or timed out.
 struct LeadershipTransfers: ~Copyable {

@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// Where a member runs, and how much it is preferred as the leader. Each member takes this from
 /// its own settings and announces it to its peers; it is not replicated state.

@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// The messages that members exchange when a running leader loses its leadership.
 ///

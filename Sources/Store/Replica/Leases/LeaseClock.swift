@@ -1,6 +1,6 @@
-import Bounds
+import MartletBounds
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// Tracks lease deadlines on the leader's monotonic clock. It runs only on a leader.
 ///

@@ -1,6 +1,6 @@
-import Bounds
+import MartletBounds
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// The leader's side of leases: proposes their expiry, and checkpoints their remaining TTL.
 ///

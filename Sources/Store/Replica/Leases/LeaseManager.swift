@@ -1,6 +1,6 @@
 import EtcdWire
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// A client's lease request that this member has forwarded to the leader.
 struct ForwardedLeaseRequest {

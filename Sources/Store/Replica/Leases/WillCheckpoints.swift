@@ -1,6 +1,6 @@
-import Bounds
+import MartletBounds
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// Schedules the checkpoints of leases with a last will. A last will must run on time, so a leader
 /// change may add only a twentieth of the shortest such TTL, or one second.

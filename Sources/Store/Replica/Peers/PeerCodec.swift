@@ -1,7 +1,7 @@
-import ByteCoding
+import MartletByteCoding
 import EtcdWire
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// Encodes peer messages as frames, and decodes and validates them.
 package enum PeerCodec {

@@ -1,6 +1,6 @@
 import EtcdWire
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// A message between members on the main link, encoded as one frame.
 ///

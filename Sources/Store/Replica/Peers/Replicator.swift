@@ -1,5 +1,5 @@
-import DurableLog
-import RaftCore
+import MartletDurableLog
+import MartletRaftCore
 
 /// Combines Raft's entry metadata with the payloads, and sends them to the disk and to peers.
 ///

@@ -1,7 +1,7 @@
-import Bounds
+import MartletBounds
 import EtcdWire
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// A read that waits until this member has applied everything that was committed when it arrived.
 struct PendingRead {

@@ -1,6 +1,6 @@
 import EtcdWire
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// The read path: serializable reads are served at once, linearizable reads after a ReadIndex
 /// round.

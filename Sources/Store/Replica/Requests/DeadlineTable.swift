@@ -1,5 +1,5 @@
-import Bounds
-import RaftCore
+import MartletBounds
+import MartletRaftCore
 
 /// The time at which a pending request fails, and whether the client or the member set it.
 struct RequestDeadline {

@@ -1,5 +1,5 @@
-import ByteCoding
-import DurableLog
+import MartletByteCoding
+import MartletDurableLog
 import KVCore
 
 /// The file `fencing` of a directory restored with `--fence`: the source cluster's members, and

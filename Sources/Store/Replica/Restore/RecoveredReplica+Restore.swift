@@ -1,6 +1,6 @@
-import DurableLog
+import MartletDurableLog
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// The reason why a stopped member's state cannot be recovered.
 public enum WholeStateError: Error, Equatable, Sendable {

@@ -1,5 +1,5 @@
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// Decides which side (see `RestoreRecord`) survives when a backup was restored on several members,
 /// and whether this member may serve meanwhile. It does no I/O; `RestoreSession` connects it to a

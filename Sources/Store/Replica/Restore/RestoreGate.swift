@@ -1,5 +1,5 @@
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// The restrictions on a replica while its restore is not settled, and their reason.
 package struct RestoreGate: Equatable, Sendable {

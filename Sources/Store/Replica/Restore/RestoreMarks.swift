@@ -1,5 +1,5 @@
-import ByteCoding
-import DurableLog
+import MartletByteCoding
+import MartletDurableLog
 
 /// A file that records how a data directory was created.
 package protocol DirectoryMark: SealedRecord {

@@ -1,6 +1,6 @@
-import ByteCoding
-import DurableLog
-import RaftCore
+import MartletByteCoding
+import MartletDurableLog
+import MartletRaftCore
 
 /// A member's record of the restore that created its cluster. It is stored in the file `restore`,
 /// and exchanged between the initial members.

@@ -1,5 +1,5 @@
-import DurableLog
-import RaftCore
+import MartletDurableLog
+import MartletRaftCore
 
 /// Runs a `RestoreArbiter` against a replica and its disk, in the server and in the simulator.
 ///

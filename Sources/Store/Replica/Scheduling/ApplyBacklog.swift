@@ -1,5 +1,5 @@
-import Bounds
-import RaftCore
+import MartletBounds
+import MartletRaftCore
 
 /// The bulk writes in a leader's log that it has not applied, by the member that they came from.
 ///

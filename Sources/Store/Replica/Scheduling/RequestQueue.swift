@@ -1,5 +1,5 @@
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// Admitted requests that wait for their turn: reads for the `TurnBudget`, writes for their window.
 ///

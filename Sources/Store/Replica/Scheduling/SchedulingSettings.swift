@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// How a member shares its time among clients. A unit of work is about one visited key, or 64
 /// copied bytes. No result depends on these settings.

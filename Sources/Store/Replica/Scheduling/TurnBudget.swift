@@ -1,5 +1,5 @@
-import Bounds
-import RaftCore
+import MartletBounds
+import MartletRaftCore
 
 /// Estimated work. A unit is about one visited key, or 64 copied bytes. Work is counted rather than
 /// timed, so that the simulator stays deterministic.

@@ -1,6 +1,6 @@
-import DurableLog
+import MartletDurableLog
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// A snapshot read back from its file.
 public struct LoadedSnapshot: Sendable {

@@ -1,6 +1,6 @@
-import DurableLog
+import MartletDurableLog
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// The result of writing a snapshot of the member's own state.
 public enum SnapshotOutcome: Sendable {

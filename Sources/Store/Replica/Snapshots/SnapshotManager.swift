@@ -1,7 +1,7 @@
-import Bounds
-import DurableLog
+import MartletBounds
+import MartletDurableLog
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// Decides when snapshot files are written, sent to peers and removed, and compacts the log after a
 /// snapshot.

@@ -1,5 +1,5 @@
-import Bounds
-import DurableLog
+import MartletBounds
+import MartletDurableLog
 import KVCore
 
 /// The bytes of a snapshot file, encoded and compressed in chunks. Every stream of one job yields

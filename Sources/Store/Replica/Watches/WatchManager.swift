@@ -1,7 +1,7 @@
-import Bounds
+import MartletBounds
 import EtcdWire
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// Watch streams: matched in the store's `WatchHub`, encoded in `WatchOutbox`, sent by the shell.
 ///

@@ -1,5 +1,5 @@
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// A change that was made while authentication was enabled, and its author.
 public struct AuditedEntry: Sendable {

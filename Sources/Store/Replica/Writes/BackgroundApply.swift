@@ -1,5 +1,5 @@
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// Work on a whole store, for a thread other than the event loop.
 public struct StoreJob: Sendable {

@@ -1,5 +1,5 @@
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// The source of the timestamps that a leader gives its entries. They are informational, and
 /// correctness does not depend on them.

@@ -1,4 +1,4 @@
-import RaftCore
+import MartletRaftCore
 
 /// A client's write that has not been applied yet.
 struct PendingWrite {

@@ -1,5 +1,5 @@
-import DurableLog
-import RaftCore
+import MartletDurableLog
+import MartletRaftCore
 
 /// Fails writes that this member has not applied. Each error indicates whether the outcome is
 /// known.

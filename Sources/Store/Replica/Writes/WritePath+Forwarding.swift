@@ -1,7 +1,7 @@
-import Bounds
-import DurableLog
+import MartletBounds
+import MartletDurableLog
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// Forwards writes to the leader, and retries those that provably cannot commit.
 extension WritePath {

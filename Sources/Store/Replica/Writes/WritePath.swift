@@ -1,8 +1,8 @@
-import Bounds
-import DurableLog
+import MartletBounds
+import MartletDurableLog
 import EtcdWire
 import KVCore
-import RaftCore
+import MartletRaftCore
 
 /// The write path, in the order in which an admitted put passes through it.
 ///

@@ -1,4 +1,4 @@
-import JSONCoding
+import MartletJSONCoding
 
 /// A compiled JSON Schema. Subschemas refer to each other by index, because references may be
 /// recursive.

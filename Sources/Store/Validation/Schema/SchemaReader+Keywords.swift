@@ -1,4 +1,4 @@
-import JSONCoding
+import MartletJSONCoding
 
 /// Compiles each keyword and checks its argument.
 extension SchemaReader {

@@ -1,4 +1,4 @@
-import JSONCoding
+import MartletJSONCoding
 
 /// Classifies the names in a schema as keywords, annotations or errors.
 extension SchemaReader {

@@ -1,5 +1,5 @@
-import JSONCoding
-import TextDecoding
+import MartletJSONCoding
+import MartletTextDecoding
 
 /// The identifiers and references of a schema. A reference may point to a subschema that is parsed
 /// later.

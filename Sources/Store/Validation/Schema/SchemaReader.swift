@@ -1,4 +1,4 @@
-import JSONCoding
+import MartletJSONCoding
 
 /// Compiles a `Schema` from its JSON. An assertion that cannot be enforced is rejected by name,
 /// because a rule that accepts more than it declares is worse than none.

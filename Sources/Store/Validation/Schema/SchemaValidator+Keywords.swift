@@ -1,4 +1,4 @@
-import JSONCoding
+import MartletJSONCoding
 
 /// The keywords that test a value itself, or its elements and properties.
 extension SchemaValidator {

@@ -1,4 +1,4 @@
-import JSONCoding
+import MartletJSONCoding
 
 /// Validates one value against a schema.
 struct SchemaValidator {

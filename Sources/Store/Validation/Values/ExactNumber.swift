@@ -1,4 +1,4 @@
-import JSONCoding
+import MartletJSONCoding
 
 /// A JSON number with exact precision. Most are small integers, which have a cheap representation.
 enum ExactNumber: Hashable, Sendable {

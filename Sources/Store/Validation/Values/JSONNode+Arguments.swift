@@ -1,4 +1,4 @@
-import JSONCoding
+import MartletJSONCoding
 
 /// Typed accessors for the arguments of keywords and rules. Each throws an error that names the
 /// expected type.

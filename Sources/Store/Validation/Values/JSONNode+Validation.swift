@@ -1,4 +1,4 @@
-import JSONCoding
+import MartletJSONCoding
 
 extension JSONNode {
     /// Reads a value or a schema. Duplicate keys are rejected: parsers disagree on which one wins.

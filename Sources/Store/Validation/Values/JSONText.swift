@@ -1,4 +1,4 @@
-import JSONCoding
+import MartletJSONCoding
 
 /// Validates JSON without building a tree, which can take a hundred times the size of the text.
 enum JSONText {

@@ -1,5 +1,5 @@
-import JSONCoding
-import Settings
+import MartletJSONCoding
+import MartletSettings
 
 /// Helpers that format parts of error messages.
 enum MessageText {

@@ -1,5 +1,5 @@
-import JSONCoding
-import Settings
+import MartletJSONCoding
+import MartletSettings
 
 /// Validation of scalar values, such as numbers, booleans and URLs.
 enum ScalarValues {

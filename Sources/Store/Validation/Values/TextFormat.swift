@@ -1,4 +1,4 @@
-import IPAddresses
+import MartletIPAddresses
 
 /// The string formats that a schema's `format` keyword can require.
 enum TextFormat: String, Sendable, CaseIterable {

@@ -1,4 +1,4 @@
-import IPAddresses
+import MartletIPAddresses
 
 /// Validation of URLs and URIs according to RFC 3986.
 enum URLText {

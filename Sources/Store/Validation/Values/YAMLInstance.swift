@@ -1,6 +1,6 @@
-import ConfigDocuments
-import JSONCoding
-import YAMLParsing
+import MartletConfigDocuments
+import MartletJSONCoding
+import MartletYAMLParsing
 
 /// Checks YAML against a JSON Schema. Scalars are typed by the core schema of YAML 1.2, so `on`
 /// and `no` are strings.

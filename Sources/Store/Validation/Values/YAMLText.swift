@@ -1,4 +1,4 @@
-import YAMLParsing
+import MartletYAMLParsing
 
 /// Validates YAML: one or more documents in which every alias has an anchor and no mapping has a
 /// duplicate key.

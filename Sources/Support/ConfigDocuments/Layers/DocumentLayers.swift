@@ -1,4 +1,4 @@
-import TextDecoding
+import MartletTextDecoding
 
 /// The choice of the files and sections that apply.
 package struct LayerSelection: Equatable, Sendable {

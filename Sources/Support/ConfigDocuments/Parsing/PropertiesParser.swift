@@ -1,4 +1,4 @@
-import TextDecoding
+import MartletTextDecoding
 
 /// Parses `.properties` files as `java.util.Properties.load(Reader)` does, and splits them at
 /// Spring's separator `#---`.

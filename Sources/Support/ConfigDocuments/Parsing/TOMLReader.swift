@@ -1,4 +1,4 @@
-import TextDecoding
+import MartletTextDecoding
 
 /// Parses TOML 1.0. Numbers and dates keep their spelling, except for underscores.
 struct TOMLReader: TextScanner {

@@ -29,7 +29,7 @@ with scratch_directory() as directory:
     for name in "Sources", "bin", ".build/release":
         Path(name).mkdir(parents=True)
     script("Scripts/swiftpm.sh", 'echo "$3" >>calls; eval "${DURING-}"')
-    both = ["--target=ClusterPrograms"]
+    both = ["--target=MartletClusterPrograms"]
     assert goals() == both and goals() == []
     assert goals("kvserver kvctl kvagent") == ["--product=kvagent"]
 

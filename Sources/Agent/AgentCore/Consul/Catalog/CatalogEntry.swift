@@ -1,8 +1,8 @@
 import Crypto
 import FoundationEssentials
-import JSONCoding
+import MartletJSONCoding
 import KVDiscovery
-import TextDecoding
+import MartletTextDecoding
 
 /// A node as Consul's clients see it.
 struct CatalogNode: Sendable {

@@ -1,7 +1,7 @@
 import HashTreeCollections
-import JSONCoding
+import MartletJSONCoding
 import KVDiscovery
-import TextDecoding
+import MartletTextDecoding
 
 /// A read of the health or catalog routes, without its blocking options.
 struct CatalogQuery: Hashable, Sendable {

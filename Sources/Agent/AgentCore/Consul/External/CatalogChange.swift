@@ -1,7 +1,7 @@
-import ConfigDocuments
+import MartletConfigDocuments
 import FoundationEssentials
 import KVDiscovery
-import Settings
+import MartletSettings
 
 /// A request to `catalog/register` or `catalog/deregister`.
 struct CatalogChange: Sendable {

@@ -1,10 +1,10 @@
 import EtcdMessages
 import HashTreeCollections
-import JSONCoding
+import MartletJSONCoding
 import KVClient
 import KVDiscovery
 import NIOCore
-import TextDecoding
+import MartletTextDecoding
 
 /// Serves `catalog/register` and `catalog/deregister`, and stores external nodes without a lease.
 ///

@@ -1,5 +1,5 @@
 import KVDiscovery
-import TextDecoding
+import MartletTextDecoding
 
 /// A node without an agent, whose services and checks a client maintains through the catalog.
 struct ExternalNode {

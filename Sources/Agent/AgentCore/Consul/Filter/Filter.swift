@@ -1,4 +1,4 @@
-import JSONCoding
+import MartletJSONCoding
 
 /// A filter expression of Consul's, evaluated on the JSON of one result.
 indirect enum Filter: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import JSONCoding
+import MartletJSONCoding
 
 /// Parses the supported subset of Consul's filter language. `and` binds tighter than `or`.
 struct FilterParser {

@@ -1,4 +1,4 @@
-import ConsulRecords
+import MartletConsulRecords
 import KVClient
 
 /// Decides the requests that run Consul's operations on the store. Performs no I/O.

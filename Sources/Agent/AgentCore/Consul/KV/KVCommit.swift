@@ -1,4 +1,4 @@
-import ConsulRecords
+import MartletConsulRecords
 import KVClient
 
 /// The guarded writes that take the store from the keys that were read to their next state.

@@ -1,6 +1,6 @@
-import ConsulRecords
+import MartletConsulRecords
 import FoundationEssentials
-import JSONCoding
+import MartletJSONCoding
 import KVClient
 
 /// A key as Consul's clients see it. The key and its value are stored as they are, and its flags

@@ -1,6 +1,6 @@
-import ConsulRecords
+import MartletConsulRecords
 import FoundationEssentials
-import JSONCoding
+import MartletJSONCoding
 import KVClient
 
 /// Applies a transaction's operations in order to the keys that were read, as Consul would.

@@ -1,4 +1,4 @@
-import ConsulRecords
+import MartletConsulRecords
 import EtcdWire
 import KVClient
 import KVRollouts

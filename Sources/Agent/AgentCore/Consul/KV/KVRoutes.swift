@@ -1,4 +1,4 @@
-import JSONCoding
+import MartletJSONCoding
 import KVClient
 import NIOCore
 

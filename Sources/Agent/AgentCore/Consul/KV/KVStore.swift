@@ -1,4 +1,4 @@
-import ConsulRecords
+import MartletConsulRecords
 import EtcdMessages
 import FoundationEssentials
 import KVClient

@@ -1,4 +1,4 @@
-import JSONCoding
+import MartletJSONCoding
 
 /// The route `/v1/txn`, for keys.
 struct TxnRoute: Sendable {

@@ -1,6 +1,6 @@
-import JSONCoding
+import MartletJSONCoding
 import KVDiscovery
-import TextDecoding
+import MartletTextDecoding
 
 /// The routes below `/v1/agent/`, which read and change this node's services.
 struct AgentRoutes: Sendable {

@@ -1,7 +1,7 @@
-import JSONCoding
+import MartletJSONCoding
 import KVDiscovery
 import NIOHTTP1
-import TextDecoding
+import MartletTextDecoding
 
 /// A read of `agent/health/service/`. Its status code shows the health of this node's instances to a
 /// load balancer.

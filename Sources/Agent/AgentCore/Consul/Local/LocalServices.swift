@@ -1,6 +1,6 @@
-import FileAccess
+import MartletFileAccess
 import Logging
-import TextDecoding
+import MartletTextDecoding
 
 /// Combines the services from definition files with those from the Consul API for the monitor.
 actor LocalServices {

@@ -1,6 +1,6 @@
-import ConfigDocuments
-import IPAddresses
-import JSONCoding
+import MartletConfigDocuments
+import MartletIPAddresses
+import MartletJSONCoding
 import KVDiscovery
 
 /// The body of a registration request: a definition as in a file, with stricter validation.

@@ -1,7 +1,7 @@
-import FileAccess
-import JSONCoding
+import MartletFileAccess
+import MartletJSONCoding
 import KVDiscovery
-import TextDecoding
+import MartletTextDecoding
 
 /// The services and checks that applications have registered through the Consul API. Services are
 /// identified by their local ID.

@@ -1,6 +1,6 @@
-import ConsulRecords
-import JSONCoding
-import Settings
+import MartletConsulRecords
+import MartletJSONCoding
+import MartletSettings
 
 /// The body of `session/create`.
 struct SessionBody {

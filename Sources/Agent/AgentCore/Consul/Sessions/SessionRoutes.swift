@@ -1,5 +1,5 @@
-import ConsulRecords
-import JSONCoding
+import MartletConsulRecords
+import MartletJSONCoding
 import KVClient
 import NIOCore
 

@@ -1,4 +1,4 @@
-import ConsulRecords
+import MartletConsulRecords
 import KVClient
 import Logging
 
