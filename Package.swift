@@ -62,8 +62,8 @@ let package = Package(
             name: "CMartletZlib", path: "Sources/Support/C/CZlib", providers: [.apt(["zlib1g-dev"])]
         ),
         .systemLibrary(
-            name: "CMartletYAML", path: "Sources/Support/C/CYAML",
-            providers: [.apt(["libyaml-dev"])]),
+            name: "CMartletYAML", path: "Sources/Support/C/CYAML", pkgConfig: "yaml-0.1",
+            providers: [.apt(["libyaml-dev"]), .yum(["libyaml-devel"]), .brew(["libyaml"])]),
         .systemLibrary(
             name: "CMartletCrypt", path: "Sources/Support/C/CCrypt",
             providers: [.apt(["libcrypt-dev"])]),
