@@ -3,7 +3,18 @@ import KVDiscovery
 
 /// Uses the libraries as Swift 6 programs do: from an actor, and with mixed types of bytes.
 actor Tally {
+    /// State that a closure can capture without the actor.
+    private final class Part {
+        private(set) var count: Int = 0
+
+        func add(on owner: any Actor) {
+            owner.preconditionIsolated()
+            count += 1
+        }
+    }
+
     private var count: Int = 0
+    private let part: Part = .init()
 
     /// Returns how many closures have run. The service must have one instance.
     func useClosures(_ client: KVClient, _ balancer: ServiceBalancer) async throws -> Int {
@@ -14,6 +25,31 @@ actor Tally {
         try await balancer.withInstance(retryIf: { _ in count < 9 }, { _ in add(1) })
         try await client.scan(.prefix("/services/")) { count += $0.count }
         return count
+    }
+
+    /// Like `useClosures`, but no closure captures `self`, so none switches to the actor by itself.
+    func usePart(_ client: KVClient, _ balancer: ServiceBalancer) async throws -> Int {
+        let part: Part = part
+        let owner: any Actor = self
+        try await client.withLock("tally") { _ in
+            _ = try await client.get("tally")
+            part.add(on: owner)
+        }
+        try await client.withLock([1]) { _ in part.add(on: owner) }
+        try await client.withLock([1], timeout: .zero) { _ in part.add(on: owner) }
+        try await client.withLeadership(of: "tally", value: "a") { _ in part.add(on: owner) }
+        try await client.withLeadership(of: [1], value: []) { _ in part.add(on: owner) }
+        try await balancer.withInstance { _ in part.add(on: owner) }
+        try await balancer.withInstance(retryIf: { _ in false }, { _ in part.add(on: owner) })
+        try await client.scan(.prefix("/services/")) { _ in part.add(on: owner) }
+        var request = Etcd.RangeRequest.keys(.prefix("/services/"))
+        request.limit = 10
+        try await client.pages(request) { _ in part.add(on: owner) }
+        try? await client.followLeader(of: [1]) { _ in
+            part.add(on: owner)
+            throw CancellationError()
+        }
+        return part.count
     }
 
     /// Moves a pair's value to the key `moved`.

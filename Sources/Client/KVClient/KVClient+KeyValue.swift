@@ -26,10 +26,13 @@ extension KVClient {
     ///   - request: the range to read. `limit` is the page size and must not be 0.
     ///   - page: receives each page.
     nonisolated(nonsending) public func pages(
-        _ request: Etcd.RangeRequest, _ page: (Etcd.RangeResponse) async throws -> Void
+        _ request: Etcd.RangeRequest,
+        _ page: nonisolated(nonsending) (Etcd.RangeResponse) async throws -> Void
     ) async throws {
         var scan = RangeScan(self, request, mayStream: false)
-        while let response = try await scan.nextResponse() { try await page(response) }
+        while let response = try await scan.nextResponse() {
+            try await callIsolated(page, with: response)
+        }
     }
 
     /// Reads a range of any size in key order at one revision, and returns that revision.
@@ -43,10 +46,11 @@ extension KVClient {
     ///   - take: receives the next pairs.
     @discardableResult
     nonisolated(nonsending) public func scan(
-        _ range: KeyRange, revision: Int64 = 0, _ take: ([Etcd.KeyValue]) async throws -> Void
+        _ range: KeyRange, revision: Int64 = 0,
+        _ take: nonisolated(nonsending) ([Etcd.KeyValue]) async throws -> Void
     ) async throws -> Int64 {
         var scan = RangeScan(self, range, revision: revision)
-        while let pairs = try await scan.next() { try await take(pairs) }
+        while let pairs = try await scan.next() { try await callIsolated(take, with: pairs) }
         return scan.request.revision
     }
 

@@ -71,7 +71,7 @@ extension KVClient {
     ///   - body: the work that the lock protects.
     nonisolated(nonsending) public func withLock<Value: Sendable>(
         _ name: [UInt8], value: [UInt8] = [], ttlSeconds: Int64 = 10,
-        _ body: (LockHandle) async throws -> Value
+        _ body: nonisolated(nonsending) (LockHandle) async throws -> Value
     ) async throws -> Value {
         try await withLock(name, value: value, ttlSeconds: ttlSeconds, timeout: nil, body)
     }
@@ -81,7 +81,7 @@ extension KVClient {
     /// ever. The timeout does not limit `body`.
     nonisolated(nonsending) public func withLock<Value: Sendable>(
         _ name: some KVBytes, value: some KVBytes = "", ttlSeconds: Int64 = 10, timeout: Duration?,
-        _ body: (LockHandle) async throws -> Value
+        _ body: nonisolated(nonsending) (LockHandle) async throws -> Value
     ) async throws -> Value {
         let name = Array(name.kvBytes)
         let value = Array(value.kvBytes)
@@ -113,7 +113,7 @@ extension KVClient {
     /// Campaigns in an election, and runs `body` as the leader. Behaves like `withLock`.
     nonisolated(nonsending) public func withLeadership<Value: Sendable>(
         of election: [UInt8], value: [UInt8], ttlSeconds: Int64 = 10,
-        _ body: (LockHandle) async throws -> Value
+        _ body: nonisolated(nonsending) (LockHandle) async throws -> Value
     ) async throws -> Value {
         try await withLock(election, value: value, ttlSeconds: ttlSeconds, body)
     }
@@ -137,17 +137,20 @@ extension KVClient {
     /// Calls the closure with the current leader, and again whenever the leader or its value
     /// changes. Nil means that there is no leader. Runs until the task is cancelled.
     nonisolated(nonsending) public func followLeader(
-        of election: [UInt8], _ tell: (Etcd.KeyValue?) async throws -> Void
+        of election: [UInt8], _ tell: nonisolated(nonsending) (Etcd.KeyValue?) async throws -> Void
     ) async throws {
         try await followLeader(of: election, onInterruption: { _ in }, tell)
     }
 
     nonisolated(nonsending) package func followLeader(
         of election: [UInt8], onInterruption: (KVClientError) -> Void,
-        _ tell: (Etcd.KeyValue?) async throws -> Void
+        _ tell: nonisolated(nonsending) (Etcd.KeyValue?) async throws -> Void
     ) async throws {
         var changes = leaderChanges(of: election).makeAsyncIterator()
-        while true { try await tell(try await changes.nextChange(onInterruption: onInterruption)) }
+        while true {
+            let leader = try await changes.nextChange(onInterruption: onInterruption)
+            try await callIsolated(tell, with: leader)
+        }
     }
 
     static func candidates(_ election: [UInt8]) -> KeyRange {

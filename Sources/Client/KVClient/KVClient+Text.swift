@@ -64,7 +64,7 @@ extension KVClient {
     /// Runs `body` while holding a lock whose name and value are strings.
     nonisolated(nonsending) public func withLock<Value: Sendable>(
         _ name: String, value: String = "", ttlSeconds: Int64 = 10,
-        _ body: (LockHandle) async throws -> Value
+        _ body: nonisolated(nonsending) (LockHandle) async throws -> Value
     ) async throws -> Value {
         try await withLock(Array(name.utf8), value: Array(value.utf8), ttlSeconds: ttlSeconds, body)
     }
@@ -72,7 +72,7 @@ extension KVClient {
     /// Runs `body` as the leader of an election whose name and value are strings.
     nonisolated(nonsending) public func withLeadership<Value: Sendable>(
         of election: String, value: String, ttlSeconds: Int64 = 10,
-        _ body: (LockHandle) async throws -> Value
+        _ body: nonisolated(nonsending) (LockHandle) async throws -> Value
     ) async throws -> Value {
         try await withLock(election, value: value, ttlSeconds: ttlSeconds, body)
     }

@@ -1,22 +1,27 @@
 /// Lets another task call a closure that is neither escaping nor `Sendable`.
 ///
-/// That is safe because the closure's owner is suspended meanwhile, and a closure that belongs to
-/// an actor switches to it when it is called.
+/// That is safe because the closure's owner is suspended meanwhile, and the call runs on the owner's
+/// actor. The closure does not switch to that actor by itself unless it has captured it, although it
+/// may have captured a part of the actor's state.
 final class LentClosure<Argument: Sendable, Value: Sendable>: @unchecked Sendable {
-    private var closure: ((Argument) async throws -> Value)?
+    typealias Closure = nonisolated(nonsending) (Argument) async throws -> Value
 
-    private init(_ closure: @escaping (Argument) async throws -> Value) { self.closure = closure }
+    private var closure: Closure?
+    private let owner: (any Actor)?
+
+    private init(_ closure: @escaping Closure, owner: (any Actor)?) {
+        self.closure = closure
+        self.owner = owner
+    }
 
     /// `borrower` may call the closure once, and must wait for that call.
     static func lend(
-        _ closure: (Argument) async throws -> Value,
+        _ closure: Closure,
         isolation: isolated (any Actor)? = #isolation,
         to borrower: @Sendable (LentClosure) async throws -> Value
     ) async throws -> Value {
         try await withoutActuallyEscaping(closure) { closure in
-            // Capturing it keeps this scope on the owner's actor.
-            _ = isolation
-            let lent = LentClosure(closure)
+            let lent = LentClosure(closure, owner: isolation)
             // A finished task may release what it has captured only later.
             defer { lent.closure = nil }
             return try await borrower(lent)
@@ -24,9 +29,13 @@ final class LentClosure<Argument: Sendable, Value: Sendable>: @unchecked Sendabl
     }
 
     func call(_ argument: Argument) async throws -> Value {
+        try await call(argument, on: owner)
+    }
+
+    private func call(_ argument: Argument, on actor: isolated (any Actor)?) async throws -> Value {
         guard let closure = closure.take() else {
             preconditionFailure("a lent closure was called twice, or after its owner had resumed")
         }
-        return try await closure(argument)
+        return try await callIsolated(closure, with: argument)
     }
 }

@@ -118,7 +118,7 @@ public final class ServiceBalancer: Service {
     ///   - key: the hash key for `consistentHash`.
     ///   - body: sends the request to the chosen instance.
     nonisolated(nonsending) public func withInstance<Value: Sendable>(
-        key: String = "", _ body: (ServiceInstance) async throws -> Value
+        key: String = "", _ body: nonisolated(nonsending) (ServiceInstance) async throws -> Value
     ) async throws -> Value {
         try await withInstance(key: key, retryIf: { _ in true }, body)
     }
@@ -127,7 +127,7 @@ public final class ServiceBalancer: Service {
     /// other error is thrown at once, and the instance's circuit breaker records a success.
     nonisolated(nonsending) public func withInstance<Value: Sendable>(
         key: String = "", retryIf isRetryable: (any Error) -> Bool,
-        _ body: (ServiceInstance) async throws -> Value
+        _ body: nonisolated(nonsending) (ServiceInstance) async throws -> Value
     ) async throws -> Value {
         if !firstResult.isOpen {
             await firstResult.wait(atMost: client.configuration.commandTimeout)
@@ -139,7 +139,7 @@ public final class ServiceBalancer: Service {
             while let instance = pool.withLock({ $0.take(key: key, wasTried: tried.contains) }) {
                 defer { pool.withLock { $0.release(instance.id) } }
                 do {
-                    let value = try await body(instance)
+                    let value = try await callIsolated(body, with: instance)
                     pool.withLock { $0.succeed(instance.id) }
                     return value
                 } catch is CancellationError {
