@@ -22,7 +22,8 @@ package struct FileStamp: Equatable, Sendable {
     package init(_ path: String) {
         var status = stat()
         guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG else { return }
-        device = UInt64(status.st_dev)
+        // The type is signed on macOS.
+        device = UInt64(truncatingIfNeeded: status.st_dev)
         number = UInt64(status.st_ino)
         byteCount = Int64(status.st_size)
         #if canImport(Darwin)
