@@ -128,14 +128,3 @@ struct FoundValue {
         KVConfigurationError(place: place, cause: cause)
     }
 }
-
-/// A stored value cannot be converted to the requested type.
-public struct KVConfigurationError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// The key in the store, and the path within its document if there is one.
-    public let place: String
-    /// The expected type and the actual value. Secret values are not quoted.
-    public let cause: String
-
-    /// A one-line message.
-    public var description: String { "\(place): \(cause)" }
-}

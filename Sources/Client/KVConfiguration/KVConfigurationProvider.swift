@@ -131,12 +131,12 @@ public final class KVConfigurationProvider: Sendable {
         case nil: throw CancellationError()
         case .changes, .resumed: preconditionFailure("the first update must be the initial state")
         }
-        for key in current.ambiguousFiles {
+        for key in current.files.ambiguousFiles {
             options.logger.warning(
                 "a file applies to every profile; rename it if it is one, or set Options.layers",
                 metadata: ["key": "\(key)"])
         }
-        for profile in current.unknownProfiles {
+        for profile in current.files.unknownProfiles {
             options.logger.warning(
                 "no file or section belongs to a selected profile",
                 metadata: ["profile": "\(profile)"])

@@ -83,6 +83,15 @@ struct StoredValue: Equatable, Sendable {
         }
     }
 
+    /// The parse error, and what is in use instead.
+    func error(at key: String) -> KVConfigurationError? {
+        guard let parseError else { return nil }
+        guard reading.holdsSettings else { return .invalidDocument(key, parseError) }
+        let loss = lastValid?.isRedacted == true ? ", without its secrets" : ""
+        return KVConfigurationError(
+            place: key, cause: "\(parseError); the previous version stays in use\(loss)")
+    }
+
     /// The value itself as a document, even while an earlier version supplies the settings.
     var ownDocument: StoredDocument? {
         guard case .document(let document) = reading else { return nil }

@@ -71,7 +71,7 @@ import Testing
     func profiles(files: [String: String]) throws {
         var live = empty(secrets: ["password"], profiles: ["prod", "typo"])
         for (name, text) in files { _ = live.put(["/app/\(name)": text]) }
-        #expect(live.unknownProfiles == ["typo"])
+        #expect(live.files.unknownProfiles == ["typo"])
         var cached = empty(profiles: ["prod"])
         _ = cached.replace(with: live.pairs(withSecrets: false))
         for configuration in [live, cached] {
@@ -97,7 +97,7 @@ import Testing
             "/app/settings/test.yml": "password: hidden", "/app/sandbox.yml": "x: 1",
         ])
         #expect(try live.content("port", .int) == .int(2))
-        #expect(live.ambiguousFiles == ["/app/sandbox.yml"])
+        #expect(live.files.ambiguousFiles == ["/app/sandbox.yml"])
         #expect(!live.pairs(withSecrets: false).contains { $0.value.contains("hidden".utf8) })
     }
 

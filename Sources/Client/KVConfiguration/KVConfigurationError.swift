@@ -1,0 +1,21 @@
+/// A stored value cannot be converted to the requested type.
+public struct KVConfigurationError: Error, Equatable, Sendable, CustomStringConvertible {
+    /// The key in the store, and the path within its document if there is one.
+    public let place: String
+    /// The expected type and the actual value. Secret values are not quoted.
+    public let cause: String
+
+    /// A one-line message.
+    public var description: String { "\(place): \(cause)" }
+
+    static func invalidDocument(_ key: String, _ reason: String) -> Self {
+        Self(place: key, cause: "invalid document: \(reason)")
+    }
+
+    static func disagreement(at place: String, with key: String) -> Self {
+        Self(
+            place: place,
+            cause: "\(key) sets a different value; remove one of them, or "
+                + "order them with Options.layers")
+    }
+}

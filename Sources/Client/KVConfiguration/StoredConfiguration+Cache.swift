@@ -1,0 +1,52 @@
+import MartletConfigDocuments
+import MartletTextDecoding
+
+/// The contents of the cache file.
+extension StoredConfiguration {
+    /// All pairs, sorted by key. Without `withSecrets`, secret keys and the secret parts of
+    /// documents are omitted. An invalid document is replaced by its last valid version.
+    func cacheEntries(withSecrets: Bool) -> [ProviderCache.Entry] {
+        entries.sorted { $0.key < $1.key }.compactMap { key, stored in
+            let name: String = key.text
+            guard let entry = files.versionInUse(of: name, stored) else { return nil }
+            guard withSecrets || !secrets.cover(name) else { return nil }
+            var pair = StoredPair(
+                key: prefix + name, value: entry.lastValid?.value ?? entry.value,
+                createRevision: entry.createRevision,
+                isRedacted: entry.lastValid?.isRedacted ?? false)
+            let scope = files.scope(of: entry, name)
+            guard !withSecrets, secrets.reachBelow(scope) else {
+                let mayBeText =
+                    entry.format == nil && entry.parseError != nil && entry.reading.holdsSettings
+                return .init(
+                    pair: pair, isDocument: entry.lastValid != nil,
+                    newerValue: mayBeText ? entry.value : nil)
+            }
+            // Without a valid version the secret parts cannot be identified, so omit the whole
+            // value. A plain one may be a document with a typo.
+            guard let redacted = text(of: entry, name, without: secrets) else { return nil }
+            pair.value = Array(redacted.utf8)
+            if redacted != text(of: entry, name, without: SecretNames([])) {
+                pair.isRedacted = true
+            }
+            return .init(pair: pair, isDocument: true)
+        }
+    }
+
+    /// The last valid version of a document.
+    private func text(of entry: StoredValue, _ name: String, without secrets: SecretNames)
+        -> String?
+    {
+        let scope = files.scope(of: entry, name)
+        switch entry.lastValid?.reading {
+        case .document(let document): return document.json(without: secrets, at: scope)?.text
+        case .file(let sections):
+            // The references of a `.env` file are replaced, because they may lead to a secret that
+            // the cache omits.
+            let documents: [DocumentNode] =
+                entry.format == .env ? files.resolvedSettings(of: name) : sections.map(\.content)
+            return entry.format.map { secrets.redact(documents, $0, in: scope) }
+        case .plain, .broken, nil: return nil
+        }
+    }
+}
