@@ -1,4 +1,6 @@
 import MartletFileAccess
+import MartletTextDecoding
+import Synchronization
 
 /// A file that caches the last known instances, for startup while no endpoint is reachable. Each
 /// line holds an instance's key as a JSON string, and its record.
@@ -25,6 +27,29 @@ public struct InstanceCache: Sendable {
     public func read() -> [ServiceInstance]? {
         file.read()?.compactMap { key, payload in
             keys.place(of: key).flatMap { try? InstanceReader.read($0, value: payload) }
+        }
+    }
+}
+
+/// One file can serve several services.
+extension InstanceCache {
+    /// Keeps two balancers of one process from undoing each other's writes.
+    private static let writing: Mutex<Void> = Mutex(())
+
+    /// Nil if the file does not exist, or knows only other services.
+    func read(service: String) -> [ServiceInstance]? {
+        guard let all = read() else { return nil }
+        let own: [ServiceInstance] = all.filter { $0.service.exact == service.exact }
+        return own.isEmpty && !all.isEmpty ? nil : own
+    }
+
+    /// Replaces the instances of one service.
+    func write(_ instances: [ServiceInstance], service: String) throws {
+        try Self.writing.withLock { _ in
+            let others: [LocalCacheFile.Record] = (file.read() ?? []).filter {
+                keys.place(of: $0.key)?.service.exact != service.exact
+            }
+            try file.write(others + records(instances))
         }
     }
 }

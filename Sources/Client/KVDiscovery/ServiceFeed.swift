@@ -50,7 +50,7 @@ struct ServiceFeed: Sendable {
     private mutating func update(after notice: RangeUpdate) -> [ServiceInstance]? {
         guard case .interrupted = notice else { return update() }
         guard reported == nil else { return nil }
-        reported = cache?.read()
+        reported = cache?.read(service: service)
         isReportedFromCache = reported != nil
         return reported
     }
@@ -64,7 +64,7 @@ struct ServiceFeed: Sendable {
         reported = instances
         isReportedFromCache = false
         // Discovery works without the cache file.
-        try? cache?.write(instances)
+        try? cache?.write(instances, service: service)
         return instances
     }
 }
