@@ -345,7 +345,9 @@ let package = Package(
                 "Configuration", "KVClient", "KVConfiguration", "KVRollouts",
                 "MartletConfigDocuments", "MartletFileAccess",
             ]),
-        tests("Tests/Client/KVDiscoveryTests", ["KVClient", "KVDiscovery", "MartletJSONCoding"]),
+        tests(
+            "Tests/Client/KVDiscoveryTests",
+            ["KVClient", "KVDiscovery", "MartletJSONCoding", "ServiceLifecycle"]),
         tests("Tests/Client/KVRolloutsTests", ["KVClient", "KVRollouts"]),
         tests(
             "Tests/Client/RollingCoreTests",

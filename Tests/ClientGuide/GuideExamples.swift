@@ -193,6 +193,12 @@ struct GuideExamples: Sendable {
         }
         // [end]
         print(response)
+        // [call once]
+        let receipt = try await web.withInstance(
+            retryIf: { _ in false }, blameIf: { !($0 is BadRequest) },
+            { instance in try await send("http://\(instance.address)/pay") })
+        // [end]
+        print(receipt)
     }
 
     func balanceInZone(_ client: KVClient) async throws -> String {

@@ -30,6 +30,13 @@ public final class ServiceBalancer: Service {
         public init() {}
     }
 
+    private struct Attempt {
+        let instance: ServiceInstance
+        /// The pool's sequence number.
+        let choice: Int
+        let beganCancelled: Bool = Task.isCancelled
+    }
+
     private let service: String
     private let client: KVClient
     private let keys: InstanceKeys
@@ -93,7 +100,7 @@ public final class ServiceBalancer: Service {
         }
     }
 
-    private func use(_ instances: [ServiceInstance]) {
+    func use(_ instances: [ServiceInstance]) {
         pool.withLock { $0.update(instances) }
         hasList.store(true, ordering: .relaxed)
         firstResult.open()
@@ -112,6 +119,9 @@ public final class ServiceBalancer: Service {
     /// Calls `body` with an instance, and with the next one whenever it throws. After the last
     /// pass, rethrows the last error. A cancelled call is not retried.
     ///
+    /// Each error counts against its instance, except during the caller's graceful shutdown. A
+    /// cancellation counts if no other call to that instance has ended meanwhile.
+    ///
     /// An early call waits for the first list, for at most the client's command timeout.
     ///
     /// - Parameters:
@@ -124,10 +134,39 @@ public final class ServiceBalancer: Service {
     }
 
     /// Like `withInstance(key:_:)`, but retries only the errors that `isRetryable` accepts. Any
-    /// other error is thrown at once, and the instance's circuit breaker records a success.
+    /// other error is taken for the caller's own: it is thrown at once, and does not count against
+    /// the instance.
     nonisolated(nonsending) public func withInstance<Value: Sendable>(
         key: String = "", retryIf isRetryable: (any Error) -> Bool,
         _ body: nonisolated(nonsending) (ServiceInstance) async throws -> Value
+    ) async throws -> Value {
+        try await call(key: key, body) { error, isCancelled in
+            let isFailure: Bool = isCancelled || isRetryable(error)
+            return (isFailure: isFailure, isRetryable: isFailure)
+        }
+    }
+
+    /// Like `withInstance(key:_:)`, but decides separately whether to retry an error, and whether it
+    /// counts against the instance.
+    ///
+    /// - Parameters:
+    ///   - key: the hash key for `consistentHash`.
+    ///   - isRetryable: whether the request may be sent again.
+    ///   - isFailure: whether the instance is to blame. It also gets the error of a cancelled call.
+    ///   - body: sends the request to the chosen instance.
+    nonisolated(nonsending) public func withInstance<Value: Sendable>(
+        key: String = "", retryIf isRetryable: (any Error) -> Bool,
+        blameIf isFailure: (any Error) -> Bool,
+        _ body: nonisolated(nonsending) (ServiceInstance) async throws -> Value
+    ) async throws -> Value {
+        try await call(key: key, body) { error, isCancelled in
+            (isFailure: isFailure(error), isRetryable: !isCancelled && isRetryable(error))
+        }
+    }
+
+    nonisolated(nonsending) private func call<Value: Sendable>(
+        key: String, _ body: nonisolated(nonsending) (ServiceInstance) async throws -> Value,
+        judge: (any Error, _ isCancelled: Bool) -> (isFailure: Bool, isRetryable: Bool)
     ) async throws -> Value {
         if !firstResult.isOpen {
             await firstResult.wait(atMost: client.configuration.commandTimeout)
@@ -136,22 +175,19 @@ public final class ServiceBalancer: Service {
         for round in 1... {
             var tried: Set<ExactText> = []
             var lastError: (any Error)?
-            while let instance = pool.withLock({ $0.take(key: key, wasTried: tried.contains) }) {
+            while let attempt = begin(key: key, without: tried) {
+                let instance: ServiceInstance = attempt.instance
                 defer { pool.withLock { $0.release(instance.id) } }
                 do {
                     let value = try await callIsolated(body, with: instance)
                     pool.withLock { $0.succeed(instance.id) }
                     return value
-                } catch is CancellationError {
-                    throw CancellationError()
                 } catch {
                     // Most clients report a cancellation with an error of their own.
-                    if Task.isCancelled { throw error }
-                    guard isRetryable(error) else {
-                        pool.withLock { $0.succeed(instance.id) }
-                        throw error
-                    }
-                    pool.withLock { $0.fail(instance.id) }
+                    let isCancelled: Bool = Task.isCancelled || error is CancellationError
+                    let verdict = judge(error, isCancelled)
+                    recordError(of: attempt, isFailure: verdict.isFailure, isCancelled: isCancelled)
+                    guard verdict.isRetryable, !isCancelled else { throw error }
                     tried.insert(instance.id.exact)
                     lastError = error
                 }
@@ -164,5 +200,29 @@ public final class ServiceBalancer: Service {
             pause *= 2
         }
         throw NoInstanceAvailableError(service: service, cause: failure)
+    }
+
+    private func begin(key: String, without tried: Set<ExactText>) -> Attempt? {
+        pool.withLock { pool in
+            guard let instance = pool.take(key: key, wasTried: tried.contains) else { return nil }
+            return Attempt(instance: instance, choice: pool.choices)
+        }
+    }
+
+    private func recordError(of attempt: Attempt, isFailure: Bool, isCancelled: Bool) {
+        guard !attempt.beganCancelled, !Task.isShuttingDownGracefully else { return }
+        let id: String = attempt.instance.id
+        pool.withLock { pool in
+            switch (isFailure: isFailure, isCancelled: isCancelled) {
+            case (isFailure: true, isCancelled: true): pool.abandon(id, choice: attempt.choice)
+            case (isFailure: true, isCancelled: false): pool.fail(id)
+            case (isFailure: false, isCancelled: false): pool.succeed(id)
+            case (isFailure: false, isCancelled: true): break
+            }
+        }
+    }
+
+    func breaker(of id: String) -> CircuitBreaker.State? {
+        pool.withLock { $0.condition(of: id)?.breaker }
     }
 }

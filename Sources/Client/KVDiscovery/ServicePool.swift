@@ -34,6 +34,8 @@ public struct ServicePool: Sendable {
         var credit = 0
         /// The sequence number of its last selection.
         var lastChoice = 0
+        /// The sequence number of the pool's last selection before this member's last outcome.
+        var lastOutcome: Int = 0
 
         var weight: Int { instance.currentWeight }
     }
@@ -45,7 +47,8 @@ public struct ServicePool: Sendable {
     public var zonePreference: ZonePreference?
     private let limits: CircuitBreaker.Limits
     private var members: [Member] = []
-    private var choices = 0
+    /// The sequence number of the last selection.
+    private(set) var choices: Int = 0
     private var random: SeededGenerator
 
     /// Creates an empty pool.
@@ -165,12 +168,29 @@ public struct ServicePool: Sendable {
 
     /// Records that the instance responded.
     public mutating func succeed(_ id: String) {
-        change(id) { $0.breaker.succeed() }
+        change(id) { [choices] member in
+            member.breaker.succeed()
+            member.lastOutcome = choices
+        }
     }
 
     /// Records that the instance was unreachable or failed the request.
     public mutating func fail(_ id: String, at now: ContinuousClock.Instant = .now) {
-        change(id) { $0.breaker.fail(at: now) }
+        change(id) { [choices] member in
+            member.breaker.fail(at: now)
+            member.lastOutcome = choices
+        }
+    }
+
+    /// Records that the caller gave up on the request with this sequence number.
+    ///
+    /// That is a failure only if the instance has had no other outcome during the request. One that
+    /// responds to others is not hung, and requests that are cancelled together count once.
+    mutating func abandon(_ id: String, choice: Int) {
+        let isSilent = members.contains {
+            $0.instance.id.exact == id.exact && $0.lastOutcome < choice
+        }
+        if isSilent { fail(id) }
     }
 
     /// Records that the connection counted by `take` has closed.
