@@ -44,8 +44,8 @@ struct Greeter {
             client, prefix: "/greeter/", options: options)
         let config = ConfigReader(provider: stored)
 
-        let server = try await GreetingServer(instance, config)
-        let registration = try ServiceRegistration(instance, client)
+        let server = GreetingServer(instance, config)
+        let registration = try ServiceRegistration(instance, client) { server.isListening }
         let greeters = ServiceBalancer("greeter", client)
         let leadership = Leadership(of: "greeter/election", client, value: instance.id) { hold in
             try await announce(config, client, as: hold)

@@ -3,27 +3,34 @@ import KVDiscovery
 import NIOCore
 import NIOPosix
 import ServiceLifecycle
+import Synchronization
 
 typealias Connection = NIOAsyncChannel<ByteBuffer, ByteBuffer>
 
 /// Sends the current greeting to each TCP connection.
-struct GreetingServer: Service {
-    private let listener: NIOAsyncChannel<Connection, Never>
+final class GreetingServer: Service {
+    private let instance: ServiceInstance
     private let config: ConfigReader
+    private let hasListener: Mutex<Bool> = Mutex(false)
 
-    /// Listens at once, so that the port is open before the instance is registered.
-    init(_ instance: ServiceInstance, _ config: ConfigReader) async throws {
+    init(_ instance: ServiceInstance, _ config: ConfigReader) {
+        self.instance = instance
         self.config = config
-        listener = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+    }
+
+    var isListening: Bool { hasListener.withLock { $0 } }
+
+    /// Like a web framework's server, it opens its port only once it runs.
+    func run() async throws {
+        let listener = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .bind(host: instance.host, port: instance.port) { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try Connection(wrappingChannelSynchronously: channel)
                 }
             }
-    }
-
-    func run() async throws {
+        hasListener.withLock { $0 = true }
+        defer { hasListener.withLock { $0 = false } }
         try await withGracefulShutdownHandler {
             try await listener.executeThenClose { connections in
                 // A visitor that has left is no reason to stop.

@@ -19,6 +19,8 @@ public final class ServiceRegistration: Service {
     private let record: [UInt8]
     private let ttlSeconds: Int64
     private let logger: Logger
+    /// Nil if the instance is always ready.
+    private let readiness: ReadinessCheck?
     /// Nil unless the service is running.
     private let reconciler: Mutex<KeyReconciler?> = Mutex(nil)
 
@@ -29,11 +31,32 @@ public final class ServiceRegistration: Service {
     ///   - client: the client for all requests. Its logger, if it has one, receives the log.
     ///   - ttlSeconds: how long the registration outlives a process that has crashed.
     ///   - keys: the layout of the instance keys.
-    public init(
+    public convenience init(
         _ instance: ServiceInstance, _ client: KVClient, ttlSeconds: Int64 = 10,
         keys: InstanceKeys = InstanceKeys()
     ) throws(InvalidInstanceError) {
+        try self.init(instance, client, ttlSeconds: ttlSeconds, keys: keys, readiness: nil)
+    }
+
+    /// Creates a registration that exists only while `isReady` returns true.
+    ///
+    /// The check runs every second, and more often at the start. It fails if it throws, or takes
+    /// more than three seconds.
+    public convenience init(
+        _ instance: ServiceInstance, _ client: KVClient, ttlSeconds: Int64 = 10,
+        keys: InstanceKeys = InstanceKeys(), isReady: @escaping @Sendable () async throws -> Bool
+    ) throws(InvalidInstanceError) {
+        try self.init(
+            instance, client, ttlSeconds: ttlSeconds, keys: keys,
+            readiness: ReadinessCheck(isReady: isReady))
+    }
+
+    private init(
+        _ instance: ServiceInstance, _ client: KVClient, ttlSeconds: Int64, keys: InstanceKeys,
+        readiness: ReadinessCheck?
+    ) throws(InvalidInstanceError) {
         record = try Self.readableRecord(of: instance)
+        self.readiness = readiness
         self.client = client
         self.ttlSeconds = ttlSeconds
         key = Array(keys.key(of: instance).utf8)
@@ -55,7 +78,6 @@ public final class ServiceRegistration: Service {
         let keys = KeyReconciler(
             client, ttlSeconds: ttlSeconds, isManaged: { [key] in $0 == key },
             report: { [logger] in Self.log($0, to: logger) })
-        keys.declare([(key, KeyDeclaration(record))])
         reconciler.withLock { $0 = keys }
         let failure = await cancelWhenGracefulShutdown { await self.maintain(keys) }
         reconciler.withLock { if $0 === keys { $0 = nil } }
@@ -71,19 +93,46 @@ public final class ServiceRegistration: Service {
 
     /// Returns the error that ends the service; nil if the task is cancelled.
     private func maintain(_ keys: KeyReconciler) async -> KVClientError? {
-        await withTaskGroup(of: KVClientError.self) { group in
+        let declared = Latch()
+        return await withTaskGroup(of: KVClientError?.self) { group in
+            group.addTask {
+                await self.declareWhileReady(keys, opening: declared)
+                return nil
+            }
             group.addTask {
                 await keys.run()
                 return .clientShutDown
             }
             group.addTask {
+                await declared.wait()
                 if let rejection = await self.firstRejection(keys) { return rejection }
                 await self.watch(keys)
                 return .clientShutDown
             }
             defer { group.cancelAll() }
-            let failure = await group.next()
-            return Task.isCancelled ? nil : failure
+            for await case let failure? in group where !Task.isCancelled { return failure }
+            return nil
+        }
+    }
+
+    private func declareWhileReady(_ keys: KeyReconciler, opening declared: Latch) async {
+        func declare() {
+            keys.declare([(key, KeyDeclaration(record))])
+            declared.open()
+        }
+        guard let readiness else { return declare() }
+        await readiness.poll { outcome in
+            switch outcome {
+            case .ready:
+                logger.info("the readiness check passes")
+                declare()
+            case .unready(let reason):
+                logger.log(
+                    level: declared.isOpen ? .warning : .info,
+                    "not registered until the readiness check passes",
+                    metadata: ["reason": "\(reason)"])
+                keys.release()
+            }
         }
     }
 

@@ -4,6 +4,7 @@ import KVConfiguration
 import KVDiscovery
 import KVRollouts
 import MartletProcessSupport
+import Synchronization
 import Testing
 
 @Suite("Services and watches in an application", .serialized, .failsOnHang)
@@ -27,6 +28,35 @@ struct LibraryServiceTests {
         second.cancel()
         try await eventually("the return") { old.isRegistered }
         #expect(try await store.root.get("/services/web/1")?.valueText.contains(":80") == true)
+    }
+
+    @Test("an instance is registered only while its check passes")
+    func readiness() async throws {
+        enum Check: CaseIterable { case fails, throwsError, hangs }
+        let store = try await LibraryCluster()
+        let state = Mutex<(fault: Check?, count: Int)>((.fails, 0))
+        let instance = ServiceInstance(service: "web", id: "1", host: "127.0.0.1", port: 80)
+        let registration = try ServiceRegistration(instance, store.app(), ttlSeconds: 600) {
+            state.withLock { $0.count += 1 }
+            switch state.withLock({ $0.fault }) {
+            case .fails: return false
+            case .throwsError: throw CancellationError()
+            case .hangs: await Latch().wait()
+            case nil: break
+            }
+            return true
+        }
+        async let _: Void = registration.run()
+        try await eventually("some checks") { state.withLock { $0.count } > 3 }
+        #expect(try await store.root.get("/services/web/1") == nil)
+        for fault in Check.allCases {
+            #expect(!registration.isRegistered)
+            state.withLock { $0.fault = nil }
+            try await eventually("the registration") { registration.isRegistered }
+            #expect(try await store.root.get("/services/web/1") != nil)
+            state.withLock { $0.fault = fault }
+            try await eventually("\(fault)") { try await store.root.get("/services/web/1") == nil }
+        }
     }
 
     @Test("a subscriber's status returns after another copy has ended")
