@@ -333,6 +333,7 @@ let package = Package(
         tests(
             "Tests/Client/DeprecatedNamesTests",
             ["KVClient", "KVConfiguration", "KVDiscovery", "KVRollouts"]),
+        tests("Tests/Client/GreeterTests", ["Configuration", "KVClient", "greeter"]),
         tests(
             "Tests/Client/KVClientTests",
             [

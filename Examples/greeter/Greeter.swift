@@ -48,7 +48,7 @@ struct Greeter {
         let registration = try ServiceRegistration(instance, client) { server.isListening }
         let greeters = ServiceBalancer("greeter", client)
         let leadership = Leadership(of: "greeter/election", client, value: instance.id) { hold in
-            try await announce(config, client, as: hold)
+            try await announce(config, as: hold) { try await client.commit($0).succeeded }
         }
 
         // The group stops the last service first: the registration ends before the server does.
@@ -60,16 +60,17 @@ struct Greeter {
     }
 
     /// The leader's job: publishes each greeting, until it is cancelled.
-    static func announce(_ config: ConfigReader, _ client: KVClient, as hold: LockHandle)
-        async throws
-    {
+    static func announce(
+        _ config: ConfigReader, as hold: LockHandle,
+        commit: @Sendable (KVTransaction) async throws -> Bool
+    ) async throws {
         try await config.watchString(forKey: "greeting", default: "hello") { greetings in
             for await greeting in greetings {
                 // The condition stops a former leader that has been paused.
                 let write = KVTransaction(
                     if: [.held(hold)],
                     then: [.put("greeter/announcement", greeting, lease: hold.leaseID)])
-                guard try await client.commit(write).succeeded else { return }
+                guard try await commit(write) else { return }
             }
         }
     }

@@ -8,8 +8,8 @@ from . import checks
 
 #: The test targets that the quick level leaves out: they need modules that `cluster.sh up` has not built.
 SLOW_TARGETS: frozenset[str] = frozenset({
-    "AgentCoreTests", "DeprecatedNamesTests", "FuzzingTests", "GoTemplateTests", "KVConfigurationTests",
-    "SimulationTests", "SystemTests", "TemplateFunctionsTests",
+    "AgentCoreTests", "DeprecatedNamesTests", "FuzzingTests", "GoTemplateTests", "GreeterTests",
+    "KVConfigurationTests", "SimulationTests", "SystemTests", "TemplateFunctionsTests",
 })
 QUICK_OMISSIONS: str = """\
 Left out: the system tests; the unit tests of the agent, the configuration provider and the simulator;

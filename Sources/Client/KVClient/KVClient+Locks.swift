@@ -20,6 +20,14 @@ public struct LockHandle: Equatable, Sendable {
     /// The lease that the key is attached to.
     public let leaseID: Int64
 
+    /// Creates a handle for an application's tests. It acquires nothing.
+    public init(name: some KVBytes, key: some KVBytes, fencingToken: Int64, leaseID: Int64) {
+        self.name = Array(name.kvBytes)
+        self.key = Array(key.kvBytes)
+        self.fencingToken = fencingToken
+        self.leaseID = leaseID
+    }
+
     /// A transaction condition that is true only while the lock is held.
     public var isHeld: Etcd.Compare {
         KVTransaction.Condition.createRevision(of: key, .equal, fencingToken).compare
@@ -34,6 +42,12 @@ public struct LockLostError: Error, Equatable, Sendable, CustomStringConvertible
     /// if the lock's key was deleted.
     public let cause: KVClientError?
 
+    /// Creates an error.
+    public init(name: some KVBytes, cause: KVClientError? = nil) {
+        self.name = Array(name.kvBytes)
+        self.cause = cause
+    }
+
     /// A one-line message.
     public var description: String {
         let reason =
@@ -47,6 +61,9 @@ public struct LockLostError: Error, Equatable, Sendable, CustomStringConvertible
 public struct LockTimeoutError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The holder's key.
     public let holder: [UInt8]
+
+    /// Creates an error.
+    public init(holder: some KVBytes) { self.holder = Array(holder.kvBytes) }
 
     /// A one-line message.
     public var description: String {

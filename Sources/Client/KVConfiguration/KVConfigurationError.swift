@@ -5,6 +5,12 @@ public struct KVConfigurationError: Error, Equatable, Sendable, CustomStringConv
     /// The expected type and the actual value. Secret values are not quoted.
     public let cause: String
 
+    /// Creates an error.
+    public init(place: String, cause: String) {
+        self.place = place
+        self.cause = cause
+    }
+
     /// A one-line message.
     public var description: String { "\(place): \(cause)" }
 

@@ -12,6 +12,13 @@ public final class ServiceBalancer: Service {
         public let service: String
         /// Why the instances cannot be read; nil if they can.
         public let cause: KVClientError?
+
+        /// Creates an error.
+        public init(service: String, cause: KVClientError? = nil) {
+            self.service = service
+            self.cause = cause
+        }
+
         /// A one-line message.
         public var description: String {
             let remedy = "check that it is registered and that ServiceBalancer.run() is running"

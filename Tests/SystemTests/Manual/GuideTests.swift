@@ -30,7 +30,10 @@ struct GuideTests {
 
     @Test("the guide quotes all compiled examples and no others")
     func agreement() throws {
-        let sources = ["Examples/greeter/Greeter.swift", "Tests/ClientGuide/GuideExamples.swift"]
+        let sources = [
+            "Examples/greeter/Greeter.swift", "Tests/ClientGuide/GuideExamples.swift",
+            "Tests/Client/GreeterTests/GreeterTests.swift",
+        ]
         let compiled = try sources.flatMap {
             Self.examples(try String(contentsOf: Repository.url($0), encoding: .utf8))
         }
