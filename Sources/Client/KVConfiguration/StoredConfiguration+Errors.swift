@@ -26,7 +26,7 @@ extension StoredConfiguration {
         let names: [String] = staged.changed.compactMap { name(of: String(untrusted: $0)) }
         return names.sorted().compactMap { name in
             guard let entry = entries[name.exact], entry.reading == .plain, !entry.replacesText,
-                uses[name.exact] == .parts
+                uses[name.exact] == .parts, !entry.hasOnlyComments
             else { return nil }
             return KVConfigurationError.invalidDocument(
                 prefix + name, "expected named settings, such as `port: 80`")

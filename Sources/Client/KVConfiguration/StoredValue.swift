@@ -110,6 +110,12 @@ struct StoredValue: Equatable, Sendable {
         }
     }
 
+    /// Such a document is valid and empty. A blank value is not: a failed command in a pipe writes one.
+    var hasOnlyComments: Bool {
+        value.contains(UInt8(ascii: "#"))
+            && (try? DocumentReader.yamlDocuments(value))?.isEmpty == true
+    }
+
     private func parse(_ fileName: String, _ encoding: TextEncoding?, mustHoldSettings: Bool)
         throws(StoredDocument.Fault) -> Reading
     {
@@ -117,6 +123,7 @@ struct StoredValue: Equatable, Sendable {
             let document = try StoredDocument.read(value, replacesMap: mustHoldSettings)
             let reading = document.map(Reading.document) ?? .plain
             guard mustHoldSettings, !reading.holdsSettings else { return reading }
+            if hasOnlyComments { return .document(.map([:])) }
             throw StoredDocument.Fault(
                 reason: "expected named settings, such as `port: 80`; correct the value, or delete "
                     + "the key before storing another kind of value")

@@ -98,6 +98,25 @@ import Testing
         #expect(plain.errors(staged: staged).isEmpty)
     }
 
+    @Test(
+        "a document with only comments is valid and empty",
+        arguments: [
+            ("x", "on: 1"), ("x/a.yaml", "on: 1"), ("x/a.toml", "on = 1"),
+            ("x/a.properties", "on=1"),
+            ("x/.env", "ON=1"),
+        ], ["# on: 1", "#off\n\n  # for now\n", "\u{feff}# on: 1\r\n"])
+    func comments(document: (name: String, text: String), comment: String) throws {
+        var staged = StagedKeys()
+        staged.changed = [Array("/app/\(document.name)".utf8)]
+        var live = stored([document.name: document.text])
+        #expect(try live.content("x.on") == .string("1"))
+        _ = live.put(["/app/\(document.name)": comment])
+        for configuration in [live, try cached(live), stored([document.name: comment])] {
+            #expect(try configuration.content("x.on") == nil)
+            #expect(configuration.errors(staged: staged).isEmpty)
+        }
+    }
+
     @Test("the cache remembers a document that has only secrets")
     func onlySecrets() throws {
         let entries = stored(["db": "key: hidden"], secrets: ["db.key"]).cacheEntries(
