@@ -306,6 +306,9 @@ let package = Package(
                 "Logging", "NIOCore", "NIOPosix", "ServiceLifecycle", "UnixSignals",
             ]),
         application(
+            "Tests/ProviderProbe", isProgram: true,
+            ["Configuration", "KVClient", "KVConfiguration", "KVRollouts"]),
+        application(
             "Tests/ClientGuide", isProgram: false,
             ["Configuration", "KVClient", "KVConfiguration", "KVDiscovery", "ServiceLifecycle"]),
 
@@ -343,7 +346,8 @@ let package = Package(
         tests(
             "Tests/Client/KVConfigurationTests",
             [
-                "Configuration", "KVClient", "KVConfiguration", "KVRollouts",
+                "Configuration", "InMemoryLogging", "KVClient", "KVConfiguration", "KVRollouts",
+                "Logging",
                 "MartletConfigDocuments", "MartletFileAccess",
             ]),
         tests(
@@ -445,7 +449,7 @@ let package = Package(
                 "MartletIPAddresses", "MartletManualSupport", "MartletProcessSupport",
                 "MartletRaftCore", "MartletReplica", "MartletServiceProcess",
                 "MartletSocketTransport", "MartletTestSupport", "NIOCore", "NIOHTTP1", "NIOPosix",
-                "ServiceLifecycle", "SwiftProtobuf", "greeter", "kvagent", "kvctl",
+                "ProviderProbe", "ServiceLifecycle", "SwiftProtobuf", "greeter", "kvagent", "kvctl",
             ], exclude: ["Python", "Released"]),
         tests(
             "Tests/kvctlTests",
@@ -470,7 +474,8 @@ func scriptSettings(_ module: String) -> [SwiftSetting] {
     // Optimization triples the time to compile, and the speed of these modules does not matter.
     let unoptimized: Set<String> = [
         "KVConfiguration", "KVRollouts", "MartletClientCommand", "MartletClientGuide",
-        "MartletManualSupport", "MartletProcessSupport", "greeter", "kvagent", "kvctl",
+        "MartletManualSupport", "MartletProcessSupport", "ProviderProbe", "greeter", "kvagent",
+        "kvctl",
     ]
     if unoptimized.contains(module) || module.hasSuffix("Tests") {
         return [.unsafeFlags(["-enable-testing", "-Onone"])]

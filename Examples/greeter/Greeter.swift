@@ -39,6 +39,7 @@ struct Greeter {
     static func run(_ instance: ServiceInstance, _ client: KVClient) async throws {
         // [service]
         var options = KVConfigurationProvider.Options()
+        options.validate = { _ = try Settings($0) }
         options.subscriber = Subscriber(name: instance.id)
         let stored = try await KVConfigurationProvider(
             client, prefix: "/greeter/", options: options)

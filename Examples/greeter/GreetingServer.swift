@@ -42,7 +42,7 @@ final class GreetingServer: Service {
     }
 
     private func greet(_ connection: Connection) async throws {
-        let greeting = config.string(forKey: "greeting", default: "hello")
+        let greeting = try Settings(config.snapshot()).greeting
         try await connection.executeThenClose { _, output in
             try await output.write(ByteBuffer(string: greeting + "\n"))
         }

@@ -24,7 +24,7 @@ LINUX_ONLY: re.Pattern[str] = re.compile(
 PORTABLE_C_TARGETS: set[str] = {"CMartletPathValidation", "CMartletYAML", "CMartletZlib"}
 # Dependencies that are run or linked, but not imported.
 NOT_IMPORTED: dict[str, set[str]] = {
-    "SystemTests": {"KVServer", "greeter", "kvagent", "kvctl"},
+    "SystemTests": {"KVServer", "ProviderProbe", "greeter", "kvagent", "kvctl"},
     "SmokeTests": {"KVServer", "kvctl"},
     "MartletProcessSupport": {"CMartletTestProcess"},
     "MartletClusterPrograms": {"KVServer", "kvctl"},

@@ -41,6 +41,9 @@ struct GuideExamples: Sendable {
         }
     }
 
+    /// An error of the application in the configuration example.
+    struct InvalidPort: Error {}
+
     /// An error of the application in the load balancing example.
     struct BadRequest: Error {}
 
@@ -143,6 +146,10 @@ struct GuideExamples: Sendable {
     func configure(_ client: KVClient, cacheFile: String) async throws {
         // [configuration]
         var options = KVConfigurationProvider.Options()
+        options.validate = { values in
+            let port = try values.requiredInt(forKey: "http.port")
+            guard (1...65535).contains(port) else { throw InvalidPort() }
+        }
         options.secrets = ["db.password"]
         options.cachePath = cacheFile
         options.expandsDocuments = true

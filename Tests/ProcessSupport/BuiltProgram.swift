@@ -6,7 +6,12 @@ package func builtProgram(_ name: String) -> URL {
     if let folder = ProcessInfo.processInfo.environment["MARTLET_TEST_PROGRAMS"] {
         return URL(fileURLWithPath: folder).appendingPathComponent(name)
     }
-    return Bundle.allBundles.map { $0.bundleURL.deletingLastPathComponent() }
+    return programOfThisBuild(name)
+}
+
+/// A program that was built with the tests, which a release need not have.
+package func programOfThisBuild(_ name: String) -> URL {
+    Bundle.allBundles.map { $0.bundleURL.deletingLastPathComponent() }
         .map { $0.appendingPathComponent(name) }
         .first { FileManager.default.isExecutableFile(atPath: $0.path) }
         ?? URL(fileURLWithPath: CommandLine.arguments[0]).deletingLastPathComponent()

@@ -117,6 +117,14 @@ struct FileLayers: Sendable {
 
     var hasOutdatedDirectory: Bool { !outdatedDirectories.isEmpty }
 
+    /// The error of a directory for which no valid version is known.
+    var unrecoverableError: KVConfigurationError? {
+        for case (_, .failure(let error)) in directories.sorted(by: { $0.key < $1.key }) {
+            return error
+        }
+        return nil
+    }
+
     /// The name has no trailing slash. Throws if no valid version of the files is known.
     func directory(_ name: String) throws(KVConfigurationError) -> Directory? {
         try directories[name.isEmpty ? "" : name + "/"]?.get()

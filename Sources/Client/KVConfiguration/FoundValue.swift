@@ -3,6 +3,8 @@ import MartletJSONCoding
 
 /// The stored value of a setting, before conversion to the requested type.
 struct FoundValue {
+    /// The key that holds it.
+    let key: String
     /// The key, and the path within its document if there is one. Used in errors.
     let place: String
     /// Errors do not quote a secret value.
@@ -28,6 +30,12 @@ struct FoundValue {
         case .boolArray: .boolArray(try each("true or false", Self.boolean))
         case .byteChunkArray: .byteChunkArray(try each("base64", Self.base64))
         }
+    }
+
+    /// Why the conversion fails. It omits the value, which may be a secret that nobody has declared.
+    func failure(as type: ConfigType) -> KVConfigurationError? {
+        guard (try? content(as: type)) == nil else { return nil }
+        return fault("the value cannot be converted to \(type); correct it, or undo the change")
     }
 
     // MARK: - Scalars

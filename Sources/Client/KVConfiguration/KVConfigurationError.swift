@@ -1,8 +1,8 @@
-/// A stored value cannot be converted to the requested type.
+/// A stored value cannot be converted to the requested type, or the stored values are rejected.
 public struct KVConfigurationError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The key in the store, and the path within its document if there is one.
     public let place: String
-    /// The expected type and the actual value. Secret values are not quoted.
+    /// What is wrong, such as the expected type and the actual value. Secret values are not quoted.
     public let cause: String
 
     /// Creates an error.

@@ -11,23 +11,34 @@ extension KVConfigurationProvider {
         get async { await reports?.stagedKeys ?? StagedKeys() }
     }
 
-    /// Replaces the configuration with a state of the store, and returns whether it changed.
-    @discardableResult
-    func load(_ stored: [Etcd.KeyValue], at revision: Int64) async -> Bool {
-        let staged = await stagedKeys
+    /// Replaces a configuration's entries with a state of the store.
+    ///
+    /// The first state may have invalid documents. The revision history then supplies the versions
+    /// that running instances use, including the secrets that the cache file omits.
+    func load(
+        _ stored: [Etcd.KeyValue], at revision: Int64, staged: StagedKeys,
+        into configuration: inout StoredConfiguration
+    ) async {
         let pairs = stored.map { StoredPair($0, staged: staged) }
-        let lacksSecrets = !current.hasReadStore && !options.secrets.isEmpty
-        let past = lacksSecrets ? await lastValidStates(before: pairs, at: revision) : []
-        return update { $0.load(pairs, after: past) }
+        var past: [Int64: [StoredPair]] = [:]
+        if !configuration.hasReadStore {
+            let newest: StoredConfiguration = preview(pairs)
+            // Text that is edited often must not use up the reads that a file needs.
+            for keys in Dictionary(grouping: newest.invalidKeys, by: newest.isKnownDocument).values
+            {
+                past.merge(await lastValidStates(of: Set(keys), at: revision)) { $1 }
+            }
+        }
+        log(configuration.load(pairs, after: past.sorted { $0.key < $1.key }.map(\.value)))
     }
 
-    /// Reads the states in which the invalid documents with secrets were last valid, oldest first.
-    /// The cache file cannot supply those secrets. The search ends at the last compaction.
-    private func lastValidStates(before pairs: [StoredPair], at newest: Int64) async
-        -> [[StoredPair]]
+    /// Reads the states in which these keys were last valid, by revision. The search ends at the last
+    /// compaction.
+    private func lastValidStates(of keys: Set<ExactText>, at newest: Int64) async
+        -> [Int64: [StoredPair]]
     {
-        var wanted = invalidKeys(in: pairs)
-        var states: [[StoredPair]] = []
+        var wanted = keys
+        var states: [Int64: [StoredPair]] = [:]
         var revision = newest
         for _ in 0..<Self.maxPastReads where !wanted.isEmpty && revision > 0 {
             var stored: [Etcd.KeyValue] = []
@@ -37,20 +48,20 @@ extension KVConfigurationProvider {
                 break
             }
             let state = stored.map { StoredPair($0) }
-            let remaining = wanted.intersection(invalidKeys(in: state))
-            if remaining != wanted { states.append(state) }
+            let remaining = wanted.intersection(preview(state).invalidKeys)
+            if remaining != wanted { states[revision] = state }
             wanted = remaining
             // A file may have been valid when it was written, before a key that it refers to was
             // deleted.
             let writes = stored.filter { remaining.contains(String(untrusted: $0.key).exact) }
             revision = min(revision - 1, writes.map(\.modRevision).max() ?? 0)
         }
-        return states.reversed()
+        return states
     }
 
-    private func invalidKeys(in state: [StoredPair]) -> Set<ExactText> {
+    private func preview(_ state: [StoredPair]) -> StoredConfiguration {
         var configuration = current
         _ = configuration.load(state)
-        return configuration.invalidKeysWithSecrets
+        return configuration
     }
 }

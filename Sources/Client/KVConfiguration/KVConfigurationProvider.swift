@@ -4,8 +4,9 @@
 // `/app/http`. The longest key takes precedence. Values are converted to the requested type.
 //
 // Guarantees. Reads are served from memory. While `run` is active, each revision is applied
-// atomically as soon as it arrives. During an outage the last known values remain, and at startup
-// the cache file supplies them. If a document becomes invalid, its last valid version stays in use.
+// atomically, once the program's validation has accepted it. During an outage the last known values
+// remain, and at startup the cache file supplies them. If a document becomes invalid, its last valid
+// version stays in use. docs/reference/delivery.md lists all situations.
 //
 // Limits. Without `run`, the configuration stays as it was at startup. Only the names listed in
 // `Options.secrets`, and their copies, are hidden from logs and from the cache file.
@@ -22,6 +23,17 @@ import Synchronization
 public final class KVConfigurationProvider: Sendable {
     /// The settings of a provider.
     public struct Options: Sendable {
+        /// Checks each snapshot before the program gets it, including the cache file's.
+        ///
+        /// A snapshot is rejected if the closure throws, takes more than 30 seconds, or reads a
+        /// value that cannot be converted. It is then neither published nor cached, and fails a
+        /// canary. The error appears in the log and in the cluster, so it must not quote a secret.
+        public var validate: (@Sendable (ConfigSnapshotReader) async throws -> Void)?
+        /// How long a subscriber runs with staged values before it reports them as applied. The
+        /// default is five seconds. Set it above the time that the program needs to find a failure.
+        public var settlingTime: Duration = Subscriber.settlingTime
+        /// As for `kvctl run --check`.
+        var validationTimeout: Duration = .seconds(30)
         /// The names of secret values, such as `db.password`. A name also covers everything below
         /// it, and the empty name covers all values. Case and punctuation do not matter. YAML
         /// aliases of a secret, and `.env` variables that refer to one, are secret too.
@@ -48,7 +60,7 @@ public final class KVConfigurationProvider: Sendable {
         /// With `expandsDocuments`, the encoding of files that are not UTF-8, such as `GBK`. The
         /// default for `.properties` files is ISO-8859-1.
         public var encoding: String?
-        /// Receives connection losses and recoveries, and invalid documents.
+        /// Receives connection losses and recoveries, and invalid values.
         public var logger = Logger(label: "KVConfiguration")
 
         /// Creates options without secrets or a cache file.
@@ -72,6 +84,9 @@ public final class KVConfigurationProvider: Sendable {
     private struct State {
         var configuration: StoredConfiguration
         var failure: KVClientError?
+        var rejection: KVConfigurationError?
+        var origin: StoreOrigin?
+        var hasReportedFailure: Bool = false
         var watchers = 0
         var valueWatchers: [Int: ValueWatcher] = [:]
         var snapshotWatchers: [Int: AsyncStream<any ConfigSnapshot>.Continuation] = [:]
@@ -105,9 +120,9 @@ public final class KVConfigurationProvider: Sendable {
     private let state: Mutex<State>
 
     /// Reads the configuration under a prefix, whose trailing slash is optional. If no endpoint is
-    /// reachable, reads the cache file instead.
+    /// reachable or the values are rejected, reads the cache file instead.
     ///
-    /// Throws if neither is available, or if the server rejects the request.
+    /// Throws if neither is usable, or if the server rejects the request.
     public convenience init(
         _ client: KVClient, prefix: String, options: Options = Options()
     ) async throws {
@@ -116,21 +131,7 @@ public final class KVConfigurationProvider: Sendable {
                 place: "Options.encoding", cause: "\(name) is unknown; `iconv -l` lists the names")
         }
         self.init(empty: client, prefix: prefix, options: options)
-        var notices = followed.makeAsyncIterator()
-        switch try await notices.next() {
-        case .interrupted(let error): try startWithout(error)
-        case .state(let pairs, let revision):
-            // The cache file supplies the last valid version of a document that is broken now.
-            if let cached = options.cachePath.flatMap({ ProviderCache(path: $0).read() }) {
-                update { $0.load(cached: cached) }
-            }
-            await load(pairs, at: revision)
-            // Write the file even for an empty configuration, because an older cache would be
-            // wrong.
-            writeCache()
-        case nil: throw CancellationError()
-        case .changes, .resumed: preconditionFailure("the first update must be the initial state")
-        }
+        try await start()
         for key in current.files.ambiguousFiles {
             options.logger.warning(
                 "a file applies to every profile; rename it if it is one, or set Options.layers",
@@ -157,7 +158,7 @@ public final class KVConfigurationProvider: Sendable {
                 configuration: StoredConfiguration(
                     providerName: providerName, prefix: self.prefix,
                     secrets: SecretNames(options.secrets),
-                    expansion: options.expansion)))
+                    expansion: options.expansion, logger: options.logger)))
     }
 
     /// The updates of the prefix, including staged values if the program is a subscriber.
@@ -179,40 +180,51 @@ public final class KVConfigurationProvider: Sendable {
     ///
     /// This has no effect without `Options.subscriber`.
     public func reportFailure(_ reason: String) async throws(KVClientError) {
+        state.withLock { $0.hasReportedFailure = true }
         try await reports?.reportFailure(reason)
     }
 
-    private func startWithout(_ error: KVClientError) throws(KVClientError) {
-        setFailure(error)
-        if let path = options.cachePath, let cached = ProviderCache(path: path).read() {
-            update { $0.load(cached: cached) }
-            options.logger.warning(
-                "no endpoint is reachable; using the configuration from the cache file",
-                metadata: ["path": "\(path)", "error": "\(error)"])
-        } else if options.allowsEmptyStart {
-            options.logger.warning(
-                "no endpoint is reachable and there is no cache file; the configuration is empty",
-                metadata: ["error": "\(error)"])
-        } else {
-            throw error
-        }
-    }
+    /// Whether the program has called `reportFailure` since its values last changed.
+    var hasReportedFailure: Bool { state.withLock { $0.hasReportedFailure } }
 
     // MARK: - Changes
 
     /// The current configuration.
     var current: StoredConfiguration { state.withLock { $0.configuration } }
 
-    /// Modifies the configuration, and returns whether it changed.
-    @discardableResult
-    func update(_ change: (inout StoredConfiguration) -> StoredConfiguration.UpdateResult) -> Bool {
-        let taken = state.withLock { state in
-            let taken = change(&state.configuration)
-            if taken.hasChanges { state.notifyWatchers() }
-            return taken
+    /// Gives the program a configuration.
+    func publish(_ configuration: StoredConfiguration) {
+        state.withLock { state in
+            let previous = exchange(&state.configuration, with: configuration)
+            guard configuration.entries != previous.entries else { return }
+            state.hasReportedFailure = false
+            state.notifyWatchers()
         }
-        for error in taken.documentErrors + taken.warnings { options.logger.warning("\(error)") }
-        return taken.hasChanges
+        configuration.reads.logFailures()
+        configuration.reads.forgetFailures { configuration.failure(of: $0) == nil }
+    }
+
+    func log(_ update: StoredConfiguration.UpdateResult) {
+        for error in update.documentErrors + update.warnings { options.logger.warning("\(error)") }
+    }
+
+    /// Why the program has earlier values than the store's; nil if those were accepted.
+    public var rejection: KVConfigurationError? { state.withLock { $0.rejection } }
+
+    /// Logs a change of the verdict.
+    func setRejection(_ rejection: KVConfigurationError?) {
+        let previous = state.withLock { exchange(&$0.rejection, with: rejection) }
+        guard rejection != previous else { return }
+        guard let rejection else { return options.logger.notice("the stored values are accepted") }
+        options.logger.error(
+            "the stored values are rejected; using the last accepted ones",
+            metadata: ["error": "\(rejection)"])
+    }
+
+    /// Where the current configuration comes from; nil if it is empty, or that is unknown.
+    var origin: StoreOrigin? {
+        get { state.withLock { $0.origin } }
+        set { state.withLock { $0.origin = newValue } }
     }
 
     /// Why the configuration may be outdated; nil while it is being watched.
@@ -229,7 +241,7 @@ public final class KVConfigurationProvider: Sendable {
         guard let path = options.cachePath else { return }
         do throws(FileError) {
             try ProviderCache(path: path).write(
-                current.cacheEntries(withSecrets: options.cachesSecrets))
+                current.cacheEntries(withSecrets: options.cachesSecrets), origin: origin)
         } catch {
             options.logger.warning("cannot write the configuration's cache file: \(error)")
         }
@@ -248,9 +260,15 @@ extension KVConfigurationProvider: ConfigProvider {
     }
 
     /// Reads a value from the store. Throws if no endpoint is reachable.
+    ///
+    /// With a validation, or while the stored values are rejected, it returns the accepted value from
+    /// memory instead.
     public func fetchValue(
         forKey key: AbsoluteConfigKey, type: ConfigType
     ) async throws -> LookupResult {
+        guard options.validate == nil, rejection == nil else {
+            return try value(forKey: key, type: type)
+        }
         // The copy supplies the last valid version of a document that is invalid now.
         var configuration = current
         guard !options.expandsDocuments else {
@@ -291,6 +309,7 @@ extension KVConfigurationProvider: ConfigProvider {
             return id
         }
         defer { state.withLock { $0.valueWatchers[id] = nil } }
+        current.reads.logFailures()
         return try await updatesHandler(ConfigUpdatesAsyncSequence(stream))
     }
 

@@ -5,7 +5,8 @@ import MartletTextDecoding
 /// The provider's cache file: a `ConfigurationCache` with a second line for each document.
 ///
 /// Its payload is `@CREATE_REVISION complete|redacted`, and then the newer value in base64 if there
-/// is one. Earlier releases skip it, because it is neither a string nor base64.
+/// is one. Earlier releases skip it, because it is neither a string nor base64. They also skip
+/// the line of the origin, whose payload is `!CLUSTER_ID REVISION`.
 struct ProviderCache {
     struct Entry {
         /// Holds the last valid version of a document.
@@ -19,10 +20,27 @@ struct ProviderCache {
 
     init(path: String) { file = LocalCacheFile(path: path, isPrivate: true) }
 
-    func write(_ entries: [Entry]) throws(FileError) {
+    func write(_ entries: [Entry], origin: StoreOrigin? = nil) throws(FileError) {
         let values = entries.map { ($0.pair.key, ConfigurationCache.payload(of: $0.pair.value)) }
         let notes = entries.filter(\.isDocument).map { ($0.pair.key, Self.note(on: $0)) }
-        try file.write(values + notes)
+        var records: [LocalCacheFile.Record] = values + notes
+        if let origin {
+            records.append(("", Array("!\(origin.clusterID) \(origin.revision)".utf8)))
+        }
+        try file.write(records)
+    }
+
+    /// Nil if the file does not say, like that of an earlier release.
+    func readOrigin() -> StoreOrigin? {
+        let record = file.read()?.last { $0.payload.first == UInt8(ascii: "!") }
+        guard
+            let fields = record?.payload.dropFirst().split(whereSeparator: {
+                $0 <= UInt8(ascii: " ")
+            }),
+            fields.count >= 2, let clusterID = UInt64(String(untrusted: fields[0])),
+            let revision = Int64(String(untrusted: fields[1]))
+        else { return nil }
+        return StoreOrigin(clusterID: clusterID, revision: revision)
     }
 
     /// Nil if the file cannot be read. Malformed lines are skipped.

@@ -18,7 +18,18 @@ extension StoredConfiguration {
             return entry.reading.holdsSettings ? use.contains(.parts) : use == .parts
         }
         return files.errors + ofDocuments.sorted { $0.key < $1.key }.map(\.value)
-            + misplacedText(staged)
+            + misplacedText(staged) + conversionErrors(staged)
+    }
+
+    /// The staged values that lack the type with which the program has read their settings.
+    private func conversionErrors(_ staged: StagedKeys) -> [KVConfigurationError] {
+        guard !staged.changed.isEmpty else { return [] }
+        let errors: [KVConfigurationError] = reads.all.compactMap { read in
+            guard let found = try? find(read.name), staged.changed.contains(Array(found.key.utf8))
+            else { return nil }
+            return found.failure(as: read.type)
+        }
+        return errors.sorted { $0.description < $1.description }
     }
 
     /// The new staged keys that hold plain text, although the program only looks for settings in them.
@@ -33,13 +44,17 @@ extension StoredConfiguration {
         }
     }
 
-    /// The keys that can hold secrets, and whose values are not in effect.
-    var invalidKeysWithSecrets: Set<ExactText> {
-        let invalid = entries.filter { name, entry in
-            let scope = files.scope(of: entry, name.text)
-            guard entry.parseError != nil || files.isUnresolved(name.text) else { return false }
-            return secrets.cover(name.text) || secrets.reachBelow(scope)
+    /// The keys that may hold documents, and whose values are not in effect as such.
+    var invalidKeys: Set<ExactText> {
+        let invalid = entries.filter {
+            $0.value.parseError != nil || files.isUnresolved($0.key.text)
         }
         return Set(invalid.keys.map { (prefix + $0.text).exact })
+    }
+
+    /// Whether a key is a file or can hold secrets. Any other may be text that was never a document.
+    func isKnownDocument(_ key: ExactText) -> Bool {
+        guard let name = name(of: key.text) else { return false }
+        return entries[name.exact]?.format != nil || secrets.reachBelow(name)
     }
 }

@@ -4,14 +4,15 @@ import MartletTextDecoding
 
 extension StoredConfiguration: ConfigSnapshot {
     func value(forKey key: AbsoluteConfigKey, type: ConfigType) throws -> LookupResult {
-        try lookUp(key, type).get()
+        defer { reads.logFailures() }
+        return try lookUp(key, type).get()
     }
 
-    /// Like `value(forKey:type:)`, but returns an equatable result.
+    /// Like `value(forKey:type:)`, but returns an equatable result, and logs nothing yet.
     func lookUp(
         _ key: AbsoluteConfigKey, _ type: ConfigType
     ) -> Result<LookupResult, KVConfigurationError> {
-        Result { () throws(KVConfigurationError) in
+        let result = Result { () throws(KVConfigurationError) -> LookupResult in
             let found = try find(key.components)
             var value: ConfigValue?
             if let found {
@@ -19,13 +20,28 @@ extension StoredConfiguration: ConfigSnapshot {
             }
             return LookupResult(encodedKey: self.key(of: key.components), value: value)
         }
+        let read = SettingReads.Read(name: key.components, type: type)
+        switch result {
+        case .success: reads.record(read, failure: nil)
+        case .failure: reads.record(read, failure: failure(of: read))
+        }
+        return result
+    }
+
+    /// Why a read fails, without the value's text; nil if it succeeds.
+    func failure(of read: SettingReads.Read) -> KVConfigurationError? {
+        do throws(KVConfigurationError) {
+            return try find(read.name)?.failure(as: read.type)
+        } catch {
+            return error
+        }
     }
 
     /// The store key for a setting's name.
     func key(of name: some Sequence<String>) -> String { prefix + name.joined(separator: "/") }
 
     /// Finds a setting. The longest key takes precedence over documents at its ancestors.
-    private func find(_ name: [String]) throws(KVConfigurationError) -> FoundValue? {
+    func find(_ name: [String]) throws(KVConfigurationError) -> FoundValue? {
         for count in stride(from: name.count, through: 0, by: -1) {
             let above = name.prefix(count).joined(separator: "/")
             uses.record(count < name.count ? .parts : .whole, of: above.exact)
@@ -82,6 +98,7 @@ extension StoredConfiguration: ConfigSnapshot {
             && secrets.cover(
                 variable: StoredDocument.variable(rest), in: FileLayers.parent(of: entryName))
         return FoundValue(
+            key: prefix + entryName,
             place: "\(rest.joined(separator: ".")) in \(prefix)\(entryName)",
             isSecret: secrets.reachBelow(name.joined(separator: ".")) || isSecretVariable
                 || secrets.cover(entryName),
@@ -103,7 +120,7 @@ extension StoredConfiguration: ConfigSnapshot {
     private func found(_ entry: StoredValue, _ name: String) -> FoundValue {
         let isSecret = secrets.cover(name) || secrets.reachBelow(files.scope(of: entry, name))
         return FoundValue(
-            place: prefix + name, isSecret: isSecret, bytes: entry.value,
+            key: prefix + name, place: prefix + name, isSecret: isSecret, bytes: entry.value,
             document: entry.ownDocument)
     }
 }

@@ -1,6 +1,7 @@
 import MartletConfigDocuments
 import KVClient
 import KVRollouts
+import Logging
 import MartletTextDecoding
 
 /// A snapshot of the configuration under a prefix, and its updates. Performs no I/O.
@@ -13,7 +14,6 @@ struct StoredConfiguration: Sendable {
 
     /// The result of an update.
     struct UpdateResult {
-        var hasChanges = false
         /// The errors that are new with this update.
         var documentErrors: [KVConfigurationError] = []
         /// Changes that were applied, but may be mistakes.
@@ -27,6 +27,8 @@ struct StoredConfiguration: Sendable {
     private(set) var secrets: SecretNames
     /// Shared by all snapshots.
     let uses: KeyUses = .init()
+    /// Shared by all snapshots.
+    let reads: SettingReads
     /// The errors at the last update.
     private var knownErrors: [KVConfigurationError] = []
     /// False while the entries come from the cache file.
@@ -39,7 +41,11 @@ struct StoredConfiguration: Sendable {
     /// Why the keys that are no files supply no settings, by key.
     private(set) var valueErrors: [ExactText: KVConfigurationError] = [:]
 
-    init(providerName: String, prefix: String, secrets: SecretNames, expansion: Expansion? = nil) {
+    init(
+        providerName: String, prefix: String, secrets: SecretNames, expansion: Expansion? = nil,
+        logger: Logger? = nil
+    ) {
+        reads = SettingReads(logger: logger)
         self.expansion = expansion
         self.providerName = providerName
         self.prefix = prefix
@@ -86,7 +92,6 @@ struct StoredConfiguration: Sendable {
     private mutating func replace(with pairs: [StoredPair], after past: [[StoredPair]])
         -> UpdateResult
     {
-        let original = entries
         var taken = UpdateResult()
         for state in past + [pairs] {
             removeRecreated(state)
@@ -100,7 +105,6 @@ struct StoredConfiguration: Sendable {
             }
             resolve()
         }
-        taken.hasChanges = entries != original
         taken.documentErrors = takeNewErrors()
         return taken
     }
@@ -116,8 +120,8 @@ struct StoredConfiguration: Sendable {
             guard let name = name(of: pair.key) else { continue }
             if isPut {
                 put(pair, under: name, replacing: entries[name.exact], &taken)
-            } else if remove(name) {
-                taken.hasChanges = true
+            } else {
+                _ = remove(name)
             }
         }
         resolve()
@@ -156,7 +160,6 @@ struct StoredConfiguration: Sendable {
         entries[name.exact] = entry
         if entry.format == nil { valueErrors[name.exact] = entry.error(at: prefix + name) }
         guard entry != before else { return }
-        taken.hasChanges = true
         if let error = valueErrors[name.exact] {
             let mayBeDocument = entry.reading.holdsSettings || entry.resemblesDocument
             if mayBeDocument, uses[name.exact].isEmpty { taken.warnings.append(error) }

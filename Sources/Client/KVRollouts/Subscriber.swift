@@ -19,6 +19,9 @@ public struct Subscriber: Equatable, Sendable {
         public let description: String
     }
 
+    /// How long a program must run with new values before they count as applied, by default.
+    package static let settlingTime: Duration = .seconds(5)
+
     /// The name, such as `web-1`.
     public var name: String
     /// The labels that rollouts can target, such as `region` = `eu`.

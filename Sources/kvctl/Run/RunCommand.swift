@@ -2,6 +2,7 @@ import ArgumentParser
 import MartletClientCommand
 import Glibc
 import KVClient
+import KVRollouts
 import MartletRollingCore
 import MartletSettings
 
@@ -157,7 +158,7 @@ struct RunCommand: AsyncParsableCommand {
         let isReported: Bool = isRolling || delivery.subscriber != nil && !once
         return ProgramPolicy(
             name: command[0], reloadSignal: signal?.number,
-            minimumUptime: minUptime?.duration ?? (isReported ? .seconds(5) : .zero),
+            minimumUptime: minUptime?.duration ?? (isReported ? Subscriber.settlingTime : .zero),
             checksReadiness: rolling.hasCheck, registers: isRolling && !registration.put.isEmpty,
             drain: rolling.drain?.duration ?? .seconds(2),
             readyTimeout: rolling.readyTimeout?.duration ?? .seconds(300))

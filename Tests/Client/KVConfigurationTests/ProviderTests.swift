@@ -109,3 +109,11 @@ import Testing
         }
     }
 }
+
+extension KVConfigurationProvider {
+    func update(_ change: (inout StoredConfiguration) -> StoredConfiguration.UpdateResult) {
+        var configuration: StoredConfiguration = current
+        _ = change(&configuration)
+        publish(configuration)
+    }
+}

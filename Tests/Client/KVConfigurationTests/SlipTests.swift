@@ -21,7 +21,9 @@ import Testing
     private func cached(_ live: StoredConfiguration) throws -> StoredConfiguration {
         let path = FileManager.default.temporaryDirectory.appending(path: UUID().uuidString).path
         defer { unlink(path) }
-        try ProviderCache(path: path).write(live.cacheEntries(withSecrets: false))
+        let origin = StoreOrigin(clusterID: .max, revision: 7)
+        try ProviderCache(path: path).write(live.cacheEntries(withSecrets: false), origin: origin)
+        #expect(ProviderCache(path: path).readOrigin() == origin)
         let entries = try #require(ProviderCache(path: path).read())
         let bytes: [UInt8] = entries.flatMap { $0.pair.value + ($0.newerValue ?? []) }
         #expect(!bytes.contains("hidden".utf8))
@@ -124,7 +126,7 @@ import Testing
         var restarted = stored([:], secrets: ["db.key"])
         _ = restarted.load(cached: entries)
         _ = restarted.put(["/app/db": "key:hidden"])
-        #expect(restarted.invalidKeysWithSecrets.count == 1)
+        #expect(restarted.invalidKeys.count == 1)
         #expect(throws: KVConfigurationError.self) { try restarted.content("db.key") }
     }
 

@@ -159,12 +159,12 @@ extension StoredConfiguration {
 
         #expect(configuration.put(["/app/http": "port: 81"]).documentErrors.isEmpty)
         let taken = configuration.put(["/app/http": broken])
-        #expect(taken.hasChanges && taken.documentErrors.count == 1)
+        #expect(taken.documentErrors.count == 1)
         #expect(
             taken.documentErrors.first?.description.hasSuffix("the previous version stays in use")
                 == true)
         #expect(try configuration.content("http.port", .int) == .int(81))
-        #expect(configuration.put(["/app/http": broken]).hasChanges == false)
+        #expect(configuration.put(["/app/http": broken]).documentErrors.isEmpty)
 
         #expect(configuration.put(["/app/http": "port 82"]).documentErrors.count == 1)
         #expect(try configuration.content("http.port", .int) == .int(81))

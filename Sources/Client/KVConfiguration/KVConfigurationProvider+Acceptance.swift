@@ -1,0 +1,35 @@
+import KVClient
+import Logging
+
+/// The one way from the store to the program, at the start and later.
+extension KVConfigurationProvider {
+    /// Returns why the program must not get these values of the store; nil if it may.
+    func judge(_ candidate: StoredConfiguration) async throws(KVClientError)
+        -> KVConfigurationError?
+    {
+        if removesAllKeys(candidate), try await origin?.isReplaced(for: prefix, client) == true {
+            return KVConfigurationError(
+                place: prefix,
+                cause: "the store was rebuilt and has no keys here; restore it, or write a key")
+        }
+        let rejection = await SnapshotValidation.rejection(of: candidate, options)
+        // A shutdown is no verdict on the values.
+        if Task.isCancelled { throw KVClientError(.cancelled, cause: "the provider has stopped") }
+        return rejection
+    }
+
+    func accept(_ candidate: StoredConfiguration) {
+        if removesAllKeys(candidate) {
+            options.logger.warning(
+                "the last key was deleted, so the store supplies no settings",
+                metadata: ["prefix": "\(prefix)"])
+            origin = nil
+        }
+        publish(candidate)
+        writeCache()
+    }
+
+    private func removesAllKeys(_ candidate: StoredConfiguration) -> Bool {
+        candidate.entries.isEmpty && !current.entries.isEmpty
+    }
+}

@@ -1,0 +1,104 @@
+import KVClient
+import KVRollouts
+import Logging
+
+/// Follows the store for a provider, and offers it each new snapshot.
+struct StoreFollower {
+    private let provider: KVConfigurationProvider
+    private let logger: Logger
+    /// What the store has. It is ahead of the provider's configuration while it is rejected.
+    private var stored: StoredConfiguration
+    private var verdicts: VerdictReporter?
+    /// A subscriber gets no new state from a restored store, so any interruption may hide one.
+    private var mayHaveNewOrigin: Bool = true
+
+    init(_ provider: KVConfigurationProvider) {
+        self.provider = provider
+        logger = provider.options.logger
+        stored = provider.current
+        verdicts = provider.reports.map { VerdictReporter(provider, $0) }
+    }
+
+    /// Runs until the task is cancelled or the client is shut down.
+    mutating func run() async {
+        for await update in provider.followed.retryingRejections() { await take(update) }
+        await verdicts?.stopObserving()
+    }
+
+    private mutating func take(_ update: RangeUpdate) async {
+        let staged: StagedKeys = await provider.stagedKeys
+        switch update {
+        case .state(let pairs, let revision):
+            mayHaveNewOrigin = true
+            await provider.load(pairs, at: revision, staged: staged, into: &stored)
+            await offer(revision, staged, isNewTrial: true)
+            noteConnection()
+        case .changes(let events, let revision):
+            provider.log(stored.apply(events, staged: staged))
+            let isNewTrial: Bool = events.contains { staged.changed.contains(Array($0.kv.key)) }
+            await offer(revision, staged, isNewTrial: isNewTrial)
+        case .interrupted(let error):
+            mayHaveNewOrigin = true
+            noteInterruption(error)
+        case .resumed:
+            await updateOrigin()
+            noteConnection()
+        }
+    }
+
+    private mutating func offer(_ revision: Int64, _ staged: StagedKeys, isNewTrial: Bool) async {
+        await verdicts?.stopObserving()
+        var backoff = Backoff.afterRejection
+        while true {
+            do throws(KVClientError) {
+                provider.setRejection(try await acceptOrReject())
+                break
+            } catch {
+                guard !Task.isCancelled, error.kind != .cancelled else { return }
+                // No later update may come to decide on an empty prefix.
+                try? await Task.sleep(for: backoff.next())
+            }
+        }
+        await updateOrigin()
+        await verdicts?.report(revision, staged, isNewTrial: isNewTrial)
+    }
+
+    private func acceptOrReject() async throws(KVClientError) -> KVConfigurationError? {
+        guard stored.entries != provider.current.entries else {
+            provider.publish(stored)
+            return nil
+        }
+        if let rejection = try await provider.judge(stored) { return rejection }
+        provider.accept(stored)
+        return nil
+    }
+
+    /// After an error, the next update tries again.
+    private mutating func updateOrigin() async {
+        guard mayHaveNewOrigin || provider.origin == nil, provider.rejection == nil,
+            let origin = try? await StoreOrigin.read(of: provider.prefix, provider.client)
+        else { return }
+        mayHaveNewOrigin = false
+        guard origin != provider.origin else { return }
+        provider.origin = origin
+        provider.writeCache()
+    }
+
+    private func noteInterruption(_ error: KVClientError) {
+        provider.setFailure(error)
+        if error.isRetryable {
+            logger.warning(
+                "the connection is interrupted; using the last known configuration",
+                metadata: ["error": "\(error)"])
+        } else {
+            logger.error(
+                "the server rejected the watch; using the last known configuration",
+                metadata: ["prefix": "\(provider.prefix)", "error": "\(error)"])
+        }
+    }
+
+    private func noteConnection() {
+        guard provider.setFailure(nil) != nil, provider.rejection == nil else { return }
+        logger.notice("the connection is restored; the configuration is up to date")
+    }
+}
