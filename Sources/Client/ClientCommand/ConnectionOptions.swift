@@ -60,7 +60,7 @@ package struct ConnectionOptions: ParsableArguments, Sendable {
     ///   - program: the user agent.
     ///   - reason: the reason recorded with its writes; see `KVClientConfiguration.reason`.
     ///   - objection: why the client must not gain a user or a certificate while it runs.
-    ///   - warn: learns why a changed profile is ignored.
+    ///   - warn: learns why a changed profile is ignored, and of a choice between two clusters.
     package func makeClient(
         endpoints: [Endpoint]? = nil, program: String, reason: String? = nil,
         objection: String? = nil, warn: @escaping @Sendable (String) -> Void = { _ in }
@@ -70,8 +70,11 @@ package struct ConnectionOptions: ParsableArguments, Sendable {
             endpoints: servers, dialTimeout: dialTimeout.duration,
             commandTimeout: commandTimeout.duration, userAgent: program, tls: try tls(),
             user: try user(), reason: reason)
-        let reloader = ProfileReloader(self, objection: objection, warn: warn)
+        let listed: [Endpoint] = endpoints == nil ? servers : (try? endpointList()) ?? []
+        let reloader = ProfileReloader(self, endpoints: listed, objection: objection, warn: warn)
         configuration.reloadCredentials = { try reloader.reload() }
+        configuration.profileEndpoints = listed
+        configuration.warn = warn
         return KVClient(configuration, eventLoops: Self.eventLoops)
     }
 

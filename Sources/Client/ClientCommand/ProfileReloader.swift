@@ -1,22 +1,26 @@
 import KVClient
 import Synchronization
 
-/// Reads the credentials of a running program again, and says once why it cannot use them.
+/// Reads a running program's credentials and endpoints again, and says once why it cannot use them.
 final class ProfileReloader: Sendable {
     private let options: ConnectionOptions
-    private let servers: Set<String>
+    private let beganWithDefaultEndpoints: Bool
+    private let servers: Mutex<Set<String>>
     private let objection: String?
     private let warn: @Sendable (String) -> Void
     private let reported: Mutex<String?> = Mutex(nil)
 
     /// - Parameter objection: why the program must stay without a user and a certificate.
     init(
-        _ options: ConnectionOptions, objection: String?, warn: @escaping @Sendable (String) -> Void
+        _ options: ConnectionOptions, endpoints: [Endpoint], objection: String?,
+        warn: @escaping @Sendable (String) -> Void
     ) {
         self.options = options
         self.objection = objection
         self.warn = warn
-        servers = Set(((try? options.endpointList()) ?? []).map(\.authority))
+        servers = Mutex(Set(endpoints.map(\.authority)))
+        beganWithDefaultEndpoints =
+            endpoints.map(\.description) == [ConnectionOptions.defaultEndpoints]
     }
 
     func reload() throws(KVClientError) -> KVClientCredentials {
@@ -29,16 +33,20 @@ final class ProfileReloader: Sendable {
                 error.remedy == Profile.syntaxRemedy
                 ? "the profile is invalid; run kvctl with it to see why" : "\(error)"
             if reported.withLock({ exchange(&$0, with: reason) }) != reason {
-                warn("keeping the previous credentials: \(reason)")
+                warn("keeping the previous credentials and endpoints: \(reason)")
             }
             throw error
         }
         reported.withLock { $0 = nil }
-        guard let credentials else { throw Self.refusal("there are no credentials") }
+        guard let credentials else { throw Self.refusal("the profile has no endpoints") }
+        let listed = Set((credentials.endpoints ?? []).map(\.authority))
+        if servers.withLock({ exchange(&$0, with: listed) }).isDisjoint(with: listed) {
+            warn("the profile now has other endpoints; its credentials apply only to those")
+        }
         return credentials
     }
 
-    /// Nil if there are none, as while the profile is being replaced.
+    /// Nil if the endpoints are missing, as while the profile is being replaced.
     private func read() throws(KVClientError) -> KVClientCredentials? {
         let defaults: EnvironmentDefaults = try options.environmentDefaults(mayBlock: false)
         let user: KVClientUser? = try options.login.identity(defaults) {
@@ -46,17 +54,14 @@ final class ProfileReloader: Sendable {
             throw CommandFailure("the profile's password is missing")
         }
         let tls: KVClientTLS = try options.tls(defaults)
-        guard user != nil || tls != KVClientTLS() else { return nil }
-        // Another cluster's password must not reach this one.
-        if !servers.isEmpty,
-            servers.isDisjoint(with: try options.endpointList(defaults).map(\.authority))
-        {
-            throw Self.refusal("the profile now has other endpoints; restart to use them")
-        }
+        let hasEndpoints: Bool = !options.endpoints.isEmpty || defaults["endpoints"] != nil
+        guard hasEndpoints || beganWithDefaultEndpoints else { return nil }
         if let objection, user != nil || tls.certificateFile != nil {
             throw Self.refusal(objection)
         }
-        return KVClientCredentials(user: user, tls: tls)
+        var credentials = KVClientCredentials(user: user, tls: tls)
+        credentials.endpoints = try options.endpointList(defaults)
+        return credentials
     }
 
     private static func refusal(_ cause: String) -> KVClientError {

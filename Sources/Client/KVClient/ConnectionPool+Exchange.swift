@@ -9,9 +9,11 @@ extension ConnectionPool {
     ///   - timeout: the limit for the whole request.
     ///   - waitLimit: the limit for connecting.
     ///   - requiresLeader: whether a member without a leader rejects the request.
+    ///   - staysInCluster: whether the connection must be known to reach the client's cluster.
     func exchange(
         _ method: RPCMethod, _ message: [UInt8], token: String? = nil, effect: CallEffect,
-        at index: Int, timeout: Duration, waitLimit: Duration, requiresLeader: Bool = false
+        at index: Int, timeout: Duration, waitLimit: Duration, requiresLeader: Bool = false,
+        staysInCluster: Bool = false
     ) async throws(FailedAttempt) -> [UInt8] {
         let connection: GRPCClientConnection
         let started = ContinuousClock.now
@@ -19,6 +21,12 @@ extension ConnectionPool {
             connection = try await self.connection(index, waitLimit: waitLimit)
         } catch {
             throw .noConnection(error)
+        }
+        guard !staysInCluster || isInCluster(index, on: connection) else {
+            throw .retryable(
+                KVClientError(
+                    .unreachable, endpoint: endpoints[index].description,
+                    cause: "the connection was replaced"))
         }
         let remaining = timeout - (ContinuousClock.now - started)
         var metadata = token.map { [(name: "token", value: $0)] } ?? []
@@ -31,10 +39,12 @@ extension ConnectionPool {
             path: method.path, metadata: metadata,
             timeoutNanoseconds: max(TimeAmount(remaining).nanoseconds, 1))
         // A lock waiter that leaves its only member would lose its place for nothing.
-        request.endsOnSilence = method.mayWaitLong && endpoints.count > 1
+        request.endsOnSilence = method.mayWaitLong && order.count > 1
         request.endsForOtherServer = method.mayWaitLong
         do {
-            return try await connection.unary(request, message)
+            let response: [UInt8] = try await connection.unary(request, message)
+            record(cluster: KVClient.clusterID(in: response), at: index, on: connection)
+            return response
         } catch {
             discard(connection, index, after: error)
             let failed = FailedAttempt(

@@ -22,7 +22,9 @@ final class ConnectionPool: Sendable {
     }
 
     private struct State {
-        var slots: [Slot]
+        var slots: [Int: Slot] = [:]
+        /// The cluster that has last responded on each slot's connection.
+        var clusters: [Int: UInt64] = [:]
         /// The version of the TLS files with which each endpoint was last dialed.
         var tlsVersions: [Int: Int] = [:]
         var lastRenewal: ContinuousClock.Instant?
@@ -32,8 +34,14 @@ final class ConnectionPool: Sendable {
 
         /// The slot, which is empty if its connection has closed.
         func usableSlot(_ index: Int) -> Slot {
-            guard case .open(let connection, _) = slots[index] else { return slots[index] }
-            return connection.channel.isActive ? slots[index] : .empty
+            let slot: Slot = slots[index] ?? .empty
+            guard case .open(let connection, _) = slot else { return slot }
+            return connection.channel.isActive ? slot : .empty
+        }
+
+        func connection(_ index: Int) -> GRPCClientConnection? {
+            guard case .open(let connection, _) = usableSlot(index) else { return nil }
+            return connection
         }
     }
 
@@ -46,7 +54,7 @@ final class ConnectionPool: Sendable {
     /// How often an endpoint that responds with UNAVAILABLE is dialed at most.
     private static let redialInterval: Duration = .seconds(1)
 
-    let endpoints: [Endpoint]
+    let affinity: Mutex<ClusterAffinity> = Mutex(ClusterAffinity())
     /// The reason sent with every write, encoded as a header value.
     let reason: String?
     private let logger: Logger?
@@ -58,21 +66,56 @@ final class ConnectionPool: Sendable {
     private let channels: OpenChannels = .init()
     /// Opens when the client is shut down.
     let shutDown: Latch = .init()
-    private let state: Mutex<State>
+    private let state: Mutex<State> = Mutex(State())
 
     init(_ configuration: KVClientConfiguration, eventLoops: any EventLoopGroup) {
-        endpoints = configuration.endpoints
         reason = configuration.reason.map(PercentCoding.header)
         logger = configuration.logger
         dialTimeout = configuration.dialTimeout
         userAgent = configuration.userAgent
         credentials = CredentialSource(configuration)
         self.eventLoops = eventLoops
-        state = Mutex(State(slots: Array(repeating: .empty, count: configuration.endpoints.count)))
+    }
+
+    /// Includes those that the profile no longer lists.
+    var endpoints: [Endpoint] { credentials.roster.withLock { $0.all } }
+
+    /// The endpoints in use, in the order in which requests try them.
+    var order: [Int] {
+        let active: [Int] = credentials.roster.withLock { $0.active }
+        let first: Int = active.firstIndex(of: state.withLock { $0.preferred }) ?? 0
+        return first == 0 ? active : Array(active[first...] + active[..<first])
     }
 
     /// The endpoint that requests try first.
-    var preferred: Int { state.withLock { $0.preferred } }
+    var preferred: Int { order[0] }
+
+    /// The cluster behind an endpoint's open connection; nil until it has responded.
+    ///
+    /// - Parameter connection: the connection that this must be.
+    func cluster(at index: Int, on connection: GRPCClientConnection? = nil) -> UInt64? {
+        state.withLock { state in
+            guard let open = state.connection(index), open === connection ?? open else {
+                return nil
+            }
+            return state.clusters[index]
+        }
+    }
+
+    func isInCluster(_ index: Int, on connection: GRPCClientConnection? = nil) -> Bool {
+        let cluster: UInt64? = cluster(at: index, on: connection)
+        return affinity.withLock { $0.admits(cluster) }
+    }
+
+    func record(cluster: UInt64, at index: Int, on connection: GRPCClientConnection) {
+        state.withLock { if $0.connection(index) === connection { $0.clusters[index] = cluster } }
+    }
+
+    /// Records that the client's cluster has served a request.
+    func served(by cluster: UInt64, at index: Int, provesQuorum: Bool) {
+        affinity.withLock { $0.served(by: cluster, at: index, provesQuorum: provesQuorum) }
+        credentials.roster.withLock { $0.served(at: index) }
+    }
 
     /// Returns the open connection to an endpoint, or dials a new one.
     ///
@@ -104,15 +147,23 @@ final class ConnectionPool: Sendable {
         let slot = state.withLock { $0.usableSlot(index) }
         guard case .empty = slot else { return slot }
         // Reading files must not hold up the requests to other endpoints.
-        let tls = try currentTLS(endpoints[index])
+        let tls = try currentTLS(index)
+        guard order.contains(index) else {
+            throw KVClientError(
+                .unreachable, endpoint: endpoints[index].description,
+                cause: "the profile no longer lists this endpoint")
+        }
         return state.withLock { state in
-            guard case .empty = state.usableSlot(index) else { return state.slots[index] }
+            let present: Slot = state.usableSlot(index)
+            guard case .empty = present else { return present }
             state.tlsVersions[index] = tls?.number
-            state.slots[index] = .dialing(
+            state.clusters[index] = nil
+            let dialing: Slot = .dialing(
                 Task(executorPreference: DedicatedExecutor.requests) {
                     try await self.fillSlot(index, tls?.material)
                 })
-            return state.slots[index]
+            state.slots[index] = dialing
+            return dialing
         }
     }
 
@@ -166,7 +217,7 @@ final class ConnectionPool: Sendable {
     /// Removes a connection that was made with earlier TLS files, whose certificate may name an
     /// earlier user. Returns whether the next request uses a newer connection than it did at `time`.
     func renewCertificate(_ index: Int, usedAt time: ContinuousClock.Instant) -> Bool {
-        guard let tls = try? currentTLS(endpoints[index]) else { return false }
+        guard let tls = try? currentTLS(index) else { return false }
         return state.withLock { state in
             let isOutdated = state.tlsVersions[index, default: 0] < tls.number
             if isOutdated, case .open(let connection, _) = state.slots[index] {
@@ -191,7 +242,10 @@ final class ConnectionPool: Sendable {
 
     /// Makes requests and watches try another endpoint first, after a failure at this one.
     func avoid(_ index: Int) {
-        state.withLock { if index == $0.preferred { $0.preferred = (index + 1) % endpoints.count } }
+        affinity.withLock { $0.failed(now: .now) }
+        let order: [Int] = order
+        guard order[0] == index, let next = order.first(where: { $0 != index }) else { return }
+        state.withLock { $0.preferred = next }
     }
 
     func shutdown() async {
@@ -214,8 +268,9 @@ final class ConnectionPool: Sendable {
     }
 
     /// The TLS material for an endpoint; nil for plaintext.
-    private func currentTLS(_ endpoint: Endpoint) throws(KVClientError) -> ClientTLSFiles.Version? {
-        let settings: KVClientTLS = credentials.reload().tls
+    private func currentTLS(_ index: Int) throws(KVClientError) -> ClientTLSFiles.Version? {
+        let endpoint: Endpoint = endpoints[index]
+        let settings: KVClientTLS = credentials.reload(for: index).tls
         guard endpoint.isSecure ?? settings.isConfigured else { return nil }
         do throws(TLSFileError) {
             return try tlsFiles.withLock { (files) throws(TLSFileError) in try files.read(settings)

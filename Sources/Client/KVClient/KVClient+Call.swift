@@ -20,10 +20,7 @@ extension KVClient {
         var backoff = Backoff()
         var earlierFailure: KVClientError?
         while true {
-            let first = pool.preferred
-            let order =
-                endpoint.map { [$0] }
-                ?? pool.endpoints.indices.map { (first + $0) % pool.endpoints.count }
+            let order: [Int] = endpoint.map { [$0] } ?? pool.order
             // A write waits for an election only after no endpoint has had a leader.
             let requiresLeader: Bool = effect == .writes && order.count > 1 && earlierFailure == nil
             var roundFailure: KVClientError?
@@ -37,11 +34,19 @@ extension KVClient {
                 do {
                     // Divide the dial time, so that unresponsive endpoints cannot use up the share
                     // of later ones.
-                    let response = try await attempt(
-                        method, message, effect: effect, at: index, timeout: share,
-                        waitLimit: remaining / (order.count - position),
-                        requiresLeader: requiresLeader)
-                    if endpoint == nil, index != first { pool.prefer(index) }
+                    let waitLimit: Duration = remaining / (order.count - position)
+                    let response: [UInt8]
+                    if endpoint == nil {
+                        response = try await attemptInCluster(
+                            method, message, effect: effect, at: index, timeout: share,
+                            waitLimit: waitLimit, requiresLeader: requiresLeader)
+                        if position > 0 { pool.prefer(index) }
+                        recordSuccess(of: method, request, response, at: index)
+                    } else {
+                        response = try await attempt(
+                            method, message, effect: effect, at: index, timeout: share,
+                            waitLimit: waitLimit, requiresLeader: requiresLeader)
+                    }
                     return try decode(response, from: index)
                 } catch {
                     if endpoint == nil, error.cause.blamesEndpoint, !Task.isCancelled {
@@ -71,12 +76,24 @@ extension KVClient {
             }
             earlierFailure = failure
             let pause = backoff.next()
-            guard isReachable, ContinuousClock.now + pause + Self.shortestRetry < deadline else {
+            let hasNewEndpoints: Bool = endpoint == nil && !pool.order.allSatisfy(order.contains)
+            guard isReachable || hasNewEndpoints,
+                ContinuousClock.now + pause + Self.shortestRetry < deadline
+            else {
                 throw failure
             }
             onRetry(failure)
             try? await DedicatedExecutor.sleep(for: pause)
         }
+    }
+
+    private func recordSuccess(
+        of method: RPCMethod, _ request: some Message, _ response: [UInt8], at index: Int
+    ) {
+        // Even a fenced member responds to these.
+        guard method != .memberList, method != .alarm else { return }
+        let isLocal: Bool = (request as? Etcd.RangeRequest)?.serializable == true
+        pool.served(by: Self.clusterID(in: response), at: index, provesQuorum: !isLocal)
     }
 
     /// With less time left, a retry would turn a write's known failure into an unknown outcome.

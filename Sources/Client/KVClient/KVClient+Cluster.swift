@@ -12,7 +12,7 @@ import MartletHTTP2
 extension KVClient {
     /// The endpoints, in configured order. Requests for a single member take an index into this
     /// list.
-    public var endpoints: [Endpoint] { configuration.endpoints }
+    public var endpoints: [Endpoint] { pool.endpoints }
 
     /// Lists the cluster's members.
     ///
@@ -85,10 +85,9 @@ extension KVClient {
     /// - Returns: the latency of the read.
     public func checkHealth(at endpoint: Int) async throws(KVClientError) -> Duration {
         let started = ContinuousClock.now
-        let request = Etcd.RangeRequest.keys(.key(Array("health".utf8)))
         do throws(KVClientError) {
             let _: Etcd.RangeResponse = try await call(
-                .range, request, effect: .reads, at: endpoint)
+                .range, Self.healthRequest, effect: .reads, at: endpoint)
         } catch {
             // Permissions are checked after a quorum has confirmed the read, so a denial also
             // proves health.
@@ -96,6 +95,8 @@ extension KVClient {
         }
         return ContinuousClock.now - started
     }
+
+    static let healthRequest: Etcd.RangeRequest = .keys(.key(Array("health".utf8)))
 
     /// Returns the hash of the store of the member at an endpoint.
     ///

@@ -1,7 +1,7 @@
 // KVClient: a client for Martlet and any other server of the etcd v3 API.
 //
 // A `KVClient` holds one connection per endpoint, and all tasks of a program can share it. Requests
-// go to the endpoint that responded last, and fail over to the others.
+// go to the endpoint that responded last, and fail over to the others that serve the same cluster.
 //
 // Guarantees. A request ends by its deadline. The client retries only reads, and writes that no
 // server executed: a write with an unknown outcome throws `KVClientError` of the kind
@@ -120,8 +120,13 @@ public struct KVClientConfiguration: Sendable {
     /// marks the writes as manual changes, which the change history retains after compaction.
     public var reason: String?
     /// Receives connection attempts, failovers and retries. Keys, values and credentials are never
-    /// logged. With nil, only services such as `Leadership` log, under the label `KVClient`.
+    /// logged. With nil, only services such as `Leadership` and the choice between two clusters
+    /// are logged, under the label `KVClient`.
     public var logger: Logger?
+    /// Receives the choice between two clusters instead of the logger.
+    package var warn: (@Sendable (String) -> Void)?
+    /// The profile's endpoints at the start. A client that has just these follows their changes.
+    package var profileEndpoints: [Endpoint]?
 
     /// Creates a configuration with etcd's default timeouts.
     public init(

@@ -7,6 +7,8 @@ public struct KVClientCredentials: Equatable, Sendable {
     public var user: KVClientUser?
     /// The TLS settings for the next connection; nil keeps the current ones.
     public var tls: KVClientTLS?
+    /// The endpoints of the profile that these come from.
+    package var endpoints: [Endpoint]?
 
     /// Creates credentials.
     public init(user: KVClientUser?, tls: KVClientTLS? = nil) {
@@ -15,33 +17,31 @@ public struct KVClientCredentials: Equatable, Sendable {
     }
 }
 
-/// Holds the last credentials that could be read.
+/// Holds the last credentials and endpoints that could be read.
 final class CredentialSource: Sendable {
-    typealias Current = (user: KVClientUser?, tls: KVClientTLS)
-
+    let roster: Mutex<EndpointRoster>
     private let configuration: KVClientConfiguration
-    private let latest: Mutex<Current>
+    /// Orders the reloads. Requests need only `roster`, and so wait for no file.
+    private let reloading: Mutex<Void> = Mutex(())
 
     init(_ configuration: KVClientConfiguration) {
         self.configuration = configuration
-        latest = Mutex((configuration.user, configuration.tls))
+        roster = Mutex(EndpointRoster(configuration))
     }
 
-    var current: Current { latest.withLock { $0 } }
+    var current: EndpointRoster.Credentials { roster.withLock { $0.credentials } }
 
-    func reload() -> Current {
-        latest.withLock { latest in
+    func reload(for endpoint: Int) -> EndpointRoster.Credentials {
+        reloading.withLock { _ in
             do {
-                guard let new = try configuration.reloadCredentials?() else { return latest }
-                latest.user = new.user
-                // Without any TLS setting, an endpoint without a scheme would change to plaintext.
-                if let tls = new.tls, tls.isConfigured { latest.tls = tls }
+                guard let new = try configuration.reloadCredentials?() else { return }
+                roster.withLock { $0.update(new) }
             } catch {
                 // The error's text could quote a password.
                 configuration.logger?.warning(
                     "cannot reload the credentials; keeping the last ones")
             }
-            return latest
         }
+        return roster.withLock { $0.credentials(for: endpoint) }
     }
 }

@@ -103,7 +103,11 @@ final class LockKeeper: Sendable {
     private func renewUntilLost() async -> LockLostError? {
         var renewal = LeaseRenewal(client, lease: lease.id, ttlSeconds: lease.ttl)
         renewal.grantedAt = requestedAt
-        renewal.timeout = { _ in self.remaining }
+        // A request keeps time for the other endpoints by itself. Behind a single address, only the
+        // next attempt gets a new connection, and so another member.
+        renewal.timeout = { interval in
+            self.client.pool.order.count > 1 ? self.remaining : min(self.remaining, interval)
+        }
         renewal.isWanted = { self.remaining > .zero }
         // A password or a role may be repaired before the lease ends.
         renewal.shouldRetry = { $0.isRetryable || $0.isDenial || $0.isLoginFailure }

@@ -18,8 +18,11 @@ final class Login: Sendable {
     private struct State {
         /// The credentials of the last successful login.
         var accepted: KVClientUser?
-        /// The most recently issued token.
+        /// The most recent token of the client's cluster.
         var newest: Token?
+        /// The tokens of other clusters, by endpoint. They must not replace `newest`.
+        var foreign: [Int: Token] = [:]
+        var issuedCount: Int = 0
         /// The logins in progress, by endpoint. Concurrent requests share one.
         var running: [Int: Task<Token, any Error>] = [:]
     }
@@ -71,8 +74,10 @@ final class Login: Sendable {
     }
 
     private func tokenSource(at endpoint: Int, insteadOf void: Token?) -> TokenSourceResult {
-        state.withLock { state in
-            if let newest = state.newest, newest != void { return .issued(newest) }
+        let isForeign: Bool = isForeign(endpoint)
+        return state.withLock { state in
+            let held: Token? = isForeign ? state.foreign[endpoint] ?? state.newest : state.newest
+            if let held, held != void { return .issued(held) }
             if let task = state.running[endpoint] { return .pending(task) }
             let task = Task(executorPreference: DedicatedExecutor.requests) {
                 try await self.obtainToken(at: endpoint)
@@ -82,13 +87,24 @@ final class Login: Sendable {
         }
     }
 
+    private func isForeign(_ endpoint: Int) -> Bool {
+        guard let cluster = pool.cluster(at: endpoint) else { return false }
+        return !pool.affinity.withLock { $0.admits(cluster) }
+    }
+
     private func obtainToken(at endpoint: Int) async throws -> Token {
         defer { state.withLock { $0.running[endpoint] = nil } }
-        let user = pool.credentials.reload().user
+        let user = pool.credentials.reload(for: endpoint).user
         let text = try await logIn(asNewest: user, preferring: endpoint)
+        let isForeign: Bool = isForeign(endpoint)
         return state.withLock { state in
-            let token = Token(number: (state.newest?.number ?? 0) + 1, user: user, text: text)
-            state.newest = token
+            state.issuedCount += 1
+            let token = Token(number: state.issuedCount, user: user, text: text)
+            if isForeign {
+                state.foreign[endpoint] = token
+            } else {
+                state.newest = token
+            }
             return token
         }
     }
@@ -100,7 +116,7 @@ final class Login: Sendable {
         guard let user else { return nil }
         do throws(FailedAttempt) {
             let text: String? = try await logIn(as: user, preferring: endpoint)
-            state.withLock { $0.accepted = user }
+            if !isForeign(endpoint) { state.withLock { $0.accepted = user } }
             return text
         } catch {
             guard let accepted, accepted != user, error.cause.isLoginFailure else { throw error }
@@ -110,8 +126,8 @@ final class Login: Sendable {
 
     /// Whether a new login may get past a denial. A request without a token runs as the
     /// certificate's user, so it lacks permissions instead of a login.
-    func mayHelp(after denial: KVClientError, with token: Token) -> Bool {
-        let user: KVClientUser? = pool.credentials.reload().user
+    func mayHelp(after denial: KVClientError, with token: Token, at endpoint: Int) -> Bool {
+        let user: KVClientUser? = pool.credentials.reload(for: endpoint).user
         return user != token.user
             || user != nil && (denial.requiresLogin || token.text == nil || user != accepted)
     }
@@ -123,9 +139,11 @@ final class Login: Sendable {
         do throws(FailedAttempt) {
             return try await logIn(as: user, at: endpoint)
         } catch {
-            for other in pool.endpoints.indices
+            for other in pool.order
             where other != endpoint && error.cause.isMemberBehind {
-                if let token = try? await logIn(as: user, at: other) { return token }
+                if let token = try? await logIn(as: user, at: other), !isForeign(other) {
+                    return token
+                }
             }
             throw error
         }
@@ -175,7 +193,7 @@ extension KVClient {
     /// Makes one attempt at one endpoint. After a denial, renews the credentials and tries once more.
     func attempt(
         _ method: RPCMethod, _ message: [UInt8], effect: CallEffect, at index: Int,
-        timeout: Duration, waitLimit: Duration, requiresLeader: Bool
+        timeout: Duration, waitLimit: Duration, requiresLeader: Bool, staysInCluster: Bool = false
     ) async throws(FailedAttempt) -> [UInt8] {
         let start: ContinuousClock.Instant = .now
         let deadline: ContinuousClock.Instant = start + timeout
@@ -185,11 +203,14 @@ extension KVClient {
             do throws(FailedAttempt) {
                 return try await pool.exchange(
                     method, message, token: token?.text, effect: effect, at: index,
-                    timeout: deadline - .now, waitLimit: waitLimit, requiresLeader: requiresLeader)
+                    timeout: deadline - .now, waitLimit: waitLimit, requiresLeader: requiresLeader,
+                    staysInCluster: staysInCluster)
             } catch {
                 guard !isRenewed, error.cause.isDenial else { throw error }
                 isRenewed = pool.renewCertificate(index, usedAt: start)
-                if let login, let used = token, login.mayHelp(after: error.cause, with: used) {
+                if let login, let used = token,
+                    login.mayHelp(after: error.cause, with: used, at: index)
+                {
                     isRenewed = true
                     token = try await login.token(
                         at: index, insteadOf: used, waitLimit: deadline - .now)
@@ -204,7 +225,7 @@ extension KVClient {
     func streamMetadata(
         at index: Int, reading key: [UInt8]
     ) async throws(KVClientError) -> [(name: String, value: String)] {
-        guard let login, pool.credentials.reload().user != nil else { return [] }
+        guard let login, pool.credentials.reload(for: index).user != nil else { return [] }
         var request = Etcd.RangeRequest.keys(.key(key))
         request.countOnly = true
         request.serializable = true

@@ -100,6 +100,7 @@ package struct RangeScan: Sendable {
         rest.limit = 0
         let index: Int = client.pool.preferred
         guard let connection = try? await client.pool.connection(index),
+            client.pool.isInCluster(index, on: connection),
             let metadata = try? await client.streamMetadata(at: index, reading: Array(rest.key))
         else { return }
         var head = GRPCRequest(path: RPCMethod.rangeStream.path, metadata: metadata)

@@ -105,6 +105,9 @@ public actor Watch {
             return nil
         }
         let response = try await receive(stream)
+        let cluster: UInt64 = response.header.clusterID
+        if let refusal = client.refusal(of: cluster, at: endpointIndex) { throw refusal }
+        client.pool.served(by: cluster, at: endpointIndex, provesQuorum: !response.canceled)
         let newest = try await newestHeader(ifInDoubtOf: response)
         guard started == generation else { return nil }
         if response.created, isInterrupted { client.pool.prefer(endpointIndex) }
@@ -167,8 +170,7 @@ public actor Watch {
             needsPause = false
             try await DedicatedExecutor.sleep(for: backoff.next())
         }
-        endpointIndex = client.pool.preferred
-        let user = try await client.streamMetadata(at: endpointIndex, reading: options.range.start)
+        let user = try await chooseEndpoint()
         let connection = try await client.pool.connection(endpointIndex)
         self.connection = connection
         var head = GRPCRequest(
@@ -189,6 +191,20 @@ public actor Watch {
             throw failure(error)
         }
         return opened
+    }
+
+    /// Returns the metadata that authenticates the stream there.
+    private func chooseEndpoint() async throws(KVClientError) -> [(name: String, value: String)] {
+        endpointIndex = client.pool.preferred
+        do throws(KVClientError) {
+            return try await client.streamMetadata(at: endpointIndex, reading: options.range.start)
+        } catch {
+            guard !error.isRetryable, !client.pool.isInCluster(endpointIndex) else { throw error }
+        }
+        // The rejection may be another cluster's. A request fails over to the client's own.
+        _ = try await client.memberList(linearizable: false)
+        endpointIndex = client.pool.preferred
+        return try await client.streamMetadata(at: endpointIndex, reading: options.range.start)
     }
 
     private func receive(

@@ -13,7 +13,7 @@ struct ImpairedMemberTests {
         "clients are served, or told where to go",
         arguments: [
             "repeated_renewals", "abandoned", "moved", "deleted_directory", "full_stderr",
-            "accents", "silent_behind_balancer", "stopping", "late_preface",
+            "accents", "silent_behind_balancer", "lock_behind_balancer", "stopping", "late_preface",
         ])
     func impaired(scenario: String) throws {
         try PythonScript.check("cluster/impaired.py", [scenario, PythonScript.programs])

@@ -297,6 +297,20 @@ def silent_behind_balancer(cluster):
     assert "handshake" not in (report := cluster.kvctl("doctor", check=False).stdout) and "quorum" in report, report
 
 
+def lock_behind_balancer(cluster):
+    """The holder's member falls silent at the first renewal, and the balancer needs four seconds to notice."""
+    leader, silent, _ = cluster.started()
+    faults = []
+
+    def withholds(member, data):
+        if b"LeaseKeepAlive" in data:
+            faults.append(time.monotonic())
+        return member == silent and bool(faults)
+
+    balance(cluster, lambda: leader if faults and time.monotonic() > faults[0] + 4 else silent, withholds)
+    cluster.kvctl("lock", "job", "--ttl=15s", "--dial-timeout=3s", "--", "sleep", "15.5")
+
+
 def stopping(cluster):
     """A put is on the wire when its member stops."""
     leader, stopped, _ = cluster.started()
@@ -338,4 +352,4 @@ def late_preface(cluster):
 if __name__ == "__main__":
     run_scenario(
         hung_disk, hung_disk_with_login, repeated_renewals, abandoned, moved, deleted_directory, full_stderr,
-        accents, silent_behind_balancer, stopping, late_preface, kind=Cluster, starts_store=False)
+        accents, silent_behind_balancer, lock_behind_balancer, stopping, late_preface, kind=Cluster, starts_store=False)

@@ -1,0 +1,64 @@
+/// A client's endpoints and the credentials for them, as its profile changes. It does no I/O.
+///
+/// A profile that shares no endpoint with the previous one may describe exchanged machines, or
+/// another cluster. The previous endpoints then stay in use until a new one has served the client.
+/// They keep their credentials, because another cluster's password must not reach them.
+struct EndpointRoster {
+    typealias Credentials = (user: KVClientUser?, tls: KVClientTLS)
+
+    /// Every endpoint that the client has had, so that an index keeps its meaning.
+    private(set) var all: [Endpoint]
+    private(set) var credentials: Credentials
+    private var listed: [Int]
+    private var previous: (endpoints: [Int], credentials: Credentials)?
+    /// The profile's endpoints, if the client was made for others, such as one member's.
+    private let unusedEndpoints: [Endpoint]?
+
+    init(_ configuration: KVClientConfiguration) {
+        all = configuration.endpoints
+        credentials = (configuration.user, configuration.tls)
+        listed = Array(all.indices)
+        let followsProfile: Bool = configuration.profileEndpoints == configuration.endpoints
+        unusedEndpoints = followsProfile ? nil : configuration.profileEndpoints
+    }
+
+    /// The endpoints in use; never empty.
+    var active: [Int] { previous.map { $0.endpoints + listed } ?? listed }
+
+    func credentials(for endpoint: Int) -> Credentials {
+        guard let previous, previous.endpoints.contains(endpoint) else { return credentials }
+        return previous.credentials
+    }
+
+    mutating func served(at endpoint: Int) {
+        if listed.contains(endpoint) { previous = nil }
+    }
+
+    mutating func update(_ new: KVClientCredentials) {
+        if let endpoints = new.endpoints {
+            if let unusedEndpoints {
+                guard Self.overlap(endpoints, unusedEndpoints) else { return }
+            } else {
+                list(endpoints)
+            }
+            // A profile without credentials may be half written.
+            guard new.user != nil || new.tls != KVClientTLS() else { return }
+        }
+        credentials.user = new.user
+        // Without any TLS setting, an endpoint without a scheme would change to plaintext.
+        if let tls = new.tls, tls.isConfigured { credentials.tls = tls }
+    }
+
+    private mutating func list(_ endpoints: [Endpoint]) {
+        precondition(!endpoints.isEmpty, "a client requires at least one endpoint")
+        guard endpoints != listed.map({ all[$0] }) else { return }
+        let proven = previous ?? (endpoints: listed, credentials: credentials)
+        previous = Self.overlap(endpoints, proven.endpoints.map { all[$0] }) ? nil : proven
+        for endpoint in endpoints where !all.contains(endpoint) { all.append(endpoint) }
+        listed = endpoints.compactMap { all.firstIndex(of: $0) }
+    }
+
+    private static func overlap(_ first: [Endpoint], _ second: [Endpoint]) -> Bool {
+        !Set(first.map(\.authority)).isDisjoint(with: second.map(\.authority))
+    }
+}
