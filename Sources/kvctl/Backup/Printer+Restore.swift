@@ -37,6 +37,9 @@ extension Printer {
             \(Self.count(report.keyCount, "key")), \(Self.count(Int64(report.state.leaseCount), "lease"))
             """)
         text.line("Revision \(report.oldRevision) became \(report.state.view.revision)")
+        if report.oldRevision <= Int32.max, report.state.view.revision > Int32.max {
+            text.line("If clients hold revisions in 32 bits, restore with a small --bump-revision")
+        }
         if let plan = report.fencing {
             let targets: [String] = plan.targets.map {
                 "\($0.name) (\($0.peerURLs.joined(separator: ",")))"

@@ -70,8 +70,8 @@ extension SnapshotCommand {
         @Option(
             help: ArgumentHelp(
                 """
-                Add exactly this to the revision. (default: 1000000000, plus 10000 for each second \
-                of the source's age)
+                Add exactly this to the revision. Clients with 32-bit revisions need it. \
+                (default: up to a revision that follows the current time)
                 """, valueName: "n"))
         var bumpRevision: UInt64?
 
@@ -147,22 +147,20 @@ extension SnapshotCommand {
 
         private func readSource(_ members: InitialMembers) throws -> Content {
             do {
-                if source != FileDestination.dash, let status = StoppedMember.status(source) {
+                if source != FileDestination.dash, StoppedMember.status(source) != nil {
                     var clusterID: UInt64 = 0
                     let store: Store = try StoppedMember.wholeState(
                         in: source, clusterID: &clusterID)
                     Output.note(StoppedMember.logEnd(of: store, in: source, action: "restore"))
                     return try content(
-                        of: store, clusterID: clusterID, members,
-                        modified: status.modifiedMilliseconds)
+                        of: store, clusterID: clusterID, members)
                 }
                 let file = try SnapshotFile(source)
                 if !skipHashCheck { try file.checkHash() }
                 switch file.writer {
                 case .martlet(let clusterID):
                     return try content(
-                        of: try file.loadStore(clusterID: clusterID), clusterID: clusterID, members,
-                        modified: file.input.modifiedMilliseconds)
+                        of: try file.loadStore(clusterID: clusterID), clusterID: clusterID, members)
                 case .etcd:
                     guard !fence else {
                         throw CommandFailure.usage(
@@ -182,10 +180,9 @@ extension SnapshotCommand {
         }
 
         private func content(
-            of store: consuming Store, clusterID: UInt64, _ members: InitialMembers,
-            modified: UInt64
+            of store: consuming Store, clusterID: UInt64, _ members: InitialMembers
         ) throws -> Content {
-            let bump: UInt64 = bump(sourceTimes: [store.appliedTime, modified])
+            let bump: UInt64 = bump(from: store.revision)
             if withoutUsers { store.removeUsers() }
             let id: String = Self.sourceID(of: store)
             let revision: Int64 = store.revision
@@ -197,8 +194,8 @@ extension SnapshotCommand {
                     tokenSecret: Self.tokenSecret))
         }
 
-        private func bump(sourceTimes: [UInt64]) -> UInt64 {
-            bumpRevision ?? RevisionBump.standard(sourceTimes: sourceTimes, now: TimeText.now)
+        private func bump(from revision: Int64) -> UInt64 {
+            bumpRevision ?? RevisionBump.standard(sourceRevision: revision, now: TimeText.now)
         }
 
         /// Survivors whose logs end at the same entry are the same source.
@@ -246,7 +243,7 @@ extension SnapshotCommand {
                 summary.revision,
                 try store.restored(
                     from: summary.revision,
-                    bumpingRevisionBy: bump(sourceTimes: [file.input.modifiedMilliseconds]),
+                    bumpingRevisionBy: bump(from: summary.revision),
                     membership: members.record,
                     tokenSecret: Self.tokenSecret)
             )

@@ -1,20 +1,25 @@
 /// The default amount by which a restore raises the revision; `--bump-revision` overrides it.
+///
+/// The new revision depends on the time alone, so a later restore has a higher one whichever backup
+/// it uses. A fixed margin above the source would break that for the backup of a recent restore.
 enum RevisionBump {
-    /// Covers the writes that clients saw after the source was taken.
-    private static let base: UInt64 = 1_000_000_000
-    /// 10,000 a second: below that write rate, a later restore of the same source starts above
-    /// the revisions that an earlier one has used.
-    private static let perMillisecond: UInt64 = 10
-    /// July 2017. Archives and container images reset file times to earlier ones.
-    private static let earliestMilliseconds: UInt64 = 1_500_000_000_000
+    /// Covers the writes that clients saw after the source was taken, where the time cannot.
+    private static let margin: UInt64 = 1_000_000_000
+    /// A cluster that averages fewer than 40,000 writes a second stays below the next restore.
+    private static let perMillisecond: UInt64 = 40
+    /// From 2024 to 2100. A clock outside this period is wrong.
+    private static let period: Range<UInt64> = 1_704_067_200_000..<4_102_444_800_000
+    /// Lua writes numbers with 14 significant digits.
+    private static let luaLimit: UInt64 = 100_000_000_000_000
 
-    /// - Parameters:
-    ///   - times: the source's possible times in milliseconds since 1970, the most reliable first.
-    ///   - now: in the same unit.
-    static func standard(sourceTimes times: [UInt64], now: UInt64) -> UInt64 {
-        guard let time = times.first(where: { $0 >= earliestMilliseconds }), time < now else {
-            return base
-        }
-        return base + (now - time) * perMillisecond
+    /// - Parameter now: in milliseconds since 1970.
+    static func standard(sourceRevision: Int64, now: UInt64) -> UInt64 {
+        guard period.contains(now) else { return margin }
+        let source = UInt64(clamping: sourceRevision)
+        let target: UInt64 = margin + (now - period.lowerBound) * perMillisecond
+        if source < target { return target - source }
+        // The source is ahead of the clock. Its later restores must still be higher.
+        let crossesLimit: Bool = source < luaLimit && source + target + margin >= luaLimit
+        return crossesLimit ? margin : target
     }
 }

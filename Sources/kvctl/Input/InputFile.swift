@@ -13,8 +13,6 @@ final class InputFile {
     private let descriptor: Int32
     /// Whether it is a copy of standard input or a pipe, whose writer may have stopped early.
     let isStreamed: Bool
-    /// The modification time since 1970; 0 for a stream.
-    let modifiedMilliseconds: UInt64
 
     /// `-` is standard input. A stream is first copied to an unnamed temporary file.
     init(_ path: String) throws(CommandFailure) {
@@ -34,7 +32,6 @@ final class InputFile {
         guard kind != S_IFREG else {
             descriptor = source
             byteCount = Int(status.st_size)
-            modifiedMilliseconds = status.modifiedMilliseconds
             return
         }
         defer { close(source) }
@@ -42,7 +39,6 @@ final class InputFile {
             throw CommandFailure("cannot read \(name): it is not a regular file or a pipe")
         }
         (descriptor, byteCount) = try Self.copy(source, name: name)
-        modifiedMilliseconds = 0
     }
 
     /// Reads a temporary file that the caller has filled from a stream.
@@ -54,7 +50,6 @@ final class InputFile {
         descriptor = copy
         byteCount = Int(status.st_size)
         isStreamed = true
-        modifiedMilliseconds = 0
     }
 
     private static func copy(_ source: Int32, name: String) throws(CommandFailure) -> (Int32, Int) {
@@ -105,12 +100,5 @@ final class InputFile {
             try body(piece)
             offset += piece.count
         }
-    }
-}
-
-extension stat {
-    /// The modification time since 1970.
-    var modifiedMilliseconds: UInt64 {
-        UInt64(min(max(st_mtim.tv_sec, 0), 1 << 40)) * 1_000 + UInt64(st_mtim.tv_nsec / 1_000_000)
     }
 }

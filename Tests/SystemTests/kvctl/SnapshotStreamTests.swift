@@ -39,7 +39,7 @@ struct SnapshotStreamTests {
         #expect(output == "full 1\n" + String(repeating: "1 1\n", count: 5) + "directory 2\n")
     }
 
-    @Test("every kind of source is bumped exactly, or by its age, and then serves", .needs(.xz))
+    @Test("every kind of source is bumped exactly, or by the time, and then serves", .needs(.xz))
     func bumps() async throws {
         let harness = try await KvctlHarness()
         let cluster = harness.cluster
@@ -47,7 +47,7 @@ struct SnapshotStreamTests {
         _ = try harness.script(
             """
             cd "$DIR"; "$KVCTL" put key value; "$KVCTL" snapshot save martlet.snap
-            tar -xOf '\(archive)' 3.5.db >etcd.db; touch -d '100 seconds ago' etcd.db
+            tar -xOf '\(archive)' 3.5.db >etcd.db
             """)
         #expect(cluster.terminate(0) == 0)
         let directory = cluster.dataDirectory(0)
@@ -66,11 +66,11 @@ struct SnapshotStreamTests {
                 result.output.firstMatch(of: #/Revision (\d+) became (\d+)/#), "\(result)")
             return (try #require(Int(match.1)), try #require(Int(match.2)))
         }
-        for (source, age) in [("martlet.snap", 0), ("survivor", 0), ("etcd.db", 100)] {
+        var previous: Int = 1_000_000_000
+        for source in ["martlet.snap", "survivor", "etcd.db"] {
             let standard = try restore(source)
-            let seconds = (standard.new - standard.old - 1_000_000_000) / 10_000
-            #expect((age..<age + 600).contains(seconds), "\(source): \(standard)")
-            #expect(try restore(source).new > standard.new)
+            #expect(standard.new > previous, "\(source): \(standard)")
+            previous = standard.new
             #expect(try restore(source, "--bump-revision=7").new == standard.old + 7)
             #expect(try restore(source, "--bump-revision=0").new == standard.old)
             try cluster.start(0)
