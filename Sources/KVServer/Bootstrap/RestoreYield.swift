@@ -1,7 +1,9 @@
 import MartletDataDirectory
 import MartletDurableLog
+import Dispatch
 import Glibc
 import Logging
+import NIOCore
 import MartletReplica
 import MartletServiceProcess
 
@@ -46,7 +48,15 @@ enum RestoreYield {
     /// Replaces the process image, so that supervisors see no exit.
     ///
     /// - Returns: The error. The function returns only on failure.
-    static func restartProcess() -> StartupError {
+    static func restartProcess(halting loop: any EventLoop) -> StartupError {
+        // The loop starts threads on demand, as for the first failed request. Linux refuses that
+        // during an exec, which would crash the process.
+        let halted = DispatchSemaphore(value: 0)
+        loop.execute {
+            halted.signal()
+            while true { pause() }
+        }
+        halted.wait()
         StandardError.flush()
         // The real path keeps the program's name in `ps`, but an upgrade may have unlinked that
         // file.

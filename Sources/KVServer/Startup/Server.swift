@@ -112,7 +112,9 @@ enum Server {
         if code == ExitCode.restart {
             for number in stopSignals { signal(number, SIG_DFL) }
             FirstProcess.exitOnSignals()
-            if !isStopRequested.load(ordering: .relaxed) { throw RestoreYield.restartProcess() }
+            if !isStopRequested.load(ordering: .relaxed) {
+                throw RestoreYield.restartProcess(halting: loop)
+            }
         }
         withExtendedLifetime(lock) {}
         Glibc.exit(code == ExitCode.restart ? ExitStatus.done.rawValue : code)
@@ -159,9 +161,9 @@ enum Server {
         logger.critical(
             """
             entry \(entry) of the log stopped this member \(ApplyRecord.maxCrashes) times; it now \
-            waits without serving. Keep the data directory and report the entry. Then delete the \
-            file "applying" and start a release that can apply the entry, or remove this member \
-            and add it again
+            waits without serving. Keep the data directory and report the entry. Then start a \
+            release that can apply the entry, or remove this member and add it again. To retry with \
+            this release, delete the file "applying"
             """,
             metadata: ["directory": "\(configuration.dataDirectory)"])
         // Otherwise systemd would time out the startup and restart the member.

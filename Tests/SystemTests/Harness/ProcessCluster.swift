@@ -140,7 +140,8 @@ final class ProcessCluster {
                     if response != nil, announced == clientPorts.count { break }
                 }
                 try #require(
-                    ContinuousClock.now < deadline, "n\(position) is not serving: \(log(position))")
+                    ContinuousClock.now < deadline,
+                    "n\(position) is not serving, and \(state(position)): \(log(position))")
                 // There is no notification when a process starts to listen, so poll.
                 try await Task.sleep(for: .milliseconds(20))
             }
@@ -148,6 +149,14 @@ final class ProcessCluster {
     }
 
     func isRunning(_ position: Int) -> Bool { processes[position]?.isRunning ?? false }
+
+    /// Distinguishes a member that hangs from one that has died without a message.
+    private func state(_ position: Int) -> String {
+        guard let process = processes[position] else { return "was not started" }
+        guard !process.isRunning else { return "is alive as process \(process.processIdentifier)" }
+        let cause: String = process.terminationReason == .exit ? "exit code" : "signal"
+        return "has ended with \(cause) \(process.terminationStatus)"
+    }
 
     /// A member's resident set size in bytes.
     func residentBytes(_ position: Int) throws -> Int {
