@@ -1,5 +1,6 @@
 import MartletDataDirectory
 import Glibc
+import MartletRelease
 
 /// Records which entry is being applied, so that a crash loop can be detected.
 ///
@@ -7,21 +8,28 @@ import Glibc
 /// memory-mapped file, so a store costs no system call and survives a process crash. It does not
 /// survive a power loss, and need not: it only has to detect two crashes at the same entry.
 ///
+/// The count belongs to one release, because another may be able to apply the entry. Releases up to
+/// 0.7.0 use the first four slots without naming themselves, so those are left to them.
+///
 /// `@unchecked Sendable`: the main thread reads it during startup, and afterwards only the
 /// replica's event loop writes it. Any thread may set `Slot.isOrderly`, which only the next run
 /// reads.
 final class ApplyRecord: @unchecked Sendable {
     private enum Slot {
         /// The entry being applied; zero between entries.
-        static let current = 0
+        static let current = 4
         /// The entry at which the member last crashed.
-        static let stopped = 1
+        static let stopped = 5
         /// The number of consecutive crashes at that entry.
-        static let count = 2
+        static let count = 6
         /// Nonzero if the run ended for a reason other than the current entry.
-        static let isOrderly = 3
+        static let isOrderly = 7
+        /// A hash of the release that has written the four slots above.
+        static let release: Int = 8
     }
-    private static let byteCount = 32
+    private static let byteCount = 72
+    private static let release: UInt64 = (Release.version + (Release.commit ?? "")).utf8
+        .reduce(0) { $0 &* 257 &+ UInt64($1) }
     /// The number of crashes at one entry after which the member stops trying.
     static let maxCrashes: UInt64 = 2
 
@@ -51,8 +59,8 @@ final class ApplyRecord: @unchecked Sendable {
                 "cannot map \(path): \(String(cString: strerror(errno)))",
                 remedy: "check the file system of --data-dir")
         }
-        // The mapping holds the four slots and lives as long as the process.
-        slots = page.bindMemory(to: UInt64.self, capacity: 4)
+        // The mapping holds the slots and lives as long as the process.
+        slots = page.bindMemory(to: UInt64.self, capacity: Slot.release + 1)
         recordLastRun()
     }
 
@@ -70,6 +78,10 @@ final class ApplyRecord: @unchecked Sendable {
     }
 
     private func recordLastRun() {
+        if slots[Slot.release] != Self.release {
+            for slot in Slot.current..<Slot.release { slots[slot] = 0 }
+            slots[Slot.release] = Self.release
+        }
         let current = slots[Slot.current]
         let wasOrderly = slots[Slot.isOrderly] != 0
         slots[Slot.current] = 0

@@ -214,7 +214,7 @@ struct StartupTests {
             #expect(cluster.terminate(0) == 0)
             // As if entry 7 had been in progress.
             var bytes = try Data(contentsOf: record)
-            bytes[0] = 7
+            bytes[32] = 7
             try bytes.write(to: record)
         }
         // Later crashes count again.
@@ -223,7 +223,7 @@ struct StartupTests {
             try await cluster.waitUntilServing()
             cluster.kill9(0)
             var bytes = try Data(contentsOf: record)
-            bytes[0] = 7
+            bytes[32] = 7
             try bytes.write(to: record)
         }
         try cluster.start(0)
@@ -239,7 +239,16 @@ struct StartupTests {
         for number in [7, 7, 1] as [UInt64] {
             withUnsafeBytes(of: number.littleEndian) { bytes.append(contentsOf: $0) }
         }
-        try bytes.write(to: URL(fileURLWithPath: record))
+        // The crashes of a release up to 0.7.0, and then of another later one, do not count.
+        let url = URL(fileURLWithPath: record)
+        let crashes: Data = bytes + Data(count: 8)
+        let own: Data = try Data(contentsOf: url)
+        for other in [crashes + own.dropFirst(32), crashes + crashes + Data(count: 8)] {
+            try other.write(to: url)
+            try await cluster.startAllAndWait()
+            #expect(cluster.terminate(0) == 0)
+        }
+        try (Data(count: 32) + crashes + own.suffix(8)).write(to: url)
         try cluster.start(0)
         try await eventually("\(cluster.log(0))") {
             cluster.log(0).contains("entry 7 of the log stopped this member")
