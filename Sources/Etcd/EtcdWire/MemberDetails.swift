@@ -77,6 +77,8 @@ public struct MemberDetails: Equatable, Sendable {
     public var restoreMinority: String?
     /// Why a changed certificate, key, CA or CRL file cannot be loaded.
     public var unusableTLSFile: String?
+    /// Whether something keeps opening TLS connections to a lone member's plaintext peer port.
+    package var isDialedWithTLS: Bool = false
 
     /// Creates details with no field set.
     public init() {}
@@ -117,6 +119,7 @@ public struct MemberDetails: Equatable, Sendable {
         static let duplicateBootstrap: UInt32 = 1_055
         static let restoreMinority: UInt32 = 1_056
         static let unusableTLSFile: UInt32 = 1_057
+        static let dialedWithTLS: UInt32 = 1_058
         static let clients: UInt32 = 1_060
     }
 
@@ -165,6 +168,7 @@ public struct MemberDetails: Equatable, Sendable {
         WireWriter.appendString(Field.duplicateBootstrap, duplicateBootstrap ?? "", to: &message)
         WireWriter.appendString(Field.restoreMinority, restoreMinority ?? "", to: &message)
         WireWriter.appendString(Field.unusableTLSFile, unusableTLSFile ?? "", to: &message)
+        WireWriter.appendBool(Field.dialedWithTLS, isDialedWithTLS, to: &message)
         for client in clients { client.append(field: Field.clients, to: &message) }
     }
 
@@ -210,6 +214,7 @@ public struct MemberDetails: Equatable, Sendable {
             case Field.duplicateBootstrap: duplicateBootstrap = try Self.text(&reader, tag)
             case Field.unusableTLSFile: unusableTLSFile = try Self.text(&reader, tag)
             case Field.restoreMinority: restoreMinority = try Self.text(&reader, tag)
+            case Field.dialedWithTLS: isDialedWithTLS = try reader.readBool(tag)
             case Field.zone: zone = try Self.text(&reader, tag)
             case Field.leaderPriority: leaderPriority = try reader.readUInt64(tag)
             case Field.leaderHold: leaderHoldSeconds = try reader.readUInt64(tag)

@@ -22,6 +22,7 @@ struct DuplicateBootstrapDecision {
     var restore: RestoreMark?
     /// Whether the directory is restored, and has never served a client.
     var isUnused: Bool = false
+    var mayHaveWritesSinceRestore: Bool = false
     /// The cluster that this one was restored to replace. Its members are expected to reappear.
     var supersededClusterID: UInt64?
 
@@ -44,12 +45,6 @@ struct DuplicateBootstrapDecision {
         return .stop(error(caller))
     }
 
-    /// The verdict on a peer that keeps dialing with TLS, which this member lacks. Its settings may
-    /// predate its cluster's migration, but without a hello there is no proof.
-    var verdictOnTLSPeer: Verdict {
-        isAlone ? report("a cluster that uses TLS") : .unrelated
-    }
-
     private func verdict(on occupant: PeerJoin.Occupant) -> Verdict {
         guard occupant.clusterID != supersededClusterID,
             occupant.directoryID != identity.directoryID.bytes
@@ -63,10 +58,11 @@ struct DuplicateBootstrapDecision {
         if occupant.clusterID == identity.clusterID {
             return occupant.memberID == identity.memberID ? stop : .unrelated
         }
-        // A restore without a fence gives way to its live source.
+        // A restore without a fence gives way to its live source, unless that would hide writes.
         let isSource: Bool = occupant.clusterID == restore?.sourceClusterID
-        let isInUse: Bool = mayHaveClientData && !isUnused
-        if isAlone, isSource || !isInUse { return stop }
+        let hasOwnData: Bool = isSource ? mayHaveWritesSinceRestore : mayHaveClientData
+        if isAlone, isUnused || !hasOwnData { return stop }
+        if isAlone, isSource { return reportLiveSource(occupant.clusterID) }
         return isOnlyVoter ? report(occupant.clusterID) : .unrelated
     }
 
@@ -78,12 +74,18 @@ struct DuplicateBootstrapDecision {
             """, remedy: remedy(name))
     }
 
-    private func report(_ cluster: UInt64) -> Verdict {
-        report("cluster \(String(cluster, radix: 16))")
+    private func reportLiveSource(_ cluster: UInt64) -> Verdict {
+        .report(
+            """
+            two clusters serve: this member was restored without --fence from cluster \
+            \(String(cluster, radix: 16)), which has a quorum again. Each may have writes that the \
+            other lacks; run `kvctl doctor` with the endpoints of both
+            """)
     }
 
-    private func report(_ cluster: String) -> Verdict {
-        .report(
+    private func report(_ id: UInt64) -> Verdict {
+        let cluster: String = "cluster \(String(id, radix: 16))"
+        return .report(
             """
             possible duplicate bootstrap: this member serves alone, but \(cluster) expects one of \
             its members at this address. If that is a mistake, correct or remove the member there, \

@@ -12,7 +12,7 @@ final class DuplicateBootstrapDetector {
     /// A peer dials twice a second, and an inquiry that gets no response takes a few seconds.
     private static let noticeLifetime: TimeAmount = .seconds(10)
     private static let maxInquiries: Int = 16
-    /// A peer keeps dialing at its full rate, unlike a probe.
+    /// A peer keeps dialing at its full rate, unlike most probes.
     private static let maxTLSInterval: TimeAmount = .milliseconds(1_500)
     private static let minTLSDuration: TimeAmount = .seconds(6)
 
@@ -58,7 +58,7 @@ final class DuplicateBootstrapDetector {
         JoinInquiry.send(endpoint, for: own.peerURLs, by: dialer).whenComplete { result in
             guarded.value.inquiries.remove(endpoint)
             let reply: JoinInquiry.Reply = (try? result.get()) ?? .unreachable
-            guarded.value.decide { $0.verdict(caller: caller, reply: reply) }
+            guarded.value.decide(caller: caller, reply: reply)
         }
     }
 
@@ -67,20 +67,25 @@ final class DuplicateBootstrapDetector {
         let now: NIODeadline = .now()
         if now > tlsAttempts.last + Self.maxTLSInterval { tlsAttempts.first = now }
         tlsAttempts.last = now
-        if now >= tlsAttempts.first + Self.minTLSDuration { decide(\.verdictOnTLSPeer) }
     }
 
-    private func decide(
-        _ verdict: (DuplicateBootstrapDecision) -> DuplicateBootstrapDecision.Verdict
-    ) {
+    /// Whether this member serves alone while something keeps dialing it with TLS, which it lacks.
+    /// Its settings may predate its cluster's migration, but without a hello there is no proof.
+    var isDialedWithTLS: Bool {
+        tlsAttempts.last >= tlsAttempts.first + Self.minTLSDuration
+            && .now() < tlsAttempts.last + Self.noticeLifetime && replica.status.members.count == 1
+    }
+
+    private func decide(caller: UInt64?, reply: JoinInquiry.Reply) {
         let status: MemberStatus = replica.status
         // While the founder of a grown cluster replays its log, it looks like a lone member.
         guard status.members.count > 1 || replica.hasAppliedMembership else { return }
         let decision = DuplicateBootstrapDecision(
             identity: replica.identity, members: status.members,
             mayHaveClientData: replica.mayHaveClientData, restore: restore, isUnused: isUnused,
+            mayHaveWritesSinceRestore: restore != nil && replica.mayHaveWritesSinceRestore,
             supersededClusterID: supersededClusterID)
-        switch verdict(decision) {
+        switch decision.verdict(caller: caller, reply: reply) {
         case .unrelated: break
         case .report(let text):
             if notice == nil { logger.error("\(text)") }

@@ -146,6 +146,18 @@ final class ReplicaLoop: @unchecked Sendable {
         replica.directoryRecord(of: member)
     }
 
+    func isContradicted(by record: DirectoryRecord) -> Bool { replica.isContradicted(by: record) }
+
+    func suspend(untilConnectedTo peer: MemberID) {
+        guard replica.suspend(untilConnectedTo: peer) else { return }
+        logger.error(
+            """
+            a caller reports that this data directory is an older copy, so this member does not vote \
+            until it has connected to that peer. If the caller runs on a copied disk, stop it and \
+            restart this member. Otherwise restore the newest directory, or replace this member
+            """, metadata: ["peer": "\(String(peer, radix: 16))"])
+    }
+
     /// Returns the recorded ID of a member's data directory; empty if the member has never run.
     func directoryID(of member: MemberID) -> [UInt8] { replica.directoryID(of: member) }
 
@@ -168,6 +180,7 @@ final class ReplicaLoop: @unchecked Sendable {
     var hasAppliedMembership: Bool { replica.hasAppliedMembership }
     var isOnlyVoter: Bool { replica.isOnlyVoter }
     var mayHaveClientData: Bool { replica.mayHaveClientData }
+    var mayHaveWritesSinceRestore: Bool { replica.mayHaveWritesSinceRestore }
     var heardMembers: [MemberID]? { replica.heardMembers }
 
     func hasLease(_ id: Int64) -> Bool { replica.hasLease(id) }

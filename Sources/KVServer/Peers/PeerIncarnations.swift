@@ -11,7 +11,7 @@ struct PeerIncarnations {
     private var replaced: [UInt64] = []
     /// The processes that have responded at the member's peer URL, in order of first appearance.
     private var responders: [UInt64] = []
-    private var currentResponder: UInt64?
+    private(set) var currentResponder: UInt64?
 
     /// Records which process responds at the member's peer URL, or nil if none does.
     mutating func setResponder(_ incarnation: UInt64?) {

@@ -98,6 +98,8 @@ final class PeerListener {
         incarnations[member, default: PeerIncarnations()].setResponder(incarnation)
     }
 
+    func responder(of member: MemberID) -> UInt64? { incarnations[member]?.currentResponder }
+
     /// Sends a frame on a member's own connection, where no entries queue in this direction.
     /// Returns false if there is no such connection.
     func sendBack(_ frame: [UInt8], to member: MemberID) -> Bool {

@@ -41,6 +41,11 @@ final class PeerNetwork {
     @exclusivity(unchecked) var deliver: (ReplicaEvent) -> Void = { _ in }
     /// Returns the cluster's record of a member's data directory.
     var directoryRecord: (MemberID) -> DirectoryRecord? = { _ in nil }
+    /// Returns whether a record contradicts this member's data directory.
+    var isContradicted: (DirectoryRecord) -> Bool = { _ in false }
+    var isOnlyVoter: () -> Bool = { false }
+    /// Keeps this member out of consensus until it has connected to a peer.
+    var suspend: (MemberID) -> Void = { _ in }
     /// Called once when this member learns of its removal, from its own state or from a peer.
     var wasRemoved: () -> Void = {}
     private var hasReportedRemoval = false
@@ -87,12 +92,7 @@ final class PeerNetwork {
             callbacks: PeerListener.Callbacks(
                 rejectionReason: { [weak self] hello in self?.rejectionReason(of: hello) },
                 record: { [weak self] member in self?.directoryRecord(member) },
-                helloAccepted: { [weak self] hello in
-                    if let record = hello.record { self?.deliver(.directoryRecord(record)) }
-                    if let url = try? Endpoint(hello.url, flag: "a peer URL") {
-                        self?.link(to: hello.sender)?.recordAnnouncedURL(url)
-                    }
-                },
+                helloAccepted: { [weak self] hello in self?.recordAnnouncedURL(of: hello) },
                 isRemoved: { [weak self] member in self?.removedIDs.contains(member) ?? false },
                 join: { [weak self] urls in self?.joinResponse(for: urls) },
                 restore: { [weak self] inquiry in self?.restore?.respond(to: inquiry) },
@@ -303,6 +303,7 @@ final class PeerNetwork {
         guard hello.abilities.clusterVersion >= clusterVersion else {
             return upgradeMessage(hello.sender)
         }
+        if let record = hello.record, isContradicted(record) { return judge(record, in: hello) }
         guard let known = members.first(where: { $0.id == hello.sender }) else {
             return addUnknownPeer(hello)
                 ? nil : "\(sender) is not a member of this cluster; check whether it was removed"
@@ -315,6 +316,34 @@ final class PeerNetwork {
                 """
         }
         return nil
+    }
+
+    /// Executes the verdict on an `Accusation`, and returns the reason to reject its hello.
+    private func judge(_ record: DirectoryRecord, in hello: PeerHello) -> String {
+        let accusation = Accusation(
+            caller: hello.incarnation, responder: listener?.responder(of: hello.sender),
+            isOnlyVoter: isOnlyVoter(),
+            isStartRecorded: directoryRecord(identity.memberID)?.start == incarnation)
+        switch accusation.verdict {
+        case .stop: deliver(.directoryRecord(record))
+        case .dismiss: break
+        case .suspend:
+            suspend(hello.sender)
+            // A stale directory may predate the peer, or its present URL.
+            if !members.contains(where: { $0.id == hello.sender }) { _ = addUnknownPeer(hello) }
+            recordAnnouncedURL(of: hello)
+        }
+        let receiver = String(identity.memberID, radix: 16)
+        let sender = String(hello.sender, radix: 16)
+        return """
+            member \(sender) remembers a history that member \(receiver) does not have; if \
+            \(sender) runs on a copied disk, stop it, and otherwise \(receiver) has a stale data directory
+            """
+    }
+
+    private func recordAnnouncedURL(of hello: PeerHello) {
+        guard let url = try? Endpoint(hello.url, flag: "a peer URL") else { return }
+        link(to: hello.sender)?.recordAnnouncedURL(url)
     }
 
     // MARK: - Snapshots

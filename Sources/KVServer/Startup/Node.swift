@@ -102,6 +102,7 @@ final class Node: @unchecked Sendable {
         host.addClusterDetails = { [unowned self] details in
             details.isDiskStalled = self.replica.status.isDiskStalled
             details.duplicateBootstrap = duplicateBootstrapDetector?.notice
+            details.isDialedWithTLS = duplicateBootstrapDetector?.isDialedWithTLS ?? false
             details.restoreMinority = peers.restore?.minorityWarning
             details.isBehind = self.replica.lagReason != nil
             details.addPlacement(self.replica, peers)
@@ -112,6 +113,9 @@ final class Node: @unchecked Sendable {
         let replica = replica
         peers.deliver = { event in replica.submit(event) }
         peers.directoryRecord = { member in replica.directoryRecord(of: member) }
+        peers.isContradicted = { record in replica.isContradicted(by: record) }
+        peers.isOnlyVoter = { replica.isOnlyVoter }
+        peers.suspend = { peer in replica.suspend(untilConnectedTo: peer) }
         peers.wasRemoved = { [unowned self] in
             // Exit successfully, because a restart would change nothing. The delay lets peers learn
             // of the removal.

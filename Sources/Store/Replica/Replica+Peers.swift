@@ -1,5 +1,6 @@
 import MartletDurableLog
 import EtcdWire
+import KVCore
 import MartletRaftCore
 
 /// Routes peers' messages and changes of their connections to the components.
@@ -57,9 +58,22 @@ extension Replica {
         node.store.appliedIndex < node.core.commitIndex && !corruption.awaitsResync
     }
 
+    /// Whether a record would stop this member as an older copy.
+    package func isContradicted(by record: DirectoryRecord) -> Bool {
+        reports.contradiction(of: record, node) != nil
+    }
+
+    /// Keeps this member out of consensus until it has connected to a peer. This has no effects.
+    ///
+    /// - Returns: Whether it was not yet waiting for that peer.
+    package mutating func suspend(untilConnectedTo peer: MemberID) -> Bool {
+        staleDirectoryCheck.accused(by: peer)
+    }
+
     /// Handles a new connection. If the peer is the leader, sends it the writes and reads that
     /// waited for the link.
     mutating func peerConnected(_ peer: MemberID) {
+        staleDirectoryCheck.cleared(by: peer)
         staleDirectoryCheck.peerChecked(peer)
         guard versionManager.canFollow(peer, node) else {
             node.effects.append(.peerTooOld(peer))

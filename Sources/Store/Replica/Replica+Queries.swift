@@ -89,6 +89,12 @@ extension Replica {
             || node.store.leaseCount > 0 || node.store.auth.revision > 1
     }
 
+    /// False only if the log shows that no client has written since the restore.
+    package var mayHaveWritesSinceRestore: Bool { hasClientEntry(after: 0) ?? true }
+
+    /// Whether a watch stream is dismissed, and its end only waits for earlier responses.
+    package func isEnding(_ stream: WatchStreamID) -> Bool { watches.isEnding(stream) }
+
     /// On the leader: itself, and the peers that have responded within an election timeout.
     package var heardMembers: [MemberID]? {
         guard node.core.isLeader else { return nil }

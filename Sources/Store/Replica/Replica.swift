@@ -177,7 +177,8 @@ public struct Replica: ~Copyable {
             receive(frame, from: peer)
             if !isLast, PeerCodec.isAboutLease(frame) { return }
         case .peerProfile(let peer, let profile): node.peerProfiles[peer] = profile
-        case .directoryRecord(let record): reports.compareDirectory(with: record, &node)
+        case .directoryRecord(let record):
+            if let failure = reports.contradiction(of: record, node) { node.stop(failure) }
         case .wallClock(let time):
             node.entryClock.wallOffset = Int64(clamping: time) - Int64(node.now)
         case .peerConnected(let peer):

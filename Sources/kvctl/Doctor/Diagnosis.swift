@@ -120,6 +120,7 @@ struct Diagnosis {
         }
         for member in cluster.members {
             guard let response = member.response else { continue }
+            if response.report.isDialedWithTLS { found.append(tlsCaller(of: member)) }
             for port in member.closedClientURLs where !isBehindOneAddress {
                 found.append(
                     Finding(
@@ -141,6 +142,16 @@ struct Diagnosis {
             for port in member.closedPeerURLs { found.append(closed(port, of: member, keepsUp)) }
         }
         return found.isEmpty ? [ok(.ports, "all client and peer ports are open")] : found
+    }
+
+    private func tlsCaller(of member: MemberState) -> Finding {
+        Finding(
+            check: .ports, verdict: .warning, member: member.name,
+            text: """
+                its peer port has no TLS, but keeps getting TLS connections: either from a monitoring \
+                probe, or from a cluster that uses TLS and expects one of its members here
+                """,
+            remedies: [control(member).remedy(.showLog, if: "shows the caller's address")])
     }
 
     private func closed(_ port: ClosedPort, of member: MemberState, _ keepsUp: Bool) -> Finding {

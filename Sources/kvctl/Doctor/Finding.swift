@@ -9,7 +9,7 @@ struct Finding: Equatable {
 
     enum Verdict: String {
         case ok, wrong
-        /// An application needs attention. The cluster is healthy, so this is not a failure.
+        /// Something outside the cluster needs attention. The cluster is healthy, so this is not a failure.
         case warning
         /// An older member or etcd does not report the data. This is not a failure.
         case unknown

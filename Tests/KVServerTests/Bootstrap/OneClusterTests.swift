@@ -150,9 +150,9 @@ private struct Start {
         var starts = try StartHistory(from: &disk)
         try starts.add(4, lastIndex: lastIndex, to: &disk)
         let undisturbed: Outcome = members.count == 1 ? .unnoticed : .inCluster
-        guard slip.isReachable || slip.lacksTLS else { return undisturbed }
+        guard slip.isReachable else { return undisturbed }
         let hasWritten = members.count == 1 && slip.contact == .afterClientWrite
-        if slip.isReachable, identity.clusterID == founding.initialClusterID,
+        if identity.clusterID == founding.initialClusterID,
             identity.memberID == expectedID
         {
             let left = starts.indexLeft(
@@ -162,15 +162,16 @@ private struct Start {
         let decision = DuplicateBootstrapDecision(
             identity: identity, members: members, mayHaveClientData: hasData || hasWritten,
             restore: slip.isRestored
-                ? RestoreMark(identity, source: founding.initialClusterID) : nil)
+                ? RestoreMark(identity, source: founding.initialClusterID) : nil,
+            mayHaveWritesSinceRestore: hasWritten)
         let onHello = decision.verdict(
             caller: founding.initialClusterID,
             reply: reply(for: members[0].peerURLs, from: slip.url(of: 2)))
-        switch slip.lacksTLS ? decision.verdictOnTLSPeer : onHello {
+        switch onHello {
         case .unrelated: return undisturbed
         case .report:
             #expect(
-                identity.clusterID != founding.initialClusterID || slip.lacksTLS,
+                identity.clusterID != founding.initialClusterID,
                 "one ID serves twice: \(slip)")
             return .reported
         case .stop(let error):
@@ -201,7 +202,7 @@ struct OneClusterTests {
             seen.insert(outcome)
             // A restore is meant to replace a cluster that accepts no writes.
             let isRecovery = slip.isRestored && slip.others == .haveNoLeader
-            if slip.isReachable || slip.lacksTLS, !isRecovery {
+            if slip.isReachable, !isRecovery {
                 #expect(outcome != .unnoticed, "\(slip)")
             }
             let hasOldList = slip.outdated != .nothing && slip.origin == .bootstrappedTogether

@@ -58,9 +58,6 @@ struct OperatorSlip {
     /// n1 listens on all interfaces, so a new host does not hide it.
     var isReachable: Bool { outdated != .everything || [.none, .newHosts].contains(change) }
 
-    /// Whether the peers reach n1's port with a handshake that it cannot read.
-    var lacksTLS: Bool { outdated == .everything && change == .migratedToTLS }
-
     /// Whether n1 reaches a peer that it dials at this URL.
     func reaches(_ url: String) -> Bool {
         direction == .both && (2...3).contains { self.url(of: $0) == url }

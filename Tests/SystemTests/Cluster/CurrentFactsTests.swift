@@ -13,7 +13,7 @@ struct CurrentFactsTests {
     @Test("a lone member with data reports another cluster's claim, and keeps serving")
     func wrongAddress() throws { try check("wrong_address") }
 
-    @Test("a lone member without TLS reports a peer that keeps dialing with it")
+    @Test("TLS connections to a lone plaintext member are only a warning of doctor")
     func missingTLS() throws { try check("missing_tls") }
 
     @Test(
@@ -23,6 +23,9 @@ struct CurrentFactsTests {
 
     @Test("a restored member gives way to its source cluster, also after a restart")
     func restartedRestore() throws { try check("restarted_restore") }
+
+    @Test("a restored member with writes serves on beside its returning source, and reports it")
+    func usedRestore() throws { try check("used_restore") }
 
     @Test("the restart gate, doctor and the metric report the same problems")
     func unhealthyMembers() throws { try check("unhealthy_members") }

@@ -630,6 +630,7 @@ extension MessageShape {
             FieldShape(1055, "duplicateBootstrap", .string),
             FieldShape(1056, "restoreMinority", .string),
             FieldShape(1057, "unusableTLSFile", .string),
+            FieldShape(1058, "dialedWithTLS", .bool),
             FieldShape(1060, "clients", .message(.clientUsage), .list),
         ]),
         MessageShape("etcdserverpb.DowngradeInfo", [

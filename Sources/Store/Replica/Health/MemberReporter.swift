@@ -8,7 +8,7 @@ import MartletRaftCore
 ///   losing votes and acknowledgements that other members rely on. The cluster therefore records
 ///   each member's latest start ID, which the member first saves in its directory, and a committed
 ///   index that was on its disk. Peers send each other these records before any other message, and
-///   a member whose directory does not match stops.
+///   a member whose directory does not match stops (`StaleDirectoryCheck`).
 /// - **Diverged states.** The leader's report starts a comparison of state hashes, and each
 ///   member's next report contains its hash (`StateCheck`).
 struct MemberReporter: ~Copyable {
@@ -62,12 +62,12 @@ struct MemberReporter: ~Copyable {
         node.proposeInternal(.memberReport, report.encode())
     }
 
-    /// Stops this member if a peer's record shows that its data directory is stale.
-    func compareDirectory(with record: DirectoryRecord, _ node: inout NodeState) {
-        guard record.member == node.id else { return }
+    /// Returns nil unless a peer's record contradicts this member's data directory.
+    func contradiction(of record: DirectoryRecord, _ node: borrowing NodeState) -> ReplicaFailure? {
+        guard record.member == node.id else { return nil }
         let lastIndex: LogIndex = node.core.lastIndex
         let left: LogIndex? = starts.indexLeft(by: record.start, lastIndex: lastIndex)
-        if let left, left >= record.heldIndex { return }
-        node.stop(.staleDirectory(lastIndex: left ?? lastIndex, heldIndex: record.heldIndex))
+        if let left, left >= record.heldIndex { return nil }
+        return .staleDirectory(lastIndex: left ?? lastIndex, heldIndex: record.heldIndex)
     }
 }

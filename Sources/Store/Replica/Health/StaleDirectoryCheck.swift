@@ -10,8 +10,13 @@ import MartletRaftCore
 /// 3. Only then does n3 reach n1 and report the rollback.
 ///
 /// The member therefore waits for all peers, for up to an election timeout.
+///
+/// Only the record of a peer that this member has dialed stops it, because a caller may be a copy
+/// of that peer with a history of its own. Until it has dialed such an accuser, it stays silent
+/// without a time limit: in step 3, n1 may be unable to reach n3.
 struct StaleDirectoryCheck: ~Copyable {
     private var awaited: Set<MemberID> = []
+    private var accusers: Set<MemberID> = []
     private let deadline: Microseconds
 
     init(of peers: [MemberID], deadline: Microseconds) {
@@ -21,7 +26,16 @@ struct StaleDirectoryCheck: ~Copyable {
 
     /// The time until which this member stays out of consensus, or 0 once all peers are accounted
     /// for.
-    var silentUntil: Microseconds { awaited.isEmpty ? 0 : deadline }
+    var silentUntil: Microseconds {
+        guard accusers.isEmpty else { return .max }
+        return awaited.isEmpty ? 0 : deadline
+    }
+
+    /// Records that a caller's record contradicts the directory. Returns whether that is news.
+    mutating func accused(by peer: MemberID) -> Bool { accusers.insert(peer).inserted }
+
+    /// Records that the process at a peer's URL has found no fault with the directory.
+    mutating func cleared(by peer: MemberID) { accusers.remove(peer) }
 
     /// Records that a peer has sent its directory record, or is known to be down.
     mutating func peerChecked(_ peer: MemberID) { awaited.remove(peer) }

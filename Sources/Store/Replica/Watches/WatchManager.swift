@@ -25,6 +25,8 @@ struct WatchManager: ~Copyable {
 
     func watcherCount(on stream: WatchStreamID) -> Int { hub.watcherCount(on: stream) }
 
+    func isEnding(_ stream: WatchStreamID) -> Bool { outbox.isEnding(stream) }
+
     func nextDeadline(_ node: borrowing NodeState) -> Microseconds {
         if !outbox.isEmpty || mayCatchUp { return min(progressDeadline, node.nextTurn) }
         return hub.needsSweep || hub.needsStep

@@ -25,6 +25,8 @@ struct WatchOutbox: ~Copyable {
 
     var isEmpty: Bool { deliveries.isEmpty && sending.isEmpty && endings.isEmpty }
 
+    func isEnding(_ stream: WatchStreamID) -> Bool { endings.contains { $0.stream == stream } }
+
     /// Fails a stream after all present deliveries.
     mutating func end(_ stream: WatchStreamID, with error: EtcdError) {
         let position: Int = sentCount + sending.count + deliveries.count

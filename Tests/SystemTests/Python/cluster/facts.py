@@ -10,6 +10,7 @@ import shutil
 import signal
 import socket
 import ssl
+import threading
 import urllib.request
 from pathlib import Path
 
@@ -97,12 +98,18 @@ def missing_tls(martlet):
     assert wait_for(lambda: "it needs the client port" in martlet.log("n1"))
     assert "the peer uses TLS" not in martlet.log("n1")
 
-    def is_reported():
-        with socket.create_connection((member.host, member.peer_port)) as link, contextlib.suppress(OSError):
-            ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).wrap_socket(link, server_hostname=member.host)
-        return "a cluster that uses TLS expects" in martlet.log("n1")
+    martlet.endpoint = member.url
+    is_over = threading.Event()
 
-    assert wait_for(is_reported)
+    def probe():
+        while not is_over.wait(0.2):
+            with socket.create_connection((member.host, member.peer_port)) as link, contextlib.suppress(OSError):
+                ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).wrap_socket(link, server_hostname=member.host)
+
+    martlet.callback(is_over.set)
+    threading.Thread(target=probe, daemon=True).start()
+    assert wait_for(lambda: "monitoring probe" in martlet.kvctl("doctor", check=False).stdout)
+    martlet.kvctl(*GATE)
 
 
 def separate_authorities(martlet):
@@ -134,7 +141,7 @@ def separate_authorities(martlet):
     await_service(martlet, "--cluster")
 
 
-def restarted_restore(martlet):
+def restore_alone(martlet):
     martlet.start_store()
     await_service(martlet, "--cluster")
     martlet.kvctl("put", "key", "value")
@@ -147,6 +154,21 @@ def restarted_restore(martlet):
         f"--initial-cluster=n1={martlet.members['n1'].peer_url}")
     found(martlet, "n1")
     await_service(martlet)
+
+
+def used_restore(martlet):
+    restore_alone(martlet)
+    martlet.kvctl("put", "key", "newer")
+    martlet.kill("n1")
+    found(martlet, "n1")
+    for name in "n2", "n3":
+        martlet.start_member(name)
+    expect_problem(martlet, "n1", "duplicate_bootstrap", "two clusters")
+    assert martlet.kvctl("get", "key", "--raw").stdout == "newer"
+
+
+def restarted_restore(martlet):
+    restore_alone(martlet)
     martlet.kill("n1")
     restored = found(martlet, "n1")
     for name in "n2", "n3":
@@ -237,5 +259,5 @@ def deleted_lock_key(martlet):
 
 run_scenario(
     rebuilt_founder, wrong_address, missing_tls, separate_authorities, unhealthy_members, one_address, quiet_watch,
-    deleted_lock_key, restarted_restore,
+    deleted_lock_key, restarted_restore, used_restore,
     kind=functools.partial(Martlet, members=("n1", "n2", "n3")), starts_store=False)

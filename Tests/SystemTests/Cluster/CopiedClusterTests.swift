@@ -1,0 +1,21 @@
+import MartletProcessSupport
+import Testing
+
+@Suite("Copies of a cluster, and exchanged machines", .needs(.python3), .serialized)
+struct CopiedClusterTests {
+    private func check(_ scenario: String) throws {
+        try PythonScript.check("cluster/copies.py", [scenario, PythonScript.programs])
+    }
+
+    @Test("a client ignores other clusters among its endpoints, and follows a restore")
+    func staging() throws { try check("staging") }
+
+    @Test("a running client follows its profile's endpoints")
+    func newEndpoints() throws { try check("new_endpoints") }
+
+    @Test("a copy that has run elsewhere neither stops nor silences members")
+    func rehearsal() throws { try check("rehearsal") }
+
+    @Test("a stale member does not vote although it cannot dial the peer that knows")
+    func unreachableWitness() throws { try check("unreachable_witness") }
+}

@@ -1,0 +1,146 @@
+"""Copies of a cluster must not disturb it or its clients, and a stale directory must still not vote.
+
+    copies.py SCENARIO PROGRAMS
+"""
+
+import functools
+import shutil
+from pathlib import Path
+
+from harness import HANG_SECONDS
+from harness.martlet import KVCTL_TIMEOUTS, Martlet, Member, run_scenario
+from harness.ports import HOST
+from harness.processes import wait_for
+
+
+def start_alone(martlet, name):
+    member = martlet.members[name]
+    martlet.start_member(name, f"--initial-cluster={name}={member.peer_url}", "--initial-cluster-wait=false")
+    martlet.endpoint = member.url
+    martlet.kvctl("endpoint", "health", f"--wait={HANG_SECONDS}s")
+
+
+def write_profile(*members):
+    Path("next").touch(0o600)
+    Path("next").write_text(f"endpoints: {','.join(member.url for member in members)}\nuser: root:secret\n")
+    Path("next").rename("client.conf")
+
+
+def start_client(martlet):
+    martlet.start("client", [
+        martlet.programs / "kvctl", "--profile=./client.conf", *KVCTL_TIMEOUTS, "run", "/app/", "--put=/up=1", "--",
+        "sh", "-c", "echo runs with $DB; exec sleep 600"])
+
+
+def await_log(martlet, name, text):
+    assert wait_for(lambda: text in martlet.log(name)), martlet.log(name)
+
+
+def staging(martlet):
+    """n1 is production. n2 has its password, and n3 has another."""
+    root = "--user=root:secret"
+    for name, password in ("n3", "other"), ("n2", "secret"), ("n1", "secret"):
+        start_alone(martlet, name)
+        martlet.kvctl("put", "/app/db", name)
+        martlet.kvctl("user", "add", f"root:{password}")
+        martlet.kvctl("auth", "enable")
+    martlet.kvctl(root, "snapshot", "save", "backup")
+    first, second, third = martlet.members.values()
+    write_profile(first, third, second)
+    start_client(martlet)
+    await_log(martlet, "client", "runs with n1")
+    martlet.stop("n1")
+    await_log(martlet, "client", "staying with cluster")
+
+    # No verdict may depend on the restore being faster than the client's patience.
+    write_profile(first, third)
+    shutil.rmtree("n1")
+    martlet.kvctl(
+        "snapshot", "restore", "backup", "--name=n1", "--data-dir=n1", f"--initial-cluster=n1={first.peer_url}")
+    martlet.start_member("n1", f"--initial-cluster=n1={first.peer_url}")
+    await_log(martlet, "client", "moving to cluster")
+    martlet.kvctl(root, "put", "/app/db", "restored")
+    await_log(martlet, "client", "runs with restored")
+    assert wait_for(lambda: martlet.kvctl(root, "get", "/up", check=False).stdout)
+    assert "runs with n2" not in martlet.log("client")
+    martlet.endpoint = second.url
+    assert not martlet.kvctl(root, "get", "/up", check=False).stdout
+
+
+def new_endpoints(martlet):
+    martlet.start_store()
+    martlet.kvctl("put", "/app/db", "first")
+    write_profile(martlet.members["n1"])
+    start_client(martlet)
+    await_log(martlet, "client", "runs with first")
+    write_profile(martlet.members["n2"])
+    martlet.stop("n1")
+    martlet.kvctl("put", "/app/db", "second")
+    await_log(martlet, "client", "runs with second")
+
+
+def restart(martlet, *names):
+    """Waits until these members have applied the reports of their starts."""
+    for name in names:
+        martlet.start_member(name)
+    martlet.endpoint = ",".join(martlet.members[name].url for name in names)
+    martlet.kvctl("endpoint", "health", f"--wait={HANG_SECONDS}s")
+
+    def is_logged(name):
+        start = Path(name, "starts").read_bytes()[-12:-4]
+        return any(start in segment.read_bytes() for segment in Path(name).glob("log-*"))
+
+    assert wait_for(lambda: all(map(is_logged, names)))
+    martlet.kvctl("put", "after", "reports")
+    martlet.kvctl("endpoint", "health")
+
+
+def copy_stopped_cluster(martlet):
+    martlet.start_store()
+    martlet.kvctl("endpoint", "health", "--cluster", f"--wait={HANG_SECONDS}s")
+    for name in martlet.members:
+        martlet.kill(name)
+        shutil.copytree(name, f"{name}.early")
+
+
+def roll_back(martlet, name):
+    martlet.kill(name)
+    Path(name).rename(f"{name}.late")
+    Path(f"{name}.early").rename(name)
+
+
+def rehearsal(martlet):
+    copy_stopped_cluster(martlet)
+    restart(martlet, *martlet.members)
+    for name in martlet.members:
+        roll_back(martlet, name)
+    restart(martlet, "n2", "n3")
+    elsewhere = Member("http", HOST)
+    martlet.start_member(
+        "n1", "--data-dir=n1.late", f"--listen-peer-urls={elsewhere.peer_url}", f"--listen-client-urls={elsewhere.url}")
+    for name in "n2", "n3":
+        await_log(martlet, name, "remembers a history")
+    martlet.kvctl("put", "still", "served")
+
+
+def unreachable_witness(martlet):
+    """n1 is stale, n2 cannot know that, and n1 cannot dial n3."""
+    copy_stopped_cluster(martlet)
+    restart(martlet, "n1", "n3")
+    martlet.kill("n3")
+    roll_back(martlet, "n1")
+    martlet.start_member("n3", f"--listen-peer-urls={Member('http', HOST).peer_url}")
+    stale = martlet.start_member("n1")
+    await_log(martlet, "n1", "does not vote")
+    martlet.kill("n3")
+    martlet.start_member("n2")
+    martlet.endpoint = martlet.members["n2"].url
+    assert martlet.kvctl("endpoint", "health", "--wait=5s", "--command-timeout=1s", check=False).returncode
+    martlet.start_member("n3")
+    assert stale.wait(HANG_SECONDS) == 65 and "older copy: this member" in martlet.log("n1")
+    assert wait_for(lambda: martlet.kvctl("get", "after", "--raw", check=False).stdout == "reports")
+
+
+run_scenario(
+    staging, new_endpoints, rehearsal, unreachable_witness,
+    kind=functools.partial(Martlet, members=("n1", "n2", "n3")), starts_store=False)
