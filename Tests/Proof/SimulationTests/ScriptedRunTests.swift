@@ -26,6 +26,13 @@ struct ScriptedRunTests {
         return (simulation, leader, victim)
     }
 
+    @Test("a lagging member may end a watch stream after the events that it has queued")
+    func sheddingBehindBacklog() {
+        let simulation = SimulationRun(seed: 880_270_113)
+        simulation.runUntil(16_000_000)
+        #expect(simulation.violation == nil)
+    }
+
     @Test("a member with a stale data directory stops at the handshake of a snapshot transfer")
     func snapshotHello() throws {
         let (simulation, leader, victim) = try runWithStaleCopy()

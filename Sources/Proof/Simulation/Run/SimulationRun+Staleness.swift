@@ -72,8 +72,10 @@ extension SimulationRun {
             process.replica.leader != nil, !process.replica.isLeader
         else { return }
         Check.shedding.decided()
+        // A turn sends a bounded number of responses, and the end of a stream follows its events.
         let hasWatcher: Bool = clients.watchers.contains {
             $0.isOpen && $0.member == member.position && !$0.oracle.active.isEmpty
+                && !process.replica.isEnding($0.stream)
         }
         guard hasWatcher || !process.replica.isBehind else { return }
         // Under an older leader only a stalled disk counts, until the member's next review.
