@@ -51,6 +51,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: {{ $value }} leader changes in 15 minutes."
 
+      # A waiter's deadline only means that another client holds the lock.
       - alert: MartletCallsFail
         expr: |
           100 * sum by (job, instance, grpc_service, grpc_method) (
@@ -58,6 +59,7 @@ groups:
               job=~".*(martlet|etcd).*",
               grpc_code=~"Unknown|ResourceExhausted|FailedPrecondition|Internal|Unavailable|DataLoss|DeadlineExceeded"
             }[5m])
+            unless rate(grpc_server_handled_total{grpc_method=~"Lock|Campaign", grpc_code="DeadlineExceeded"}[5m])
           )
           / sum by (job, instance, grpc_service, grpc_method) (
             rate(grpc_server_handled_total{job=~".*(martlet|etcd).*"}[5m])
@@ -75,6 +77,7 @@ groups:
               job=~".*(martlet|etcd).*",
               grpc_code=~"Unknown|ResourceExhausted|FailedPrecondition|Internal|Unavailable|DataLoss|DeadlineExceeded"
             }[5m])
+            unless rate(grpc_server_handled_total{grpc_method=~"Lock|Campaign", grpc_code="DeadlineExceeded"}[5m])
           )
           / sum by (job, instance, grpc_service, grpc_method) (
             rate(grpc_server_handled_total{job=~".*(martlet|etcd).*"}[5m])

@@ -103,6 +103,10 @@ tests:
         values: 0+90x40
       - series: grpc_server_handled_total{job="martlet", instance="a", grpc_service="s", grpc_method="Put", grpc_code="Unavailable"}
         values: 0+10x40
+      - series: grpc_server_handled_total{job="martlet", instance="a", grpc_service="s", grpc_method="Lock", grpc_code="DeadlineExceeded"}
+        values: 0+10x40
+      - series: grpc_server_handled_total{job="martlet", instance="a", grpc_service="s", grpc_method="Campaign", grpc_code="DeadlineExceeded"}
+        values: 0+10x40
       - series: grpc_server_handling_seconds_bucket{job="martlet", instance="a", grpc_type="unary", grpc_service="s", grpc_method="Put", le="0.25"}
         values: 0x40
       - series: grpc_server_handling_seconds_bucket{job="martlet", instance="a", grpc_type="unary", grpc_service="s", grpc_method="Put", le="0.5"}

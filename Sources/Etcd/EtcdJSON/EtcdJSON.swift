@@ -5,8 +5,8 @@
 //   message types: each direction is a single pass over the input.
 // - The JSON output matches etcd's gateway: field names from the `.proto` files, 64-bit integers as
 //   strings, enums by name, bytes in base64, and no zero or empty fields.
-// - The reader accepts the input of every version of etcd's gateway, but rejects unknown properties
-//   and reports the position of an error. A message without fields ignores unknown properties.
+// - The reader accepts the input of every version of etcd's gateway, ignores unknown properties
+//   as it does, and reports the position of an error.
 //
 // Caveats
 // - Writing JSON requires fields in field number order, as encoders write them. This allows
@@ -44,6 +44,14 @@ extension MessageName {
     package func messages(
         inJSON text: [UInt8], maxCount: Int
     ) throws(JSONReader.ParseError) -> [[UInt8]] {
+        var unknown: String?
+        return try messages(inJSON: text, maxCount: maxCount, firstUnknown: &unknown)
+    }
+
+    /// - Parameter firstUnknown: Receives the first ignored property, with its message's name.
+    package func messages(
+        inJSON text: [UInt8], maxCount: Int, firstUnknown: inout String?
+    ) throws(JSONReader.ParseError) -> [[UInt8]] {
         var reader = JSONReader(text, maxDepth: EtcdJSON.maxJSONDepth)
         var messages: [[UInt8]] = []
         while !reader.isAtEnd() {
@@ -54,7 +62,7 @@ extension MessageName {
                         : "expected at most \(maxCount) messages")
             }
             var message: [UInt8] = []
-            if try !reader.skipNull() { try read(from: &reader, to: &message) }
+            if try !reader.skipNull() { try read(from: &reader, to: &message, &firstUnknown) }
             messages.append(message)
         }
         return messages

@@ -2,9 +2,11 @@ import EtcdWire
 import MartletJSONCoding
 
 extension MessageName {
+    private static let maxReportedNameBytes: Int = 64
+
     /// Reads a JSON object and appends its protobuf encoding.
     func read(
-        from reader: inout JSONReader, to out: inout [UInt8]
+        from reader: inout JSONReader, to out: inout [UInt8], _ firstUnknown: inout String?
     ) throws(JSONReader.ParseError) {
         let shape = shape
         /// A bit for each field that has been read.
@@ -14,8 +16,11 @@ extension MessageName {
             guard let fieldIndex = shape.index(named: name) else {
                 // Some clients cannot encode an empty object and add a filler field. Numbers from
                 // 1,000 on are Martlet's additions to a message that is empty in etcd.
-                if shape.fields.allSatisfy({ $0.number >= 1_000 }) { return try reader.skipValue() }
-                throw reader.fault("\(shape.name) has no such field")
+                if firstUnknown == nil, shape.fields.contains(where: { $0.number < 1_000 }) {
+                    let shown = name.prefix(Self.maxReportedNameBytes)
+                    firstUnknown = "\(shape.name).\(String(decoding: shown, as: UTF8.self))"
+                }
+                return try reader.skipValue()
             }
             let field = shape.fields[fieldIndex]
             if try reader.skipNull() { return }
@@ -26,9 +31,11 @@ extension MessageName {
                 if let choice { throw reader.fault("the field cannot be combined with \(choice)") }
                 choice = field.name
             }
-            guard field.cardinality == .list else { return try field.read(from: &reader, to: &out) }
+            guard field.cardinality == .list else {
+                return try field.read(from: &reader, to: &out, &firstUnknown)
+            }
             try reader.readArray { reader throws(JSONReader.ParseError) in
-                try field.read(from: &reader, to: &out)
+                try field.read(from: &reader, to: &out, &firstUnknown)
             }
         }
     }
@@ -37,12 +44,12 @@ extension MessageName {
 extension FieldShape {
     /// Reads one value and appends the field.
     fileprivate func read(
-        from reader: inout JSONReader, to out: inout [UInt8]
+        from reader: inout JSONReader, to out: inout [UInt8], _ firstUnknown: inout String?
     ) throws(JSONReader.ParseError) {
         switch kind {
         case .message(let name):
             let message = WireWriter.beginMessage(number, to: &out)
-            try name.read(from: &reader, to: &out)
+            try name.read(from: &reader, to: &out, &firstUnknown)
             WireWriter.endMessage(message, to: &out)
         case .string: append(try reader.readString(), to: &out)
         case .bytes:

@@ -38,7 +38,7 @@ final class ClientListener {
         gateway = Gateway(
             service: services.service, admission: services.admission,
             maxMessageBytes: limits.maximumMessageBytes,
-            drainedBytes: limits.drainedBytes)
+            drainedBytes: limits.drainedBytes, logger: logger)
         connections = HTTPConnections(loop: loop, budget: services.sessions.budget)
         router = HTTPRouter(origins: Origins(allowed: configuration.allowedOrigins))
         // Health and metrics are served on both the client addresses and --listen-metrics-urls.
@@ -107,13 +107,14 @@ final class ClientListener {
         }
     }
 
-    /// Whether every accepted request has received its response.
-    var isIdle: Bool { services.isIdle }
+    /// Whether no request is open and no byte is unsent.
+    var isIdle: Bool { services.isIdle && connections.isIdle }
 
     func stopAccepting() {
         for server in servers { server.close() }
         monitoring.close()
         gateway.isStopping = true
+        connections.isStopping = true
         services.stopAccepting()
     }
 

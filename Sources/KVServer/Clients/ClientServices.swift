@@ -3,6 +3,7 @@ import MartletHTTP2
 import Logging
 import NIOCore
 import MartletReplica
+import MartletSocketTransport
 
 /// Creates and connects the components that serve clients, and shuts them down.
 final class ClientServices {
@@ -99,10 +100,20 @@ final class ClientServices {
         return RangeRequests(streams)
     }
 
-    /// Whether every accepted request has received its response.
+    /// Whether no request is open and no byte is unsent.
     var isIdle: Bool {
         replica.pendingRequestCount == 0 && ranges.isIdle && passwords.isIdle
             && !sessions.all.contains { $0.watches.values.contains(where: \.isDismissed) }
+            && !sessions.budget.connections.contains(where: Self.isBusy)
+    }
+
+    private static func isBusy(_ connection: any BudgetedConnection) -> Bool {
+        if (connection.channel as? SocketChannel)?.hasDeliveredAll == false { return true }
+        guard let multiplexed = connection as? GRPCServerConnection else { return false }
+        return multiplexed.isBusy { tag in
+            let method: RPCMethod = StreamTag(bits: tag).method
+            return method.mayWaitLong || method == .healthWatch
+        }
     }
 
     /// Rejects new streams, and fails watches, locks and elections, which could stay open forever.

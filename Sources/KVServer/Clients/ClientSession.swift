@@ -160,6 +160,13 @@ final class ClientSession {
         outbox.finish(stream, status, on: connection)
     }
 
+    /// Ends a stream with an error, and then discards its state, from which the log takes the user.
+    func rejectAndForget(_ stream: StreamID, _ failure: RequestFailure) {
+        watches.removeValue(forKey: stream)?.endBacklog()
+        reject(stream, failure)
+        forget(stream)
+    }
+
     /// Ends a stream with an error.
     func reject(_ stream: StreamID, _ failure: RequestFailure) {
         dismiss(after: failure)

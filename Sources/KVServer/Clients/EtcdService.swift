@@ -123,7 +123,6 @@ final class EtcdService: GRPCService {
         if let tag = session.connection.tag(of: stream).map(StreamTag.init(bits:)) {
             _ = handler(of: tag.method)?.cancel(stream, tag, of: session)
         }
-        session.forget(stream)
-        session.reject(stream, failure)
+        session.rejectAndForget(stream, failure)
     }
 }

@@ -162,8 +162,7 @@ final class WatchStream: ReplicaWatcher {
     }
 
     func watchFailed(_ failure: RequestFailure) {
-        session.forget(stream)
-        session.reject(stream, failure)
+        session.rejectAndForget(stream, failure)
     }
 
     /// Fails the stream, once its watches have what they need to resume at another member.

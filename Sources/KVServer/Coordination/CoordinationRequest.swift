@@ -182,6 +182,7 @@ final class CoordinationRequest {
         WireWriter.appendPresentBytes(1, outcome.header, to: &message)
         append(&message)
         outbox.requestObserver.ended(method, .ok, stream, on: session.connection)
+        session.forget(stream)
         session.connection.sendUnary(stream, message)
         outbox.add(session)
     }
@@ -189,12 +190,13 @@ final class CoordinationRequest {
     /// Ends the request with an error.
     func fail(_ failure: RequestFailure) {
         guard close() else { return }
-        session.reject(stream, failure)
+        session.rejectAndForget(stream, failure)
     }
 
     private func end(_ status: GRPCStatus) {
         guard close() else { return }
         session.finish(stream, status)
+        session.forget(stream)
         outbox.add(session)
     }
 
@@ -209,7 +211,6 @@ final class CoordinationRequest {
         store.withdraw()
         waiter?.cancel()
         observer?.pause()
-        session.forget(stream)
         return true
     }
 }

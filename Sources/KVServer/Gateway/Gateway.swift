@@ -2,6 +2,8 @@ import EtcdJSON
 import EtcdWire
 import MartletHTTP2
 import MartletJSONCoding
+import Logging
+import NIOCore
 import NIOHTTP1
 
 /// Serves the API as JSON over HTTP/1.1, for clients without gRPC. `EtcdJSON` defines the format.
@@ -13,17 +15,25 @@ final class Gateway {
     private static let prefixes = ["/v3/", "/v3beta/"]
     /// The maximum number of messages in one request to a client-streaming method.
     static let maxMessages = 1_000
+    private static let unknownFieldInterval: TimeAmount = .minutes(1)
 
     private let service: EtcdService
     private let admission: Admission
     private let drainedBytes: Int
     private let maxBodyBytes: Int
-    /// Set during shutdown, to reject new requests.
+    private let logger: Logger
+    /// When an unknown field may be logged again. One noisy client must not hide other methods.
+    private var nextWarnings: [MessageName: NIODeadline] = [:]
+    /// Set during shutdown, to reject new requests and those that could stay open for ever.
     var isStopping = false
 
     /// - Parameter maxMessageBytes: The maximum gRPC message size. A JSON body may be twice as
     ///   large, because base64 adds a third, and field names and whitespace add more.
-    init(service: EtcdService, admission: Admission, maxMessageBytes: Int, drainedBytes: Int) {
+    init(
+        service: EtcdService, admission: Admission, maxMessageBytes: Int, drainedBytes: Int,
+        logger: Logger
+    ) {
+        self.logger = logger
         self.service = service
         self.admission = admission
         self.drainedBytes = drainedBytes
@@ -43,7 +53,7 @@ final class Gateway {
                 let methods: [HTTPMethod] = method.isServerStreaming ? [.POST, .GET] : [.POST]
                 router.on(path, methods, maxBodyBytes: maxBodyBytes) {
                     [unowned self] request, exchange in
-                    if isStopping {
+                    if isStopping, request.beganDuringStop || method.mayWaitLong {
                         call(method, exchange).call.reject(GRPCStatus(EtcdError.stopped))
                     } else if request.method == .POST {
                         serve(method, request, exchange)
@@ -67,11 +77,27 @@ final class Gateway {
         return (names.request, call)
     }
 
+    /// Ignores unknown fields as etcd does, but logs them, because a typo changes what a request does.
+    private func parse(
+        _ text: [UInt8], as name: MessageName, for call: GatewayRequest, maxCount: Int
+    ) throws(JSONReader.ParseError) -> [[UInt8]] {
+        var unknown: String?
+        let messages = try name.messages(inJSON: text, maxCount: maxCount, firstUnknown: &unknown)
+        if let unknown, nextWarnings[name, default: .distantPast] <= .now() {
+            nextWarnings[name] = .now() + Self.unknownFieldInterval
+            logger.warning(
+                "ignoring an unknown field in a JSON request",
+                metadata: ["field": "\(unknown)", "from": "\(call.remoteAddress?.text ?? "?")"])
+        }
+        return messages
+    }
+
     private func serve(_ method: RPCMethod, _ request: HTTPRequest, _ exchange: HTTPExchange) {
         let (name, call) = call(method, exchange)
         do throws(JSONReader.ParseError) {
-            var messages = try name.messages(
-                inJSON: request.body, maxCount: method.isClientStreaming ? Self.maxMessages : 1)
+            var messages = try parse(
+                request.body, as: name, for: call,
+                maxCount: method.isClientStreaming ? Self.maxMessages : 1)
             if messages.isEmpty {
                 guard !method.isClientStreaming else {
                     throw JSONReader.ParseError(
@@ -106,9 +132,9 @@ final class Gateway {
         let socket = WebSocket(account: exchange.account) { [unowned self] socket in
             let (name, call) = call(method, socket)
             guard call.open(metadata: metadata) else { return }
-            socket.received = { text in
+            socket.received = { [unowned self] text in
                 do throws(JSONReader.ParseError) {
-                    let messages = try name.messages(inJSON: text, maxCount: Self.maxMessages)
+                    let messages = try parse(text, as: name, for: call, maxCount: Self.maxMessages)
                     for message in messages { call.receive(message, isLast: false) }
                 } catch {
                     call.abort(GRPCStatus(.invalidArgument, error.description))

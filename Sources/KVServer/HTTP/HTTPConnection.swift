@@ -22,6 +22,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     private struct Incoming {
         let head: HTTPRequestHead
         let endpoint: HTTPRouter.Endpoint
+        let beganDuringStop: Bool
         var body: [UInt8] = []
     }
 
@@ -71,6 +72,8 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
 
     // MARK: - Requests
 
+    var isIdle: Bool { incoming == nil && exchange == nil }
+
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         progressAt = connections.now
         queue.append(.part(unwrapInboundIn(data)))
@@ -97,8 +100,9 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         case .malformed(let error): reject(error, context)
         case .part(.end):
             guard let request = takeIncoming() else { return }
-            request.endpoint.serve(
-                HTTPRequest(request.head, body: request.body), open(request.head, context))
+            var complete = HTTPRequest(request.head, body: request.body)
+            complete.beganDuringStop = request.beganDuringStop
+            request.endpoint.serve(complete, open(request.head, context))
         }
     }
 
@@ -133,7 +137,8 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             guard announced ?? 0 <= endpoint.maxBodyBytes else {
                 return reject(head, tooLarge: endpoint.maxBodyBytes, context)
             }
-            incoming = Incoming(head: head, endpoint: endpoint)
+            incoming = Incoming(
+                head: head, endpoint: endpoint, beganDuringStop: connections.isStopping)
             if announced ?? .max > MemoryBudget.lightBytes {
                 router.identify(account, head.headers)
             }

@@ -14,6 +14,7 @@ final class HTTPConnections {
     let budget: MemoryBudget
     private var connections: [ObjectIdentifier: HTTPConnection] = [:]
     private var isCheckScheduled = false
+    var isStopping: Bool = false
 
     init(loop: any EventLoop, budget: MemoryBudget) {
         self.loop = loop
@@ -21,6 +22,9 @@ final class HTTPConnections {
     }
 
     var now: NIODeadline { loop.now }
+
+    /// Whether no request is arriving or awaits its response.
+    var isIdle: Bool { connections.values.allSatisfy(\.isIdle) }
 
     /// Sets up HTTP/1.1 on a new connection.
     ///

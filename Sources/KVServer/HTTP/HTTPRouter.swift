@@ -82,6 +82,8 @@ struct HTTPRequest {
     let query: [(name: String, value: String)]
     let headers: HTTPHeaders
     let body: [UInt8]
+    /// Whether the member was already stopping when the headers arrived.
+    var beganDuringStop: Bool = false
 
     init(_ head: HTTPRequestHead, body: [UInt8]) {
         method = head.method

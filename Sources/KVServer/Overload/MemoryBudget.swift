@@ -95,6 +95,9 @@ final class MemoryBudget {
         throttle(account)
     }
 
+    /// The open connections of all protocols.
+    var connections: [any BudgetedConnection] { accounts.values.compactMap(\.connection) }
+
     /// Updates all accounts. Sockets drain without notifying their accounts, so `usedBytes` may be
     /// too high until this runs.
     func measureAll() {

@@ -53,7 +53,7 @@ final class AccessLog {
     private static func level(of call: FinishedRequest) -> Logger.Level {
         switch call.code {
         case .ok, .canceled, .resourceExhausted: .warning
-        case let code: code.isServerError && code != .unimplemented ? .warning : .info
+        case let code: call.isServerError && code != .unimplemented ? .warning : .info
         }
     }
 

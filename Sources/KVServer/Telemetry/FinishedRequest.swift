@@ -21,6 +21,12 @@ struct FinishedRequest: Sendable {
     /// The ID of the request's trace, if it was sampled.
     var traceID: TraceID?
 
+    /// Whether the server is at fault. A waiter's deadline only means that another holds the lock.
+    var isServerError: Bool {
+        let isWaiter: Bool = method == .lock || method == .campaign
+        return code.isServerError && !(isWaiter && code == .deadlineExceeded)
+    }
+
     var milliseconds: Double { Self.milliseconds(end > begin ? end - begin : 0) }
 
     /// Converts nanoseconds to milliseconds, truncated to microsecond precision.

@@ -47,7 +47,7 @@ struct TracedRequest: Sendable {
         let whole = Span(
             traceID: open.traceID, spanID: open.spanID, parentID: open.parentID, name: name,
             kind: .server, begin: min(open.begin, call.begin), end: call.end,
-            attributes: attributes, error: call.code.isServerError ? call.message : nil)
+            attributes: attributes, error: call.isServerError ? call.message : nil)
         let steps = zip(call.steps, stepIDs).map { step, id in
             Span(
                 traceID: open.traceID, spanID: id, parentID: open.spanID, name: step.kind.rawValue,

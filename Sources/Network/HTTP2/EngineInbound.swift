@@ -97,7 +97,7 @@ extension Engine {
         if streams[slot].promisedBodyBytes >= 0 {
             let promised = streams[slot].promisedBodyBytes - range.count
             // Section 8.1.1: the body's length must match content-length.
-            guard promised >= 0, !endStream || promised == 0 else {
+            guard promised >= 0, !endStream || promised == 0 || streams[slot].mayEndEarly else {
                 return try streamError(slot, .protocolError)
             }
             streams[slot].promisedBodyBytes = promised

@@ -156,6 +156,15 @@ public final class GRPCServerConnection {
         return core.engine.outbound.readableBytes == 0 && waiting ?? 0 == 0
     }
 
+    /// Whether closing now would cut a request or a response.
+    ///
+    /// - Parameter isEndless: Whether the request with this tag stays open for as long as its client
+    ///   likes. It gets 0 for a plain HTTP request.
+    package func isBusy(ignoring isEndless: (UInt64) -> Bool) -> Bool {
+        isClosing || unsentBytes > 0 || !hasSentAll
+            || core.pendingRequests.contains { !isEndless($0.tag) }
+    }
+
     /// Responds with one message and status OK. `write` appends the message and must not use the
     /// connection.
     public func sendUnary(_ stream: StreamID, _ write: (inout ByteBuffer) -> Void) {

@@ -93,8 +93,8 @@ final class PlainHTTPStreams {
             guard let slot = connection.core.engine.streams.find(id.rawValue),
                 !connection.core.engine.streams[slot].isRemoteClosed
             else { return connection.core.engine.sendEnd(id, []) }
-            // The client may now end its body before content-length is reached.
-            connection.core.engine.streams[slot].promisedBodyBytes = -1
+            // curl ends its upload when it sees the rejection.
+            connection.core.engine.streams[slot].mayEndEarly = true
             lingering.insert(id)
         }
     }

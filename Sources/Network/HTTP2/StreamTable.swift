@@ -24,6 +24,8 @@ struct Stream {
     var unconsumedBytes = 0
     /// The body bytes still expected from `content-length`; -1 without that header.
     var promisedBodyBytes = -1
+    /// The response is complete, so the client may stop sending before `content-length` is reached.
+    var mayEndEarly: Bool = false
     var assembly = MessageAssembly()
     /// The bytes of the current outgoing message that the owner has not supplied yet.
     var owedBytes = 0
@@ -50,6 +52,7 @@ struct Stream {
         awaitsDrain = false
         unconsumedBytes = 0
         promisedBodyBytes = -1
+        mayEndEarly = false
         owedBytes = 0
     }
 

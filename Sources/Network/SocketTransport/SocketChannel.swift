@@ -37,6 +37,14 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
     /// The common name of the peer's certificate, if the peer presented a valid one.
     package var certificateName: String?
 
+    /// Whether the peer's kernel has all output. Until then, input after a close would reset the
+    /// connection and discard the rest.
+    package var hasDeliveredAll: Bool {
+        var queuedBytes: Int32 = 0
+        guard isActive, ioctl(descriptor, UInt(TIOCOUTQ), &queuedBytes) == 0 else { return true }
+        return unsentBytes == 0 && queuedBytes == 0
+    }
+
     @exclusivity(unchecked) private var isAutoRead = true
     /// Whether the handlers have requested more bytes.
     @exclusivity(unchecked) private var isReading = false

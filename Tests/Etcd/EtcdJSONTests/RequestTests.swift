@@ -44,6 +44,15 @@ struct RequestTests {
         #expect(throws: (any Error).self) { try read(.statusRequest, #"{"filler":}"#) }
     }
 
+    @Test("unknown fields are ignored, and the first is reported") func unknownFields() throws {
+        let text: String = #"{"perm":{"retry_auth":[{}],"key":"YQ=="},"other":1}"#
+        let name: MessageName = .authRoleGrantPermissionRequest
+        var unknown: String?
+        let found = try name.messages(inJSON: Array(text.utf8), maxCount: 1, firstUnknown: &unknown)
+        #expect(try found == read(name, #"{"perm":{"key":"YQ=="}}"#))
+        #expect(unknown == "authpb.Permission.retry_auth")
+    }
+
     @Test("consecutive messages are parsed separately") func several() throws {
         #expect(try read(.leaseKeepAliveRequest, "{\"ID\":1}{\"ID\":2}\n{}").count == 3)
     }
@@ -55,7 +64,6 @@ struct RequestTests {
             ("{\"key\":\"YQ=\"}", "key: the value is not valid base64"),
             ("{\"key\":\"YQ==YQ==\"}", "key: the value is not valid base64"),
             ("{\"key\":1}", "key: expected a string, found a number"),
-            ("{\"kye\":\"YQ==\"}", "kye: etcdserverpb.RangeRequest has no such field"),
             ("{\"limit\":1.5}", "limit: expected an integer from -9223372036854775808 to"),
             ("{\"limit\":\"\"}", "limit: expected an integer"),
             ("{\"limit\":9223372036854775808}", "limit: expected an integer"),

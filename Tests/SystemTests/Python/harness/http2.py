@@ -10,15 +10,21 @@ def frame(kind, flags, stream, body):
     return struct.pack(">I", len(body))[1:] + struct.pack(">BBI", kind, flags, stream) + body
 
 
+def opening(fields, window=1 << 24):
+    """The preface of a connection, and the headers of its first request."""
+    head = "".join(f"\0{chr(len(name))}{name}{chr(len(text))}{text}" for name, text in fields.items())
+    return b"".join([
+        b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", frame(SETTINGS, 0, 0, struct.pack(">HI", 4, window)),
+        frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", window)), frame(HEADERS, 4, 1, head.encode())])
+
+
 def first_call(method, message, window=1 << 24):
     """All that a new connection sends for one unary call."""
     fields = {":method": "POST", ":scheme": "http", ":path": f"/etcdserverpb.{method}",
               "content-type": "application/grpc"}
-    head = "".join(f"\0{chr(len(name))}{name}{chr(len(text))}{text}" for name, text in fields.items())
     body = struct.pack(">BI", 0, len(message)) + message
     return b"".join([
-        b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", frame(SETTINGS, 0, 0, struct.pack(">HI", 4, window)),
-        frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", window)), frame(HEADERS, 4, 1, head.encode()),
+        opening(fields, window),
         *(frame(DATA, 0, 1, body[start:start + FRAME_BYTES]) for start in range(0, len(body), FRAME_BYTES)),
         frame(DATA, 1, 1, b"")])
 
