@@ -26,6 +26,8 @@ Action = Callable[[Production, Random], Awaitable[None]]
 BEYOND_TTL_SECONDS = AGENT_TTL_SECONDS + 4
 # Longer than a unit may stay down, after the retries that could exhaust its start limit.
 UNUSABLE_SECONDS = 24
+# Every client makes a request within this time, if only to renew its lease.
+CONTACT_SECONDS = AGENT_TTL_SECONDS / 3 + 1
 
 
 @dataclass(frozen=True)
@@ -266,6 +268,45 @@ async def member_replaced(system: Production, random: Random) -> None:
     member = random.choice(system.store.cluster.members)
     async with _impairing(system, member, "replaced"):
         await system.store.replace(member)
+
+
+@event("every member moves to a new machine, and so does the address in the profiles")
+async def machines_exchanged(system: Production, random: Random) -> None:
+    members = system.store.cluster.members
+    for member in random.sample(members, len(members)):
+        async with _impairing(system, member, "moving"):
+            await system.store.replace(member, moves=True)
+    async with _holding(system, "front", "users", "members"):
+        (old,) = system.front.profile_urls
+        system.list_endpoints(await system.front.add_address())
+        system.front.retire(old)
+        system.note(f"the profiles list {system.front.profile_urls[0]}, and {old} is gone")
+        await asyncio.sleep(CONTACT_SECONDS)
+
+
+@event("staging runs at a retired address during a rolling restart; it has a round of its own")
+async def address_reused(system: Production, random: Random) -> None:
+    store, front, name = system.store, system.front, f"staging-{next(system.numbers)}"
+    (old,), new = front.profile_urls, await front.add_address()
+    async with store.staging(name) as staging:
+        revision = revision_of(await store.call("kv/put", {"key": encode(RELEASE), "value": encode(name)}, staging))
+        system.list_endpoints(new, old)
+        front.retire(old)
+        await front.route(old, staging.client.port)
+        system.note(f"{name} serves at {old}, which the profiles still list")
+        await asyncio.sleep(CONTACT_SECONDS)
+        for member in random.sample(store.cluster.members, len(store.cluster.members)):
+            async with _impairing(system, member, "restarting"):
+                await store.cluster.stop(member, signal.SIGTERM)
+                await store.cluster.start(member)
+        await asyncio.sleep(CONTACT_SECONDS)
+        keys = await eventually(f"the keys of {name}", lambda: store.keys(staging))
+        system.list_endpoints(new)
+        front.retire(old)
+    if written := [key for key in keys if keys[key].modified > revision]:
+        raise Unavailable(f"clients wrote to {name}: {', '.join(written)}")
+    if misled := [start.machine for start in system.journal.starts() if start.value == name]:
+        raise Unavailable(f"programs ran with the values of {name}: {', '.join(misled)}")
 
 
 async def _leased_keys(system: Production, prefixes: list[str]) -> dict[str, int]:

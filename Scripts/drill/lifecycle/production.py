@@ -127,8 +127,14 @@ class Production:
             return self.greeters.write_login()
         user, (certificate, key) = self.store.access.user_of(role), self.store.certificates.pair(MACHINE)
         replace_file(self.directory / f"profiles/{role}.conf", "".join(f'{name}: "{value}"\n' for name, value in {
-            "endpoints": self.front.url, "cacert": self.store.certificates.trusted, "cert": certificate, "key": key,
+            "endpoints": ",".join(self.front.profile_urls),
+            "cacert": self.store.certificates.trusted, "cert": certificate, "key": key,
             "user": user, "password": self.store.access.users[user].password}.items()))
+
+    def list_endpoints(self, *urls: str) -> None:
+        self.front.profile_urls = list(urls)
+        for profile in list(self.directory.glob("profiles/*.conf")):
+            self.write_profile(profile.stem)
 
     async def add_agent(self, machine: str, node: Node) -> None:
         self.store.access.roles[machine] = agent_role(node.name)

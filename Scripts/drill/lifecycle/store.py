@@ -6,12 +6,14 @@ import copy
 import secrets
 import shutil
 import signal
+from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import NamedTuple
 
 from ..cluster import Cluster, Member, Placement, Server, eventually
 from ..gateway import Json, RequestFailed, decode, encode
 from ..limits import LIMITS
+from ..system import reserve_port
 from .access import KVCTL_ROLES, Access, User
 from .certificates import ROOT, Certificates
 from .processes import Process, read_file
@@ -76,8 +78,8 @@ class Store:
 
         return await eventually(path, attempt)
 
-    async def keys(self) -> dict[str, Key]:
-        response = await self.attempt("kv/range", {"key": encode("\0"), "range_end": encode("\0")})
+    async def keys(self, member: Member | None = None) -> dict[str, Key]:
+        response = await self.attempt("kv/range", {"key": encode("\0"), "range_end": encode("\0")}, member)
         return {
             decode(pair["key"]): Key(
                 decode(pair.get("value", "")), int(pair.get("lease", 0)), int(pair["create_revision"]),
@@ -125,7 +127,7 @@ class Store:
             member.client.token = ""
             await self._offline_kvctl(
                 "snapshot", "restore", self._backup, f"--name={member.name}", f"--data-dir={member.data}",
-                f"--initial-cluster={peers}", "--wait-for-majority").succeed()
+                f"--initial-cluster={peers}", "--wait-for-majority", "--fence").succeed()
         self._applied = self._backed_up
 
     async def all_voting(self) -> None:
@@ -138,12 +140,15 @@ class Store:
 
         await eventually("all members to vote", attempt)
 
-    async def replace(self, member: Member) -> None:
-        await self.cluster.stop(member, signal.SIGKILL)
+    async def replace(self, member: Member, moves: bool = False) -> None:
+        await self.cluster.stop(member, signal.SIGTERM if moves else signal.SIGKILL)
+        if moves:
+            member.client.port = reserve_port(self.cluster.resources)
+            member.peer_port = member.relay_port = reserve_port(self.cluster.resources)
         shutil.rmtree(member.data)
         await self.call("kv/range", {"key": encode("drill/ready")})
         earlier = len(read_file(self.cluster.directory / "operator.log"))
-        command = self.kvctl("member", "replace", member.name)
+        command = self.kvctl("member", "replace", member.name, *[f"--peer-urls={member.peer_url}"] * moves)
 
         async def is_added() -> bool | None:
             return "CLUSTER_STATE" in read_file(command.log)[earlier:] or command.child.poll() is not None or None
@@ -152,8 +157,26 @@ class Store:
         await self.cluster.start(member, joins=True)
         await command.succeed()
 
-    async def is_ready(self, port: int) -> bool:
-        gateway = next(member.client for member in self.cluster.members if member.client.port == port)
+    @contextlib.asynccontextmanager
+    async def staging(self, name: str) -> AsyncIterator[Member]:
+        """Another cluster, with a copy of the data, users and certificates."""
+        other = Cluster(self.cluster.server, self.cluster.directory / name, [self._member.placement])
+        other.omit_relays()
+        member, backup = other.members[0], other.directory / "data/backup"
+        member.client.tls = self.certificates.context()
+        with other.resources:
+            await self.kvctl("snapshot", "save", backup).succeed()
+            await self._offline_kvctl(
+                "snapshot", "restore", backup, f"--name={member.name}", f"--data-dir={member.data}",
+                f"--initial-cluster={member.name}={member.peer_url}").succeed()
+            await other.start(member)
+            try:
+                yield member
+            finally:
+                await other.stop(member, signal.SIGKILL)
+                shutil.rmtree(backup.parent)
+
+    async def is_ready(self, member: Member) -> bool:
         with contextlib.suppress(RequestFailed):
-            return (await gateway.request("GET /readyz", timeout=LIMITS.probe_seconds)).status == 200
+            return (await member.client.request("GET /readyz", timeout=LIMITS.probe_seconds)).status == 200
         return False
