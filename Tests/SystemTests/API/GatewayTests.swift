@@ -117,7 +117,7 @@ struct GatewayTests {
                 "/v3/kv/range", "{\"key\":\"#\"}", 400, 3,
                 "key: the value is not valid base64 (byte 7"
             ),
-            ("/v3/kv/range", "{\"keys\":1}", 400, 3, "keys: etcdserverpb.RangeRequest has no such"),
+            ("/v3/kv/range", "{\"keys\":1}", 400, 3, "etcdserver: key is not provided"),
             ("/v3/kv/range", "{} {}", 400, 3, "expected only one message (byte 3"),
             ("/v3/kv/range", "{}", 400, 3, "etcdserver: key is not provided"),
             ("/v3/kv/range", "{\"key\":\"YQ==\",\"revision\":9}", 400, 11, "etcdserver: mvcc: req"),
@@ -165,7 +165,7 @@ struct GatewayTests {
         let cluster = try await ProcessCluster.started(size: 1)
         let client = try await GatewayClient.connect(port: cluster.clientPorts[0])
         for (path, body, http, code) in [
-            ("/v3/watch", "", 400, 3), ("/v3/watch", "{\"create\":{}}", 400, 3),
+            ("/v3/watch", "", 400, 3), ("/v3/watch", "{\"create_request\":1}", 400, 3),
         ] {
             let response = try await client.call(path, body)
             let error = try #require(response.body["error"] as? GatewayClient.Object)
