@@ -232,6 +232,7 @@ let package = Package(
                 "MartletValidation", "NIOCore", "NIOPosix",
             ]),
 
+        library("Sources/Agent/FilePlanning"),
         library("Sources/Agent/GoTemplate", ["MartletTextDecoding"]),
         library(
             "Sources/Agent/TemplateFunctions",
@@ -245,7 +246,8 @@ let package = Package(
             [
                 "Crypto", "EtcdMessages", "EtcdWire", "HashTreeCollections", "KVClient",
                 "KVDiscovery", "KVRollouts", "Logging", "MartletConfigDocuments",
-                "MartletConsulRecords", "MartletFileAccess", "MartletGoTemplate",
+                "MartletConsulRecords", "MartletFileAccess", "MartletFilePlanning",
+                "MartletGoTemplate",
                 "MartletHTTP1Client", "MartletHTTP2", "MartletIPAddresses", "MartletJSONCoding",
                 "MartletSecureTransport", "MartletSettings", "MartletSocketTransport",
                 "MartletTemplateFunctions", "MartletTextDecoding", "MartletYAMLParsing", "NIOCore",
@@ -323,9 +325,11 @@ let package = Package(
             "Tests/Agent/AgentCoreTests",
             [
                 "KVClient", "KVDiscovery", "Logging", "MartletAgentCore", "MartletConfigDocuments",
-                "MartletConsulRecords", "MartletLineDiff", "MartletProcessSupport",
+                "MartletConsulRecords", "MartletFilePlanning", "MartletLineDiff",
+                "MartletProcessSupport",
                 "MartletTestSupport", "MartletTextDecoding", "NIOCore", "NIOHTTP1", "NIOPosix",
             ]),
+        tests("Tests/Agent/FilePlanningTests", ["MartletFilePlanning"]),
         tests(
             "Tests/Agent/GoTemplateTests", ["MartletGoTemplate", "MartletTestSupport"],
             exclude: ["Cases", "Reference"]),
