@@ -24,6 +24,8 @@ struct ReconcilerState {
     private var comparisonCount: Int = 0
     private var requestFailure: KVClientError?
     private var renewalFailure: KVClientError?
+    private var requestCauses = ReportedCauses()
+    private var renewalCauses = ReportedCauses()
     private var failureCount: Int = 0
 
     init(savedLease: Int64?, isManaged: @escaping @Sendable ([UInt8]) -> Bool) {
@@ -73,7 +75,8 @@ struct ReconcilerState {
     }
 
     mutating func fail(_ error: KVClientError) {
-        if requestFailure?.kind != error.kind { keys.events.append(.failed(error)) }
+        if requestFailure == nil { requestCauses = ReportedCauses() }
+        if requestCauses.insert(error) { keys.events.append(.failed(error)) }
         requestFailure = error
         failureCount += 1
         compareAll()
@@ -103,7 +106,8 @@ struct ReconcilerState {
     mutating func failRenewal(_ id: Int64, _ error: KVClientError, at now: ContinuousClock.Instant)
     {
         guard id == keys.lease else { return }
-        if renewalFailure?.kind != error.kind { keys.events.append(.renewalFailed(error)) }
+        if renewalFailure == nil { renewalCauses = ReportedCauses() }
+        if renewalCauses.insert(error) { keys.events.append(.renewalFailed(error)) }
         renewalFailure = error
         guard let end = expiry, end <= now else { return }
         expiry = nil
