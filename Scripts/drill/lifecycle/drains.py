@@ -31,13 +31,5 @@ async def set_drain(system: Production, node: Node, port: int, is_drained: bool)
         await asyncio.sleep(RETRY_SECONDS)
         return None
 
-    async def has_owner() -> bool | None:
-        await asyncio.sleep(RETRY_SECONDS)
-        is_undone = (node.name, port) not in system.record.drains
-        return is_undone or f"/services/.owner:{WEB}:{name}" in await system.store.keys() or None
-
     name = await eventually(f"the {verb} of port {port}", change)
     system.note(f"{verb} {name} of {node.name}")
-    # The manual: until its agent has seen it, the drain of a plain ID can pass to another node.
-    if "@" not in name:
-        await eventually(f"{node.name} to see its drain", has_owner)

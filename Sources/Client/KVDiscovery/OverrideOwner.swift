@@ -3,8 +3,8 @@ import MartletTextDecoding
 
 /// Keeps an override with its node when nodes share an instance ID.
 ///
-/// Overrides are stored by ID, and the first node to register gets the plain ID. An agent therefore
-/// records that the plain ID is its own while it has an override, and other agents leave it free.
+/// Overrides are stored by ID, and the first node to register gets the plain ID. kvctl, the web UI and
+/// that node's agent therefore record whose it is while it has an override. Other agents leave it free.
 /// Readers need no change, which matters because released ones would undo an override that they do
 /// not recognize.
 package enum OverrideOwner {
@@ -17,6 +17,13 @@ package enum OverrideOwner {
 
     package static func value(_ node: String) -> [UInt8] {
         Array(JSON.object([("node", .string(node))]).text.utf8)
+    }
+
+    /// Whether only an owner key can tell a registered ID's node, once it is down. With a slash, that
+    /// key would be read as an instance.
+    package static func needsKey(_ storedID: String, node: String) -> Bool {
+        let namesNode: Bool = storedID == node || plain(storedID, node: node) != storedID
+        return !node.isEmpty && !namesNode && !storedID.utf8.contains(UInt8(ascii: "/"))
     }
 
     /// The ID of an instance that cannot have its plain ID.

@@ -176,6 +176,22 @@ export function aliases({ instances }, id) {
     .map((other) => other.id);
 }
 
+/** The `[key, value]` pairs that keep an override with its node, as kvctl writes them. Null deletes a key. */
+export function ownerWrites(service, id, kind, isRemoval) {
+  const ids = aliases(service, id);
+  const matched = service.instances.filter((instance) => ids.includes(instance.id));
+  const key = (instance) => `${owners}${escape(service.name, /[%:]/g)}:${instance.id}`;
+  if (isRemoval) {
+    const other = kind === 'drain' ? 'weight' : 'drainReason';
+    if (matched.some(({ override }) => other in override)) return [];
+    return matched.filter(({ owner }) => owner).map((instance) => [key(instance), null]);
+  }
+  const needsKey = ({ id: stored, registered }) =>
+    registered?.node && !belongsTo(registered.node, { id: stored }) && !stored.includes('/');
+  return matched.filter(needsKey)
+    .map((instance) => [key(instance), JSON.stringify({ node: instance.registered.node })]);
+}
+
 /** Whether an instance is the only one of its service that receives traffic. */
 export function isLastInService(service, id) {
   const serving = service.instances.filter(({ status }) => status && isInService(status));

@@ -3,19 +3,39 @@
 import { concat, toBase64, utf8 } from './bytes.js';
 import { ask, el, failure, say, show } from './dom.js';
 import { call } from './gateway.js';
-import { aliases, isLastInService, maxWeight, overrideKey } from './instances.js';
+import { aliases, isLastInService, maxWeight, overrideKey, ownerWrites } from './instances.js';
 
 /** The server's limit for the reason of a change. */
 const maxReasonBytes = 256;
 
-const overrideKeys = (kind, service, id) =>
-  aliases(service, id).map((alias) => overrideKey(kind, service.name, alias));
+/** Writes an override, or deletes it if `text` is null. Returns a warning, or an empty string. */
+async function write(prefix, { kind, service, id }, text, reason) {
+  const stored = (key) => concat(prefix, utf8(key));
+  const overrides = aliases(service, id).map((alias) => [overrideKey(kind, service.name, alias), text]);
+  const owners = ownerWrites(service, id, kind, text === null);
+  const commit = (pairs) => call('kv/txn', {
+    success: pairs.map(([name, value]) => {
+      const key = toBase64(stored(name));
+      return value === null ? { request_delete_range: { key } } : { request_put: { key, value: toBase64(utf8(value)) } };
+    }),
+  }, null, reason);
+  try {
+    await commit([...overrides, ...owners]);
+    return '';
+  } catch (error) {
+    if (owners.length === 0 || error.leavesDoubt) throw error;
+  }
+  // The permission for overrides suffices, because a running agent records itself.
+  await commit(overrides);
+  return text === null ? ''
+    : ` Its node could not be recorded. If its agent is down, the ${kind} passes to the next node with this ID.`;
+}
 
 /**
  * Asks for a reason, and writes the override until that succeeds or the user cancels.
  * `value` maps the reason to the keys' new value, or to null to delete them.
  */
-async function change(prefix, keys, { title, content, action, look, value, done }) {
+async function change(prefix, target, { title, content, action, look, value, done }) {
   const reason = el('input', { id: 'reason', autocomplete: 'off', autofocus: true });
   const problem = el('div');
   const fields = el('div', {}, content, el('label', { for: 'reason' }, 'Reason'), reason, problem);
@@ -24,11 +44,7 @@ async function change(prefix, keys, { title, content, action, look, value, done 
       if (utf8(reason.value).length > maxReasonBytes) {
         throw new Error(`The reason is too long. Shorten it to ${maxReasonBytes} bytes.`);
       }
-      const text = value(reason.value);
-      const success = keys.map((key) => toBase64(concat(prefix, utf8(key)))).map((key) => (text === null
-        ? { request_delete_range: { key } } : { request_put: { key, value: toBase64(utf8(text)) } }));
-      await call('kv/txn', { success }, null, reason.value);
-      say(done);
+      say(done + await write(prefix, target, value(reason.value), reason.value));
       return;
     } catch (error) {
       show(problem, failure(error),
@@ -38,7 +54,7 @@ async function change(prefix, keys, { title, content, action, look, value, done 
 }
 
 export function drain(prefix, service, { id }) {
-  return change(prefix, overrideKeys('drain', service, id), {
+  return change(prefix, { kind: 'drain', service, id }, {
     title: `Drain ${service.name}/${id}?`, action: 'Drain', look: 'danger',
     content: [
       el('p', {}, 'The instance receives no new traffic until it is resumed, even if it restarts.'),
@@ -50,7 +66,7 @@ export function drain(prefix, service, { id }) {
 }
 
 export function resume(prefix, service, { id }) {
-  return change(prefix, overrideKeys('drain', service, id), {
+  return change(prefix, { kind: 'drain', service, id }, {
     title: `Resume ${service.name}/${id}?`, action: 'Resume', look: 'main',
     content: el('p', {}, 'The instance receives traffic again while it is healthy.'),
     value: () => null, done: `${id} is resumed.`,
@@ -70,7 +86,7 @@ export function setWeight(prefix, service, { id, override, registered }) {
     }
     return String(Number(text));
   }
-  return change(prefix, overrideKeys('weight', service, id), {
+  return change(prefix, { kind: 'weight', service, id }, {
     title: `Weight of ${service.name}/${id}`, action: 'Save', look: 'main',
     content: [el('label', { for: 'weight' }, 'Weight'), weight,
       el('p', { class: 'quiet' }, 'Leave it empty to use the registered weight.')],

@@ -8,29 +8,56 @@ import MartletTextDecoding
 struct OverrideChange {
     private let client: KVClient
     private let options: ServiceCommand.Options
+    private let catalog: ServiceCatalog
     private let before: ServiceCatalog.Service
     /// The instance's IDs in the store; at least one.
     private let ids: [String]
 
-    /// Looks the instance up.
+    /// Looks an instance up.
     ///
     /// - Parameter force: whether to accept the names as given if no such instance is registered.
-    init(
-        _ target: ServiceCommand.Target, force: Bool, _ reason: ReasonOption,
+    static func instance(
+        _ id: String, of name: String, force: Bool, _ reason: ReasonOption,
         _ options: ServiceCommand.Options
-    ) async throws {
-        self.options = options
-        client = try options.globals.makeClient(reason: reason)
+    ) async throws -> OverrideChange {
+        let client: KVClient = try options.globals.makeClient(reason: reason)
         let catalog = try await ServiceCatalog(client, options)
+        let service: ServiceCatalog.Service
+        let ids: [String]
         if force {
-            before =
-                (try? catalog.service(named: target.service))
-                ?? catalog.service(exactly: target.service)
-            ids = (try? catalog.storedIDs(target.id, in: before)) ?? [target.id]
+            service = (try? catalog.service(named: name)) ?? catalog.service(exactly: name)
+            ids = (try? catalog.storedIDs(id, in: service)) ?? [id]
         } else {
-            before = try catalog.service(named: target.service)
-            ids = try catalog.storedIDs(target.id, in: before)
+            service = try catalog.service(named: name)
+            ids = try catalog.storedIDs(id, in: service)
         }
+        return OverrideChange(
+            client: client, options: options, catalog: catalog, before: service, ids: ids)
+    }
+
+    /// Looks up each instance of a node, also those of which only an override is left.
+    static func node(_ node: String, _ reason: ReasonOption, _ options: ServiceCommand.Options)
+        async throws -> [OverrideChange]
+    {
+        let client: KVClient = try options.globals.makeClient(reason: reason)
+        let catalog = try await ServiceCatalog(client, options)
+        var changes: [OverrideChange] = []
+        for service in catalog.services {
+            let byPlainID = Dictionary(grouping: catalog.storedIDs(ofNode: node, in: service)) {
+                OverrideOwner.plain($0, node: node).exact
+            }
+            changes += byPlainID.sorted { $0.key < $1.key }.map {
+                OverrideChange(
+                    client: client, options: options, catalog: catalog, before: service,
+                    ids: $0.value)
+            }
+        }
+        guard !changes.isEmpty else {
+            throw CommandFailure(
+                "the node \"\(node)\" has no instance under \(options.keys.prefix); find its name "
+                    + "with: \(options.suggestion("show", "SERVICE"))")
+        }
+        return changes
     }
 
     /// The service's name in the store.
@@ -52,10 +79,12 @@ struct OverrideChange {
         }
     }
 
-    /// Whether this was the only instance in service before the change.
-    var isLastInService: Bool {
+    /// Whether this instance was in service, and these changes cover all others that were.
+    func isLastInService(with changes: [OverrideChange]) -> Bool {
         let serving: [ServiceInstance] = before.instances.filter(\.status.isInService)
-        return !serving.isEmpty && serving.allSatisfy { isMatched($0.id) }
+        let related: [OverrideChange] = changes.filter { $0.service.exact == service.exact }
+        guard let last = serving.last, isMatched(last.id) else { return false }
+        return serving.allSatisfy { instance in related.contains { $0.isMatched(instance.id) } }
     }
 
     private func isMatched(_ id: String) -> Bool { ids.contains { $0.exact == id.exact } }
@@ -66,10 +95,18 @@ struct OverrideChange {
             let key: [UInt8] = Array(options.keys.overrideKey(kind, service: service, id: id).utf8)
             return value.map { .put(key, Array($0.utf8)) } ?? .delete(.key(key))
         }
-        let header: Etcd.ResponseHeader = try await writing(
-            check: options.suggestion("show", service)
-        ) { () throws(KVClientError) in
-            try await client.txn(KVTransaction(if: [], then: operations).request).header
+        let owners: [KVTransaction.Operation] = value == nil ? ownerDeletes(kind) : ownerPuts
+        var header: Etcd.ResponseHeader
+        do {
+            header = try await commit(operations + owners)
+        } catch let error as KVClientError where error.isRejectionOfKey && !owners.isEmpty {
+            // The permission for overrides suffices, because a running agent records itself.
+            header = try await commit(operations)
+            if value != nil {
+                Output.note(
+                    "kvctl: cannot record the instance's node. If its agent is down, the "
+                        + "\(kind.rawValue) passes to the next node with this ID: \(error)")
+            }
         }
         let printer: Printer = options.globals.printer
         let registered: [String] = Set(instances.map(\.id.exact)).sorted().map(\.text)
@@ -80,11 +117,42 @@ struct OverrideChange {
         for name in names.prefix(options.globals.writeOut == .json ? 1 : names.count) {
             Output.write(printer.done("\(name) \(done)", header))
         }
-        if value != nil, kind == .drain { noteMatches(printer) }
+    }
+
+    private func commit(_ operations: [KVTransaction.Operation]) async throws -> Etcd.ResponseHeader
+    {
+        try await writing(check: options.suggestion("show", service)) { () throws(KVClientError) in
+            try await client.txn(KVTransaction(if: [], then: operations).request).header
+        }
+    }
+
+    private func ownerKey(_ id: String) -> [UInt8] {
+        Array(OverrideOwner.key(service: service, id: id, options.keys).utf8)
+    }
+
+    /// Records the node of an ID that does not name it. Its agent may have just crashed.
+    private var ownerPuts: [KVTransaction.Operation] {
+        ids.compactMap { id in
+            guard let node = instances.first(where: { $0.id.exact == id.exact })?.node,
+                OverrideOwner.needsKey(id, node: node)
+            else { return nil }
+            return .put(ownerKey(id), OverrideOwner.value(node))
+        }
+    }
+
+    /// Removes the record of the node together with an ID's last override.
+    private func ownerDeletes(_ kind: InstanceKeys.OverrideKind) -> [KVTransaction.Operation] {
+        let overrides: [InstanceOverride] = instances.map(\.override) + unregistered.map(\.override)
+        let keepsOverride: Bool = overrides.contains {
+            kind == .drain ? $0.weight != nil : $0.drainReason != nil
+        }
+        guard !keepsOverride else { return [] }
+        return ids.filter { catalog.hasOwner($0, in: before) }.map { .delete(.key(ownerKey($0))) }
     }
 
     /// Names the node if the ID alone does not tell which machine was drained.
-    private func noteMatches(_ printer: Printer) {
+    func noteMatches() {
+        let printer: Printer = options.globals.printer
         guard let first = instances.first else {
             return Output.note("kvctl: no such instance is registered now; it will start drained")
         }

@@ -14,6 +14,8 @@ struct ServiceCatalog {
         /// The overrides of instances that are not registered, by ID.
         let unregistered: [(id: String, override: InstanceOverride)]
 
+        var ids: [String] { instances.map(\.id) + unregistered.map(\.id) }
+
         func count(_ status: ServiceInstance.Status) -> Int {
             instances.count { $0.status == status }
         }
@@ -75,8 +77,7 @@ struct ServiceCatalog {
     /// The IDs in the store of the instance that `id` names, which may be its Consul service ID.
     /// A node that was recreated or copied has several.
     func storedIDs(_ id: String, in service: Service) throws(CommandFailure) -> [String] {
-        let known: [String] = service.instances.map(\.id) + service.unregistered.map(\.id)
-        if known.contains(where: { $0.exact == id.exact }) {
+        if service.ids.contains(where: { $0.exact == id.exact }) {
             return aliases(of: id, in: service).map(\.text)
         }
         var matches: [ServiceInstance] = []
@@ -90,6 +91,12 @@ struct ServiceCatalog {
                 matches.append(instance)
             }
         }
+        // `ID@NODE` also names the plain ID of a node that is down.
+        if matches.isEmpty, let node = id.split(separator: "@").last.map(String.init) {
+            let plain: ExactText = OverrideOwner.plain(id, node: node).exact
+            let owned: [String] = storedIDs(ofNode: node, in: service).filter { $0.exact == plain }
+            if !owned.isEmpty { return owned }
+        }
         guard matches.count == 1 else {
             let cause: String =
                 matches.isEmpty
@@ -101,9 +108,18 @@ struct ServiceCatalog {
         return aliases(of: matches[0].id, in: service).map(\.text)
     }
 
+    /// A node's registered or overridden IDs.
+    func storedIDs(ofNode node: String, in service: Service) -> [String] {
+        let own: [String] = service.ids.filter { belongs($0, of: service.name, to: node) }
+        return Set(own.map(\.exact)).sorted().map(\.text)
+    }
+
+    func hasOwner(_ id: String, in service: Service) -> Bool {
+        owners[Array(OverrideOwner.key(service: service.name, id: id, options.keys).utf8)] != nil
+    }
+
     /// The registered or overridden IDs that have the same plain ID and node as this one.
     private func aliases(of id: String, in service: Service) -> [ExactText] {
-        let known: [String] = service.instances.map(\.id) + service.unregistered.map(\.id)
         // A node that is down appears only in its qualified IDs.
         let nodes: [String] =
             service.instances.map(\.node)
@@ -112,7 +128,7 @@ struct ServiceCatalog {
             let node = nodes.first(where: { !$0.isEmpty && belongs(id, of: service.name, to: $0) })
         else { return [id.exact] }
         let plain: ExactText = OverrideOwner.plain(id, node: node).exact
-        let same: [String] = known.filter {
+        let same: [String] = service.ids.filter {
             OverrideOwner.plain($0, node: node).exact == plain
                 && belongs($0, of: service.name, to: node)
         }

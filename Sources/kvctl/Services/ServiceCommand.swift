@@ -15,6 +15,7 @@ struct ServiceCommand: AsyncParsableCommand {
               kvctl service show web
               kvctl service drain web web-1 -m "kernel update"
               kvctl service resume web web-1
+              kvctl service drain --node host7 -m reboot
               kvctl service weight web web-2 10
             """,
         subcommands: [List.self, Show.self, Drain.self, Resume.self, Weight.self])
@@ -38,6 +39,8 @@ struct ServiceCommand: AsyncParsableCommand {
 
     /// The instance that a subcommand changes.
     struct Target: ParsableArguments {
+        static let emptyText: String = "the service name and the instance ID must not be empty"
+
         @Argument(help: "The service name.")
         var service: String
 
@@ -45,9 +48,36 @@ struct ServiceCommand: AsyncParsableCommand {
         var id: String
 
         func validate() throws {
-            guard !service.isEmpty, !id.isEmpty else {
-                throw ValidationError("the service name and the instance ID must not be empty")
+            if service.isEmpty || id.isEmpty { throw ValidationError(Self.emptyText) }
+        }
+    }
+
+    /// One instance, or all of a node.
+    struct Selection: ParsableArguments {
+        @Argument(help: "The service name.")
+        var service: String?
+
+        @Argument(help: "The instance ID, as printed by `kvctl service show`.")
+        var id: String?
+
+        @Option(help: ArgumentHelp("Select all instances of this node instead.", valueName: "name"))
+        var node: String?
+
+        func validate() throws {
+            let isComplete: Bool = node == nil ? id != nil : service == nil
+            guard isComplete else {
+                throw ValidationError("pass either a service name and an instance ID, or --node")
             }
+            if node == "" { throw ValidationError("--node must not be empty") }
+            if service == "" || id == "" { throw ValidationError(Target.emptyText) }
+        }
+
+        func changes(force: Bool, _ reason: ReasonOption, _ options: Options) async throws
+            -> [OverrideChange]
+        {
+            if let node { return try await OverrideChange.node(node, reason, options) }
+            guard let service, let id else { preconditionFailure("validated") }
+            return [try await .instance(id, of: service, force: force, reason, options)]
         }
     }
 
@@ -89,7 +119,7 @@ struct ServiceCommand: AsyncParsableCommand {
             abstract: "Take an instance out of service until it is resumed.",
             discussion: "The instance stays registered, and its health checks keep running.")
 
-        @OptionGroup var target: Target
+        @OptionGroup var selection: Selection
 
         @Flag(help: "Drain the instance even if it is not registered yet.")
         var force: Bool = false
@@ -98,13 +128,27 @@ struct ServiceCommand: AsyncParsableCommand {
 
         @OptionGroup var options: Options
 
+        func validate() throws {
+            if force, selection.node != nil {
+                throw ValidationError("--force needs a service name and an instance ID, not --node")
+            }
+        }
+
         func run() async throws {
-            let change = try await OverrideChange(target, force: force, reason, options)
-            try await change.write(.drain, reason.text, done: "drained")
-            if change.isLastInService {
-                Output.note(
-                    "kvctl: \(change.service) has no instance in service now; to undo this: "
-                        + options.suggestion("resume", change.service, change.id))
+            let changes: [OverrideChange] = try await selection.changes(
+                force: force, reason, options)
+            for change in changes {
+                try await change.write(.drain, reason.text, done: "drained")
+                if selection.node == nil {
+                    change.noteMatches()
+                } else if change.wasDrained {
+                    Output.note("kvctl: it was drained already; resume --node will resume it too")
+                }
+                if change.isLastInService(with: changes) {
+                    Output.note(
+                        "kvctl: \(change.service) has no instance in service now; to undo this: "
+                            + options.suggestion("resume", change.service, change.id))
+                }
             }
         }
     }
@@ -113,14 +157,19 @@ struct ServiceCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Return a drained instance to service.")
 
-        @OptionGroup var target: Target
+        @OptionGroup var selection: Selection
 
         @OptionGroup var reason: ReasonOption
 
         @OptionGroup var options: Options
 
         func run() async throws {
-            let change = try await OverrideChange(target, force: false, reason, options)
+            for change in try await selection.changes(force: false, reason, options) {
+                try await resume(change)
+            }
+        }
+
+        private func resume(_ change: OverrideChange) async throws {
             let wasDrained: Bool = change.wasDrained
             try await change.write(.drain, nil, done: wasDrained ? "resumed" : "was not drained")
             // An instance that has its drain from another ID does not show its own status.
@@ -169,7 +218,8 @@ struct ServiceCommand: AsyncParsableCommand {
         }
 
         func run() async throws {
-            let change = try await OverrideChange(target, force: force, reason, options)
+            let change = try await OverrideChange.instance(
+                target.id, of: target.service, force: force, reason, options)
             try await change.write(
                 .weight, weight.map { "\($0)" },
                 done: weight.map { "has weight \($0)" } ?? "has its registered weight")

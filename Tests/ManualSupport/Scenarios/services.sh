@@ -23,6 +23,8 @@ scenario() {
     example resume
     printed resume "larger machine"
     printed resume "update finished"
+    example node
+    printed node "web/web-1 resumed"
     eventually serves "1 9001 1 9002"
 }
 twice scenario
