@@ -292,3 +292,31 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.job }}: the rolling change of {{ $value }} application(s) cannot proceed. Run kvctl doctor."
+
+  # The agents' job must have "kvagent" in its name, and neither "martlet" nor "etcd".
+  - name: martlet-agents
+    rules:
+      - alert: MartletAgentDown
+        expr: up{job=~".*kvagent.*"} == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The agent {{ $labels.instance }} is down, so its services are not registered and its files are not updated."
+
+      - alert: MartletAgentNotRegistered
+        expr: min by (job, instance) (martlet_agent_store_up or martlet_agent_service_registered) == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The agent {{ $labels.instance }} cannot register. Run kvagent status there."
+
+      # Without the store every file may be stale, which the alert above reports once.
+      - alert: MartletAgentFileNotLoaded
+        expr: martlet_agent_file_in_step == 0 unless on (job, instance) martlet_agent_store_up == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.file }} on {{ $labels.instance }} is not up to date and loaded. Run kvagent status there."

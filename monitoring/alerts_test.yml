@@ -383,3 +383,33 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: martlet}
             exp_annotations: {summary: "martlet: the rolling change of 2 application(s) cannot proceed. Run kvctl doctor."}
+
+  - name: agents that are down, cut off, refused a record, and unable to load a file
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kvagent", instance="a"}', values: 0x10}
+      - {series: 'martlet_agent_store_up{job="kvagent", instance="b"}', values: 0x10}
+      - {series: 'martlet_agent_file_in_step{job="kvagent", instance="b", file="/f"}', values: 0x10}
+      - {series: 'martlet_agent_store_up{job="kvagent", instance="c"}', values: 1x10}
+      - {series: 'martlet_agent_service_registered{job="kvagent", instance="c", service="web", id="c"}', values: 0x10}
+      - {series: 'martlet_agent_file_in_step{job="kvagent", instance="c", file="/f"}', values: 0x10}
+      - {series: 'martlet_agent_file_in_step{job="kvagent", instance="c", file="/busy"}', values: 0 0 1 0 0 1 0 0}
+    alert_rule_test:
+      - {alertname: MartletNoQuorum, eval_time: 6m}
+      - alertname: MartletAgentDown
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kvagent, instance: a}
+            exp_annotations: {summary: "The agent a is down, so its services are not registered and its files are not updated."}
+      - alertname: MartletAgentNotRegistered
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kvagent, instance: b}
+            exp_annotations: {summary: "The agent b cannot register. Run kvagent status there."}
+          - exp_labels: {severity: warning, job: kvagent, instance: c}
+            exp_annotations: {summary: "The agent c cannot register. Run kvagent status there."}
+      - alertname: MartletAgentFileNotLoaded
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kvagent, instance: c, file: /f}
+            exp_annotations: {summary: "/f on c is not up to date and loaded. Run kvagent status there."}

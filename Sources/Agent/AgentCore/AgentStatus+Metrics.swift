@@ -12,6 +12,14 @@ extension AgentStatus {
         let label = PrometheusText.label
         add("store_up", "Whether the store is reachable.", [("", storeError == nil ? 1 : 0)])
         add(
+            "service_registered",
+            "Whether the store has the current record of a service on this node.",
+            services.compactMap { place, health in
+                guard let instance = health.instance(on: machine, at: .now) else { return nil }
+                let labels: String = "{\(label("service", place.service)),\(label("id", place.id))}"
+                return (labels, registered.contains(instance) ? 1 : 0)
+            })
+        add(
             "check_passing", "Whether a health check of a service on this node is passing.",
             services.flatMap { place, health in
                 zip(health.definition.checks, health.checks).map { definition, check in
