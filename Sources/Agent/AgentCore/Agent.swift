@@ -107,7 +107,7 @@ package actor Agent {
         try await registrar.deregisterAll()
     }
 
-    /// Renders every template now, which replaces the files that another program has changed.
+    /// Renders every template now, which replaces overwritten files and retries failed ones.
     package func renderAgain() async { await templates.renderAgain() }
 
     // MARK: - One-shot rendering

@@ -10,12 +10,10 @@ import Testing
 
     private func place(
         _ text: String, _ change: (inout TemplateDefinition) -> Void = { _ in }
-    ) async -> ReloadGroup.InstallResult? {
+    ) async -> FileInstaller.Result {
         var definition = TemplateDefinition(.text(""), destination: path)
         change(&definition)
-        return await FileBatch.install([
-            path: (FileInstaller(definition: definition), Array(text.utf8))
-        ])[path]
+        return await FileInstaller(definition: definition).place(Array(text.utf8))
     }
 
     private func read(_ ending: String = "") -> String? {
@@ -29,10 +27,10 @@ import Testing
     @Test("the directory and backup are created, and the mode is as configured or preserved")
     func access() async throws {
         defer { try? FileManager.default.removeItem(at: directory) }
-        #expect(await place("1") { $0.access.mode = 0o640 } == .installed(before: nil))
+        #expect(await place("1") { $0.access.mode = 0o640 } == .installed)
         #expect(try attribute(.posixPermissions) == 0o640)
         #expect(await place("1") == .unchanged)
-        #expect(await place("2") { $0.keepsBackup = true } == .installed(before: [49]))
+        #expect(await place("2") { $0.keepsBackup = true } == .installed)
         #expect(read() == "2" && read(".bak") == "1")
         #expect(try attribute(.posixPermissions) == 0o640)
         guard case .failed(let reason) = await place("3", { $0.access.user = "nobody-here" }) else {
@@ -43,41 +41,13 @@ import Testing
         #expect(try FileManager.default.contentsOfDirectory(atPath: directory.path).count == 2)
     }
 
-    @Test(
-        "a rejected file that could not be taken back never counts as checked",
-        arguments: [false, true])
-    func failedRestore(restarts: Bool) async throws {
-        defer { try? FileManager.default.removeItem(at: directory) }
-        #expect(await place("1") == .installed(before: nil))
-        // Within one run, it must also work without a usable state directory.
-        let state = restarts ? directory.path : path
-        let journal = CheckJournal(directory: state)
-        func install(_ text: String, check: String) async -> ReloadGroup.InstallResult? {
-            var definition = TemplateDefinition(.text(""), destination: path)
-            definition.check = .init(words: ["/bin/sh", "-c", check])
-            return await FileBatch.install(
-                [path: (FileInstaller(definition: definition), Array(text.utf8))],
-                journal: restarts ? CheckJournal(directory: state) : journal)[path]
-        }
-        let obstacle = directory.path + "/.a.conf.kvagent"
-        for _ in 1...2 {
-            let result = try #require(await install("2", check: "mkdir '\(obstacle)'; false"))
-            #expect("\(result)".contains("was not restored") && read() == "2")
-        }
-        try #require(rmdir(obstacle) == 0)
-        let retry = try #require(await install("2", check: "false"))
-        #expect("\(retry)".contains("rejected") && read() == "1")
-        #expect(await install("3", check: "true") == .installed(before: [49]))
-        #expect(await install("3", check: "false") == .unchanged)
-    }
-
     @Test("a symlink is preserved, and a pipe is rejected", arguments: [false, true])
     func specialFiles(inPlace: Bool) async throws {
         defer { try? FileManager.default.removeItem(at: directory) }
         try #require(mkdir(directory.path, 0o700) == 0 && symlink("shared/a.conf", path) == 0)
-        for (text, before) in [("1", nil), ("2", [49])] as [(String, [UInt8]?)] {
+        for text in ["1", "2"] {
             #expect(
-                await place(text) { $0.isWrittenInPlace = inPlace } == .installed(before: before))
+                await place(text) { $0.isWrittenInPlace = inPlace } == .installed)
             #expect(
                 try String(contentsOfFile: directory.path + "/shared/a.conf", encoding: .utf8)
                     == text)
@@ -110,23 +80,6 @@ import Testing
         #expect(await modes("4", 0o600) == [0o600, 0o600])
     }
 
-    @Test("a bad file holds back neither a pair nor an unrelated file")
-    func batch() async {
-        defer { try? FileManager.default.removeItem(at: directory) }
-        let endings: [String] = [".bad", ".cert", ".key", ".other"]
-        let check: String = "cmp \(path).cert \(path).key && grep -q old \(path).bad"
-        for text in ["old", "new"] {
-            var files: [String: FileBatch.File] = [:]
-            for ending in endings {
-                var definition = TemplateDefinition(.text(""), destination: path + ending)
-                definition.check = .init(words: ["/bin/sh", "-c", check], timeout: nil)
-                files[path + ending] = (FileInstaller(definition: definition), Array(text.utf8))
-            }
-            _ = await FileBatch.install(files)
-            #expect(endings.map { read($0) } == ["old", text, text, text])
-        }
-    }
-
     @Test("in_place overwrites the file instead of replacing it")
     func inPlace() async throws {
         defer { try? FileManager.default.removeItem(at: directory) }
@@ -147,17 +100,11 @@ import Testing
         }
         #expect(
             await place("new", checked("grep -q new '{{.src}}' && grep -q old '\(path)'"))
-                == .installed(before: Array("old".utf8)))
-        // A check that does not name the staged file reads the destination.
-        #expect(
-            await place("newer", checked("grep -q newer '\(path)'"))
-                == .installed(before: Array("new".utf8)))
-        for line in ["echo no {{.src}} >/dev/null; exit 1", "exit 1"] {
-            guard case .failed = await place("bad", checked(line)) else {
-                Issue.record("the file was installed although its check failed")
-                continue
-            }
-            #expect(read() == "newer")
+                == .installed)
+        guard case .rejected = await place("bad", checked("echo {{.src}}; exit 1")) else {
+            Issue.record("the file was installed although its check failed")
+            return
         }
+        #expect(read() == "new")
     }
 }

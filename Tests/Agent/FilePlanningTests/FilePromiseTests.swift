@@ -1,10 +1,64 @@
+import Foundation
+import MartletFilePlanning
 import Testing
 
 @Suite("The agent's promises about files") struct FilePromiseTests {
-    @Test("the rules of 0.7.0 break each of the four")
-    func promises() {
-        let (count, failures) = CaseRun.enumerate(events: 1, withKills: false, stride: 1)
-        print("\(failures.count) of \(count) cases fail")
-        #expect(Set(failures.map { $0.violation.prefix { $0 != ":" } }).count == 4)
+    @Test(
+        "a model service finds no broken promise",
+        arguments: [(1, true, 101), (2, false, 199), (2, true, 4_999), (4, false, 100_003)])
+    func promises(events: Int, withKills: Bool, stride: Int) {
+        let factor = Int(ProcessInfo.processInfo.environment["MARTLET_FILE_CASES"] ?? "") ?? 1
+        // A stride with a factor of 2 or 3 would skip whole kinds of cases.
+        let step = (max(stride / factor, 1)...).first { $0 % 2 != 0 && $0 % 3 != 0 }!
+        let (count, failures) = CaseRun.enumerate(
+            events: events, withKills: withKills, stride: step)
+        #expect(count > 100)
+        for (scenario, violation) in failures.prefix(3) {
+            Issue.record(
+                "\(failures.count) of \(count): \(violation): \(CaseRun.describe(scenario))")
+        }
+    }
+
+    private let machine = ModelMachine(
+        FileCase(number: 0, events: 0), command: "reload", isTracing: false)
+
+    private func render(_ files: [String: [UInt8]], with agent: inout ModelAgent) throws {
+        for path in files.keys {
+            agent.define(path, FileSettings(template: path, command: "reload", check: nil))
+        }
+        agent.render(files, revisions: [], isForced: false)
+        while try agent.step() == machine.now {}
+    }
+
+    @Test("the command of a removed template stops, and is still due if the template returns")
+    func removal() throws {
+        var agent = ModelAgent(on: machine)
+        machine.transientFailures = 1
+        try render(["site": [1]], with: &agent)
+        #expect(agent.hasFailed("site") && machine.disk["site"] == [1])
+        agent.remove("site")
+        #expect(try agent.step() == nil)
+        try render(["site": [1]], with: &agent)
+        #expect(agent.isUpToDate("site") && machine.loaded["reload"]?["site"] == [1])
+    }
+
+    @Test("a bad new file is removed again, so that the service's other files can be loaded")
+    func badFirstFile() throws {
+        var agent = ModelAgent(on: machine)
+        try render(["list": ModelMachine.first], with: &agent)
+        try render(["site": ModelMachine.bad], with: &agent)
+        try render(["list": [1]], with: &agent)
+        #expect(machine.disk["site"] == nil && machine.loaded["reload"]?["list"] == [1])
+    }
+
+    @Test("retries leave a repaired file alone until it is rendered again")
+    func repair() throws {
+        var agent = ModelAgent(on: machine)
+        try render(["limits": ModelMachine.bad], with: &agent)
+        try machine.write([7], to: "limits")
+        agent.planner.noteRepair(of: "limits", contents: [7])
+        #expect(try agent.step() == nil && agent.hasFailed("limits"))
+        try render(["limits": [1]], with: &agent)
+        #expect(agent.isUpToDate("limits") && machine.disk["limits"] == [1])
     }
 }

@@ -1,120 +1,71 @@
 import MartletFilePlanning
 
-/// The agent of 0.7.0 on a `ModelMachine`: its `ReloadGroup` unchanged, and the decisions of its
-/// `FileDeployer`, `FileBatch`, marker and journal without their I/O.
+/// Executes the planner's steps on a `ModelMachine`, as `FileDeployer` does on a real one.
 struct ModelAgent {
-    private typealias Results = [String: ReloadGroup.InstallResult]
-
     private let machine: ModelMachine
-    private var markers: [String: [String: [UInt8]]] = [:]
-    private var journal: [String: [UInt8]] = [:]
-    private var settings: [String: FileSettings] = [:]
-    /// By command, which is empty for none.
-    private var groups: [String: ReloadGroup] = [:]
+    private var records: [String: FileRecord] = [:]
+    var planner = FilePlanner(after: [])
+    private var steps: [(group: FileGroup, step: FileStep)] = []
 
     init(on machine: ModelMachine) { self.machine = machine }
 
+    /// Loses everything but the records.
     mutating func restart() {
-        groups = [:]
-        settings = [:]
-        for (path, old) in exchange(&journal, with: [:]) { try? machine.write(old, to: path) }
+        planner = FilePlanner(after: records.values)
+        steps = []
     }
 
-    private func command(_ path: String) -> String {
-        settings[path]?.template == path ? settings[path]?.command ?? "" : ""
+    mutating func define(_ path: String, _ settings: FileSettings) {
+        if planner.manages(path) { return planner.define(path, settings) }
+        planner.adopt(path, settings, onDisk: read(path), record: records[path])
     }
 
-    mutating func define(_ path: String, _ new: FileSettings) {
-        let old = command(path)
-        settings[path] = new
-        if old != command(path) { groups[old]?.forget(path) }
-    }
+    mutating func remove(_ path: String) { planner.remove(path) }
 
     mutating func render(_ files: [String: [UInt8]], revisions: Set<Int64>, isForced: Bool) {
-        for (path, contents) in files {
-            let name = command(path)
-            let initial = ReloadGroup(hasCommand: name != "", unfinished: markers[name])
-            groups[name, default: initial]
-                .setDesired(contents, at: path, hasCheck: settings[path]?.check != nil)
-        }
+        planner.render(
+            files.mapValues { RenderedFile($0, revisions: revisions, isForced: isForced) })
     }
 
-    func isUpToDate(_ path: String) -> Bool {
-        groups[command(path)]?.condition(of: path) == .upToDate
-    }
+    func isUpToDate(_ path: String) -> Bool { planner[path]?.condition == .upToDate }
 
     func hasFailed(_ path: String) -> Bool {
-        if case .failed = groups[command(path)]?.condition(of: path) { true } else { false }
+        if case .failed = planner[path]?.condition { true } else { false }
     }
 
+    /// Executes at most one step, and returns when to go on; nil if there is nothing to do.
     mutating func step() throws(ModelMachine.Kill) -> ContinuousClock.Instant? {
-        var times: [ContinuousClock.Instant?] = []
-        for (name, var group) in groups.sorted(by: { $0.key > $1.key }) {
-            switch group.next(at: machine.now) {
-            case .wait(let time):
-                times.append(time)
-                continue
-            case .install(let files):
-                markers[name] = group.previousContents
-                group.installed(files, try install(files, of: name), at: machine.now)
-            case .reload: group.reloaded(try machine.run(name) ? nil : "failed", at: machine.now)
-            case .restore(let files):
-                for path in files.keys.sorted() { try machine.write(files[path], to: path) }
-                group.restored(files.keys)
-            }
-            groups[name] = group
-            markers[name] = group.isReloadDue ? group.previousContents : nil
-            return machine.now
-        }
-        return times.compactMap(\.self).min()
+        let work = planner.next(at: machine.now)
+        steps += work.steps
+        let changed = planner.takeRecords()
+        records.merge(changed) { $1 }
+        if !changed.isEmpty { try machine.step() }
+        // The latest step goes first, so that one group runs as far ahead of the others as it may.
+        guard let (group, step) = steps.popLast() else { return work.wakeTime }
+        planner.finish(group, try execute(step), at: machine.now)
+        return machine.now
     }
 
-    private mutating func install(_ files: [String: [UInt8]], of name: String)
-        throws(ModelMachine.Kill) -> Results
-    {
-        var pending = files
-        var results: Results = [:]
-        try attempt(files.keys.sorted(), name, &pending, &results)
-        guard pending.count > 1 else { return results }
-        for path in pending.keys.sorted() { try attempt([path], name, &pending, &results) }
-        for omitted in pending.keys.sorted() where pending.count > 2 {
-            try attempt(pending.keys.sorted().filter { $0 != omitted }, name, &pending, &results)
-        }
-        return results
+    private func read(_ path: String) -> FileContents {
+        machine.disk[path].map(FileContents.bytes) ?? .missing
     }
 
-    private mutating func attempt(
-        _ paths: [String], _ name: String, _ pending: inout [String: [UInt8]],
-        _ results: inout Results
-    ) throws(ModelMachine.Kill) {
-        var placed: [String] = []
-        let staged = paths.filter { settings[$0]?.check == .staged }
-        for path in paths.filter({ !staged.contains($0) }) + staged {
-            guard let contents = pending.removeValue(forKey: path) else { continue }
-            if machine.disk[path] == contents {
-                results[path] = .unchanged
-            } else if staged.contains(path), try !machine.check(path, contents) {
-                results[path] = .failed("rejected")
-            } else {
-                journal[path] = machine.disk[path]
-                results[path] = .installed(before: machine.disk[path])
-                placed.append(path)
-                try machine.write(contents, to: path)
+    private func execute(_ step: FileStep) throws(ModelMachine.Kill) -> FileStep.Result {
+        switch step {
+        case .read(let path): return .read(read(path))
+        case .install(let path, let contents):
+            if machine.disk[path] == contents { break }
+            if planner[path]?.settings.check == .staged, try !machine.check(path, contents) {
+                return .failed("rejected")
             }
+            try machine.write(contents, to: path)
+        case .check(let path):
+            if try !machine.check(path, machine.disk[path]) { return .failed("rejected") }
+        case .restore(let path, .bytes(let contents)): try machine.write(contents, to: path)
+        case .restore(let path, .missing): try machine.write(nil, to: path)
+        case .run(let command):
+            if try !machine.run(command) { return .failed("exit code 1") }
         }
-        let borrows = placed.contains { settings[$0]?.check == nil }
-        var passes = true
-        for path in FileCase.paths where settings[path]?.check != nil && command(path) == name {
-            let isJudge = placed.contains(path) ? !staged.contains(path) : borrows
-            if isJudge, passes { passes = try machine.check(path, machine.disk[path]) }
-        }
-        for path in placed {
-            if !passes {
-                pending[path] = machine.disk[path]
-                results[path] = .failed("rejected")
-                try machine.write(journal[path], to: path)
-            }
-            journal[path] = nil
-        }
+        return .succeeded
     }
 }

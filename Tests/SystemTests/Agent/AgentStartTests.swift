@@ -14,6 +14,13 @@ struct AgentStartTests {
     }
 
     @Test(
+        "its service has loaded what it reports, and drains stay with their node",
+        arguments: ["one_command", "edited_command", "failed_restore", "node_drains"])
+    func fleet(scenario: String) throws {
+        try PythonScript.check("agent/loading.py", [scenario, PythonScript.programs])
+    }
+
+    @Test(
         "it waits for its own address, and serves DNS meanwhile", .needs(.ip),
         .needs(.networkNamespace))
     func lateNetwork() throws {

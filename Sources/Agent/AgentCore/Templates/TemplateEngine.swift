@@ -1,6 +1,7 @@
 import KVClient
 import KVRollouts
 import Logging
+import MartletFilePlanning
 import MartletTemplateFunctions
 
 /// Renders all templates, and renders each again when data that it read changes.
@@ -34,7 +35,7 @@ package actor TemplateEngine {
             didSet { if problem != oldValue { problemCount += 1 } }
         }
         private(set) var problemCount = 0
-        /// True from the start of a rendering until the deployer has received the result.
+        /// True from a rendering until the deployer has received the result.
         var isRendering = false
         /// Whether the template has been rendered once. As in consul-template, `wait` applies from
         /// then on.
@@ -42,12 +43,16 @@ package actor TemplateEngine {
         /// When the first change since the last rendering arrived.
         var dirtySince: ContinuousClock.Instant?
         var due: ContinuousClock.Instant?
+        /// The revisions of the key changes since the last rendering.
+        var revisions: Set<Int64> = []
     }
 
     /// Changes within this window are batched, such as a transaction's keys or instances that start
     /// together.
     private static let batchWindow = Duration.milliseconds(20)
     private static let filePollInterval = Duration.seconds(5)
+    /// How long a pass waits for the first read of a prefix or of the catalog.
+    private static let firstReadWait: Duration = .seconds(5)
 
     private let client: KVClient
     private let machine: ServiceDefinition.Machine
@@ -67,8 +72,11 @@ package actor TemplateEngine {
     private let labels: [String: String]
     private var followers: [[UInt8]: Task<Void, Never>] = [:]
     /// Nil until it runs, because a dry run must not change any file.
-    private var journal: CheckJournal?
-    private var deployers: [TemplateDefinition.Action?: (FileDeployer, Task<Void, Never>)] = [:]
+    private var deployer: FileDeployer?
+    private var pass = RenderingPass()
+    /// Until when a pass waits for each prefix whose watch has not reported yet.
+    private var firstReads: [[UInt8]: ContinuousClock.Instant] = [:]
+    private let firstCatalogRead: ContinuousClock.Instant = .now + TemplateEngine.firstReadWait
     private let wakeups = Wakeups()
     /// This node's identity as a rollout subscriber.
     private let subscriber: Subscriber
@@ -106,12 +114,14 @@ package actor TemplateEngine {
     ///     files. With either, a file would never be up to date.
     ///   - isBesideAgent: whether another process owns the state directory and the node's reports.
     package func run(isOneShot: Bool = false, isBesideAgent: Bool = false) async {
-        if !isBesideAgent { journal = CheckJournal(directory: stateDirectory) }
-        for watched in templates.values { recoverUnchecked(watched.definition) }
+        let deployer = FileDeployer(
+            FileRecordStore(directory: stateDirectory, isReadOnly: isBesideAgent), log: log)
+        self.deployer = deployer
         self.isOneShot = isOneShot
         if !isOneShot { guardedFiles = GuardedInstanceFiles(directory: stateDirectory, log: log) }
         hosts = HostAddresses { host in Task { await self.addressesChanged(host: host) } }
         await withTaskGroup { group in
+            group.addTask { await deployer.run() }
             group.addTask { await self.renderAll() }
             group.addTask { await self.watchFiles() }
             if !isBesideAgent { group.addTask { await self.reportStatuses() } }
@@ -119,28 +129,25 @@ package actor TemplateEngine {
         }
         await guardedFiles?.flush()
         for task in followers.values { task.cancel() }
-        for (_, task) in deployers.values { task.cancel() }
-        // A deployer takes back the files whose check it has interrupted.
-        for (_, task) in deployers.values { await task.value }
     }
 
     // MARK: - Definitions and changes
 
     /// Replaces the templates. The files of removed templates stay on disk.
-    package func replace(_ definitions: [TemplateDefinition]) async {
+    package func replace(_ definitions: [TemplateDefinition]) {
         let wanted = Dictionary(
             definitions.map { ($0.destination, $0) }, uniquingKeysWith: { first, _ in first })
-        for (path, watched) in templates where wanted[path] == nil {
+        for path in Array(templates.keys) where wanted[path] == nil {
             setDependencies([], of: path)
             templates[path] = nil
             guardedFiles?.save(EmptyServiceGuard(), of: path)
-            await deployers[watched.definition.reload]?.0.forget(path)
+            pass.definitions.updateValue(nil, forKey: path)
+            pass.renderings[path] = nil
+            wakeups.wake()
         }
         for (path, definition) in wanted where templates[path]?.definition != definition {
-            if templates[path] == nil { recoverUnchecked(definition) }
-            if let earlier = templates[path]?.definition, earlier.reload != definition.reload {
-                await deployers[earlier.reload]?.0.forget(path)
-            }
+            pass.definitions[path] = definition
+            pass.renderings[path] = nil
             setDependencies([], of: path)
             var next = Watched(definition: definition, template: LoadedTemplate(definition))
             if templates[path]?.definition.keepsLastInstances == definition.keepsLastInstances {
@@ -151,21 +158,11 @@ package actor TemplateEngine {
         }
     }
 
-    private func recoverUnchecked(_ definition: TemplateDefinition) {
-        do throws(DefinitionError) {
-            guard try journal?.recover(definition) == true else { return }
-            log.warning(
-                "restored the previous file, because the last run ended during a check",
-                metadata: ["file": "\(definition.destination)"])
-        } catch {
-            log.error("cannot restore the previous file: \(error)")
-        }
-    }
-
-    /// Renders every template now, which replaces the files that another program has changed.
+    /// Renders every template now, which replaces overwritten files and retries failed ones.
     func renderAgain() {
         let now: ContinuousClock.Instant = .now
         for path in Array(templates.keys) { templates[path]?.due = now }
+        pass.retriesFailures = true
         wakeups.wake()
     }
 
@@ -196,11 +193,15 @@ package actor TemplateEngine {
     private func keysChanged(_ update: RangeUpdate, of prefix: [UInt8]) {
         let isFirst = !keys.prefixes.contains(prefix)
         let changed = keys.apply(update, of: prefix)
-        for (path, watched) in templates
-        where isFirst
-            && watched.dependencies.contains(where: { $0.prefix?.starts(with: prefix) == true })
-            || watched.dependencies.contains(where: { $0.isAffected(changed) })
-        {
+        if firstReads.removeValue(forKey: prefix) != nil { wakeups.wake() }
+        var revisions: Set<Int64> = []
+        if case .changes(let events, _) = update { revisions = Set(events.map(\.kv.modRevision)) }
+        func isAffected(_ dependency: TemplateDependency) -> Bool {
+            let isFirstRead: Bool = isFirst && dependency.prefix?.starts(with: prefix) == true
+            return isFirstRead || dependency.isAffected(changed)
+        }
+        for (path, watched) in templates where watched.dependencies.contains(where: isAffected) {
+            templates[path]?.revisions.formUnion(revisions)
             markDirty(path)
         }
     }
@@ -228,8 +229,8 @@ package actor TemplateEngine {
             for path in Array(templates.keys) where templates[path]?.template.hasChanged() == true {
                 markDirty(path)
             }
-            for (path, watched) in templates where !isOneShot {
-                await deployers[watched.definition.reload]?.0.detectOverwrite(of: path)
+            for path in templates.keys where !isOneShot {
+                await deployer?.detectOverwrite(of: path)
             }
         }
     }
@@ -250,40 +251,42 @@ package actor TemplateEngine {
 
     private func renderAll() async {
         for await _ in wakeups {
-            for paths in dueBatches(at: .now) { await renderAndDeploy(paths) }
+            for path in duePaths(at: .now) { pass.renderings[path] = render(path) }
             followKeys()
+            if let deadline = firstReadDeadline, deadline > .now {
+                wakeups.wake(at: deadline)
+            } else if !pass.isEmpty {
+                let complete: RenderingPass = exchange(&pass, with: RenderingPass())
+                await deployer?.deploy(complete)
+                for path in complete.renderings.keys { templates[path]?.isRendering = false }
+            }
             if let next = templates.values.compactMap(\.due).min() { wakeups.wake(at: next) }
         }
     }
 
-    /// The templates to render now. One change can reach those with a common reload command at
-    /// slightly different times.
-    private func dueBatches(at now: ContinuousClock.Instant) -> [[String]] {
-        func isDue(_ watched: Watched, by time: ContinuousClock.Instant) -> Bool {
-            watched.due.map { $0 <= time } ?? false
-        }
-        let soon = templates.filter { isDue($1, by: now + Self.batchWindow) }.sorted {
-            $0.key < $1.key
-        }
-        return Dictionary(grouping: soon, by: \.value.definition.reload)
-            .flatMap { command, batch in command == nil ? batch.map { [$0] } : [batch] }
-            .filter { batch in batch.contains { isDue($0.value, by: now) } }
-            .map { $0.map(\.key) }
-            .sorted { $0.lexicographicallyPrecedes($1) }
+    /// The templates to render now. One change can reach them at slightly different times.
+    private func duePaths(at now: ContinuousClock.Instant) -> [String] {
+        let end: ContinuousClock.Instant = now + Self.batchWindow
+        let soon: [String: ContinuousClock.Instant] =
+            templates.compactMapValues(\.due).filter { $1 <= end }
+        let hasBegun: Bool = !pass.isEmpty || soon.values.contains { $0 <= now }
+        return hasBegun ? soon.keys.sorted() : []
     }
 
-    private func renderAndDeploy(_ paths: [String]) async {
-        for path in paths { templates[path]?.isRendering = true }
-        let renderings: [FileDeployer.Rendering] = paths.flatMap { render($0) }
-        for batch in Dictionary(grouping: renderings, by: \.definition.reload).values {
-            await deployer(for: batch[0].definition).deploy(batch)
-        }
-        for path in paths { templates[path]?.isRendering = false }
+    /// Until when the pass stays open. At the start, a service's templates get their data from
+    /// different watches, and its command must not run before the last of them is rendered.
+    private var firstReadDeadline: ContinuousClock.Instant? {
+        let lacksCatalog: Bool =
+            catalog == nil
+            && templates.values.contains { $0.dependencies.contains(where: \.readsCatalog) }
+        return (firstReads.values + (lacksCatalog ? [firstCatalogRead] : [])).max()
     }
 
-    /// Returns the template's file, and those that it writes itself; none if it fails or waits.
-    private func render(_ path: String) -> [FileDeployer.Rendering] {
-        guard let watched = templates[path] else { return [] }
+    /// Returns nil if the template fails or waits.
+    private func render(_ path: String) -> RenderingPass.Rendering? {
+        guard let watched = templates[path] else { return nil }
+        templates[path]?.isRendering = false
+        templates[path]?.revisions = []
         templates[path]?.due = nil
         templates[path]?.dirtySince = nil
         var emptyServices: EmptyServiceGuard =
@@ -301,9 +304,15 @@ package actor TemplateEngine {
         switch outcome {
         case .waiting(let calls):
             let keys = watched.definition.keys.joined(separator: ", ")
-            templates[path]?.problem = .missingData(
+            let problem: Problem = .missingData(
                 "waiting for " + calls.joined(separator: ", ")
                     + (keys.isEmpty ? "" : "; its `keys` setting limits it to \(keys)"))
+            // A prefix that the template reads for the first time is only being loaded.
+            let hasLostData: Bool = watched.hasRendered && watched.problem == nil
+            if hasLostData, view.dependencies.isSubset(of: watched.dependencies) {
+                log.warning("keeping the file, and \(problem.text)", metadata: ["file": "\(path)"])
+            }
+            templates[path]?.problem = problem
         case .failed(let fault):
             let trouble = Problem.fault("\(fault)")
             if watched.problem != trouble { log.error("\(fault)") }
@@ -325,12 +334,12 @@ package actor TemplateEngine {
             templates[path]?.retained = retained
             templates[path]?.hasRendered = true
             templates[path]?.problem = nil
-            return [
-                .init(contents: contents, definition: watched.definition, redactor: view.redactor)
-            ]
-                + files.map { .init(contents: $0.contents, definition: TemplateDefinition($0)) }
+            templates[path]?.isRendering = true
+            return RenderingPass.Rendering(
+                contents: contents, files: files, redactor: view.redactor,
+                revisions: watched.revisions)
         }
-        return []
+        return nil
     }
 
     private func loadGuard(of definition: TemplateDefinition) -> EmptyServiceGuard {
@@ -346,16 +355,6 @@ package actor TemplateEngine {
         "no instance of \(services.joined(separator: ", ")) is healthy; keeping the previous instances"
     }
 
-    private func deployer(for definition: TemplateDefinition) -> FileDeployer {
-        if let (publisher, _) = deployers[definition.reload] { return publisher }
-        let name = definition.reload.map { StableHash.of($0.words.joined(separator: "\0")) } ?? 0
-        let publisher = FileDeployer(
-            definition.reload, marker: "\(stateDirectory)/reload-\(String(name, radix: 16))",
-            journal: journal, log: log)
-        deployers[definition.reload] = (publisher, Task { await publisher.run() })
-        return publisher
-    }
-
     // MARK: - The store
 
     /// Watches the prefixes that templates read, without overlap.
@@ -363,6 +362,7 @@ package actor TemplateEngine {
         let asked = Set(templates.values.flatMap(\.dependencies).compactMap(\.prefix))
         let needed = keys.prefixesToWatch(for: asked)
         for prefix in needed where followers[prefix] == nil {
+            firstReads[prefix] = .now + Self.firstReadWait
             followers[prefix] = Task { await self.follow(prefix) }
         }
         // Stop a watch once no template reads its prefix, or a prefix that covers it has been read.
@@ -374,6 +374,7 @@ package actor TemplateEngine {
             else { continue }
             task.cancel()
             followers[prefix] = nil
+            firstReads[prefix] = nil
             keys.forget(prefix)
             if let account = reporting.removeValue(forKey: prefix) {
                 Task { await account.reports.end() }
@@ -413,7 +414,7 @@ package actor TemplateEngine {
         guard let account = reporting[prefix], account.values.revision > 0,
             account.nextAttempt <= .now,
             let files = await fileStates(readingFrom: prefix),
-            // An update may have arrived while the deployers were queried.
+            // An update may have arrived while the deployer was queried.
             reporting[prefix]?.values.updateCount == account.values.updateCount
         else { return }
         do throws(KVClientError) {
@@ -454,12 +455,12 @@ package actor TemplateEngine {
                 states[path] = .failed(.init(text: text, attempt: watched.problemCount))
             case .missingData: states[path] = .missingData
             case nil:
-                guard let publisher = deployers[watched.definition.reload]?.0 else { return nil }
-                switch await publisher.condition(of: path) {
-                case (.waiting, _), (.due, _), (.installed, _): return nil
-                case (.failed(let reason), let version):
-                    states[path] = .failed(.init(text: reason, attempt: version))
-                case (.upToDate, _): states[path] = .upToDate
+                guard let file = await deployer?.status(of: path) else { return nil }
+                switch file.condition {
+                case .waiting, .due, .installed: return nil
+                case .failed(let reason):
+                    states[path] = .failed(.init(text: reason, attempt: file.version))
+                case .upToDate: states[path] = .upToDate
                 }
             }
         }
@@ -499,8 +500,9 @@ package actor TemplateEngine {
                     status.append(Status(path: path, isUpToDate: false, text: trouble.text))
                     continue
                 }
-                let deployer: FileDeployer? = deployers[watched.definition.reload]?.0
-                let condition = await deployer?.condition(of: path).0 ?? .waiting
+                let isDeployed: Bool = watched.hasRendered && pass.definitions[path] == nil
+                let file: FileDeployer.Status? = isDeployed ? await deployer?.status(of: path) : nil
+                let condition: PlannedFile.Condition = file?.condition ?? .waiting
                 var doubt: String? = doubt(about: watched, unconfirmed: unconfirmed)
                 let isOverwritten =
                     isOneShot ? false : await deployer?.detectOverwrite(of: path) == true
@@ -511,8 +513,11 @@ package actor TemplateEngine {
                 case .due: text = "installing a new file"
                 case .upToDate: text = doubt ?? "up to date"
                 case .installed: text = "installed; waiting for the reload command"
-                case .failed(let reason):
-                    text = isOverwritten ? "\(reason); \(FileDeployer.overwrittenText)" : reason
+                case .failed(let reason) where isOverwritten:
+                    text = "\(reason); \(FileDeployer.overwrittenText)"
+                case .failed(let reason) where file?.hasGivenUp == true:
+                    text = "\(reason); correct the value, or send the agent SIGHUP to try again"
+                case .failed(let reason): text = reason
                 }
                 let isUpToDate: Bool = condition == .upToDate && doubt == nil
                 status.append(Status(path: path, isUpToDate: isUpToDate, text: text))

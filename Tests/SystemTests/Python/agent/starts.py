@@ -108,8 +108,8 @@ def checks(martlet: Martlet) -> None:
     (home / "slow").unlink()
     martlet.start_agent("a")
     await_states("rejected", 1)
-    assert wait_for(lambda: (home / "loaded").read_text() and cert.read_text() == key.read_text() == "good")
-    assert set((home / "loaded").read_text().split()) == {"good-good"}
+    assert wait_for(lambda: cert.read_text() == key.read_text() == "good")
+    assert not (home / "loaded").read_text()
 
 
 def staged_pair(martlet: Martlet) -> None:

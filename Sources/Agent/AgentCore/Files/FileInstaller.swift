@@ -1,12 +1,31 @@
-import MartletFileAccess
 import FoundationEssentials
 import Glibc
+import MartletFileAccess
+import MartletFilePlanning
 
 /// Installs a rendered file: stages it next to the old one, syncs it, validates it and renames it.
 struct FileInstaller {
+    enum Result: Equatable {
+        /// Nothing was written, and no check has failed.
+        case unchanged
+        case installed
+        /// The check has failed. Its output may quote secrets.
+        case rejected(Command.Outcome)
+        case failed(String)
+    }
+
     let definition: TemplateDefinition
-    /// Redacts the output of the check and the reload command.
-    var redactor = ValueRedactor()
+
+    /// A definition that gives a file its present owner and mode, even if it is removed meanwhile.
+    static func definition(ofExisting path: String) -> TemplateDefinition {
+        var definition = TemplateDefinition(.text(""), destination: path)
+        var file = stat()
+        definition.access =
+            stat(path, &file) == 0
+            ? .init(mode: file.st_mode & 0o7777, user: "\(file.st_uid)", group: "\(file.st_gid)")
+            : .init(mode: 0o600)
+        return definition
+    }
 
     /// The destination after resolving symlinks, so that a symlink is not replaced.
     private var path: String {
@@ -30,7 +49,13 @@ struct FileInstaller {
         definition.check?.words.contains { $0.contains(Self.stagedPlaceholder) } ?? false
     }
 
-    var exists: Bool { access(path, F_OK) == 0 }
+    /// Anything but a readable regular file counts as missing.
+    func read() -> FileContents {
+        guard let file = try? Self.regularFile(definition.destination),
+            let data = try? Data(contentsOf: URL(filePath: file))
+        else { return .missing }
+        return .bytes(Array(data))
+    }
 
     /// Whether the destination is a regular file with these contents.
     func holds(_ contents: [UInt8]) -> Bool {
@@ -38,9 +63,8 @@ struct FileInstaller {
         return (try? FileBytes.read(file, maxBytes: contents.count)) == contents
     }
 
-    /// Replaces the destination, unless a check of the staged file fails. `FileBatch` runs any other
-    /// check afterwards.
-    func place(_ contents: [UInt8], journal: CheckJournal?) async -> ReloadGroup.InstallResult {
+    /// Replaces the destination, unless a check of the staged file fails.
+    func place(_ contents: [UInt8]) async -> Result {
         do throws(DefinitionError) {
             let file: String = try Self.regularFile(definition.destination)
             let before = (try? Data(contentsOf: URL(filePath: file))).map { Array($0) }
@@ -52,35 +76,33 @@ struct FileInstaller {
             try createDirectory()
             let staged = try stage(contents)
             defer { staged.discard() }
-            if checksStagedFile, let reason = await runCheck() { return .failed(reason) }
+            if checksStagedFile, let rejection = await runCheck() { return rejection }
             if let before, definition.keepsBackup { try backUp(before) }
-            journal?.begin(definition.destination, previous: before)
             try commit(staged, contents)
-            return .installed(before: before)
+            return .installed
         } catch {
             return .failed("\(error)")
         }
     }
 
-    /// Checks the destination as it is; returns the failure, or nil if it passes.
-    func checkInstalledFile() async -> String? {
-        guard checksStagedFile else { return await runCheck() }
+    /// Checks the destination as it is.
+    func checkInstalledFile() async -> Result {
+        guard checksStagedFile else { return await runCheck() ?? .unchanged }
         do {
             let copy: AtomicFile = try stage(Array(Data(contentsOf: URL(filePath: path))))
             defer { copy.discard() }
-            return await runCheck()
+            return await runCheck() ?? .unchanged
         } catch {
-            return "\(error)"
+            return .failed("\(error)")
         }
     }
 
     /// Runs the check command; returns its failure, or nil if it succeeds.
-    private func runCheck() async -> String? {
+    private func runCheck() async -> Result? {
         guard let check = definition.check else { return nil }
         let words = check.inserting(path: stagedPath, for: Self.stagedPlaceholder).words
         let outcome = await Command.run(words, timeout: check.timeout)
-        return outcome.isSuccess
-            ? nil : "the check command rejected the new file: \(redactor.describe(outcome))"
+        return outcome.isSuccess ? nil : .rejected(outcome)
     }
 
     /// Restores earlier contents without running the check command. Nil removes the file.

@@ -1,0 +1,193 @@
+/// Decides how rendered files reach their services. It does no I/O: its caller saves the records of
+/// `takeRecords`, executes the steps of `next`, and reports each result to `finish`.
+///
+/// It keeps four promises, which `FilePlanningTests` checks against a model service:
+///
+/// 1. Order. A command runs only after the files of the same pass are in place or rejected.
+///    Otherwise a service would load a new certificate with its old key.
+/// 2. Truth. A file is up to date only if its current command has succeeded since it was written.
+///    A `FileRecord` carries that over a kill.
+/// 3. Isolation. The files of a group that differ in one pass are a *change*. New changes are tried
+///    without those that have failed, so that a bad value does not freeze a list of servers.
+/// 4. Recovery. A failed command proves nothing about either version of a file, so each `Round`
+///    can try both. `RoundSchedule` spaces the rounds, and ends them if the service runs.
+package struct FilePlanner: Sendable {
+    var files: [String: PlannedFile] = [:]
+    var rounds: [FileGroup: Round] = [:]
+    var schedules: [FileGroup: RoundSchedule] = [:]
+    /// The files that may need a round. Planning looks at no others.
+    private(set) var unsettled: Set<String> = []
+    /// The paths by the group that their definitions name.
+    private(set) var definedGroups: [FileGroup: Set<String>] = [:]
+    private var unsaved: [String: FileRecord] = [:]
+    private var lastChange: Int
+    var roundCount: Int = 0
+
+    /// - Parameter records: all that earlier runs have saved.
+    package init(after records: some Sequence<FileRecord>) {
+        lastChange = records.compactMap(\.attempt?.change).max() ?? 0
+    }
+
+    // MARK: - Definitions
+
+    package func manages(_ path: String) -> Bool { files[path] != nil }
+
+    /// Begins to manage a file. One without a record counts as loaded, so that neither an upgrade
+    /// nor a lost state directory restarts any service.
+    package mutating func adopt(
+        _ path: String, _ settings: FileSettings, onDisk: FileContents, record: FileRecord?
+    ) {
+        precondition(files[path] == nil, "the file is managed already")
+        let initial: FileRecord =
+            record ?? FileRecord(template: settings.template, command: settings.command)
+        files[path] = PlannedFile(
+            settings: settings, record: initial, installed: initial.beforeCheck ?? onDisk)
+        unsaved[path] = initial
+        define(path, settings)
+    }
+
+    /// Sets the settings of a managed file. Another command has yet to load it.
+    package mutating func define(_ path: String, _ settings: FileSettings) {
+        leaveDefinedGroup(path)
+        definedGroups[settings.group, default: []].insert(path)
+        update(path) { file in
+            if file.record.command != settings.command { file.record.isLoaded = false }
+            file.record.command = settings.command
+            file.record.template = settings.template
+            file.settings = settings
+            file.isRemoved = false
+        }
+    }
+
+    /// Stops managing a file, which stays on disk. A round that has begun is finished first.
+    package mutating func remove(_ path: String) {
+        files[path]?.isRemoved = true
+        guard let file = files[path], !file.isInRound else { return }
+        // The definition may come back, so the record stays, but without old secrets.
+        update(path) { $0.record.fallback = nil }
+        leaveDefinedGroup(path)
+        files[path] = nil
+        unsettled.remove(path)
+        if definedGroups[file.settings.group] == nil { schedules[file.settings.group] = nil }
+    }
+
+    private mutating func leaveDefinedGroup(_ path: String) {
+        guard let group = files[path]?.settings.group else { return }
+        definedGroups[group]?.remove(path)
+        if definedGroups[group]?.isEmpty == true { definedGroups[group] = nil }
+    }
+
+    // MARK: - Contents
+
+    /// Takes the managed files that were rendered together, by path.
+    package mutating func render(_ pass: [String: RenderedFile]) {
+        lastChange += 1
+        var changed: [String] = []
+        for (path, rendered) in pass where setDesired(rendered, at: path) { changed.append(path) }
+        let withCommand: [String] = changed.filter { files[$0]?.settings.command != nil }
+        for path in changed where files[path]?.settings.command == nil {
+            chooseLeader(of: path, among: withCommand)
+        }
+    }
+
+    /// Returns whether the file now has something to load that it did not have before.
+    private mutating func setDesired(_ rendered: RenderedFile, at path: String) -> Bool {
+        guard let old = files[path] else { preconditionFailure("the file is not managed") }
+        let isSame: Bool = old.desired == rendered.contents
+        guard !isSame || rendered.isForced else { return false }
+        // The other files of its change may work now.
+        if let change = old.change { schedules[group(of: old)]?.forgetFailures(of: change) }
+        if isSame, old.change != nil, !old.isInRound { return false }
+
+        let isLoaded: Bool = old.installed == .bytes(rendered.contents) && old.record.isLoaded
+        let isReverted: Bool = isLoaded && old.desired != nil && !rendered.isForced
+        let earlierChange: Int? = isSame ? old.change : old.savedChange(of: rendered.contents)
+        let change: Int = earlierChange ?? lastChange
+        update(path) { file in
+            file.desired = rendered.contents
+            file.version += 1
+            file.revisions = rendered.revisions
+            file.failure = nil
+            file.isEdited = false
+            file.change = change
+            file.isNew = earlierChange == nil || old.isNew
+            if isReverted, !file.isInRound { file.endChange() }
+        }
+        return !isLoaded
+    }
+
+    /// Often only one of a service's templates has the command. A file without one therefore shares
+    /// the round of those that changed with it, or a failure would restore half of a pair. Among
+    /// several commands, nothing tells which service reads it.
+    private mutating func chooseLeader(of path: String, among changed: [String]) {
+        guard let file = files[path] else { return }
+        var candidates: [String] = changed
+        if candidates.isEmpty, !file.revisions.isEmpty {
+            // A `wait` or a slower watch has delayed its part of a transaction.
+            candidates = files.compactMap { other, state in
+                let sharesRevision: Bool = !state.revisions.isDisjoint(with: file.revisions)
+                return state.settings.command != nil && sharesRevision ? other : nil
+            }
+        }
+        if Set(candidates.map { files[$0]?.settings.command }).count == 1 {
+            update(path) { $0.record.leader = candidates.min() }
+        } else if schedules[group(of: file)]?.isDown == true {
+            update(path) { $0.record.leader = nil }
+        }
+    }
+
+    /// Leaves a failed file alone until it is rendered with `isForced`, or with other contents.
+    package mutating func noteRepair(of path: String, contents: [UInt8]) {
+        precondition(files[path]?.isInRound == false, "a round relies on what it has written")
+        update(path) { file in
+            file.isEdited = true
+            file.installed = .bytes(contents)
+            file.record.fallback = nil
+            file.record.beforeCheck = nil
+            file.endChange()
+        }
+    }
+
+    /// Tries all failed changes again, also those whose retries have ended.
+    package mutating func retryAll() {
+        for group in Array(schedules.keys) { schedules[group]?.forgetFailures() }
+    }
+
+    // MARK: - State
+
+    /// The records that have changed. Save them atomically before executing any further step.
+    package mutating func takeRecords() -> [String: FileRecord] { exchange(&unsaved, with: [:]) }
+
+    package subscript(path: String) -> PlannedFile? { files[path] }
+
+    /// Whether a failed file waits for new contents or `retryAll`.
+    package func hasGivenUp(on path: String) -> Bool {
+        guard let file = files[path], let change = file.change else { return false }
+        return schedules[group(of: file)]?.hasGivenUp(on: change) == true
+    }
+
+    /// The files that a group's current round can have on disk.
+    package func members(ofRound group: FileGroup) -> [String] { rounds[group]?.members ?? [] }
+
+    func group(of file: PlannedFile) -> FileGroup {
+        let leader: PlannedFile? = file.record.leader.flatMap { files[$0] }
+        let command: String? = file.settings.command ?? leader?.settings.command
+        return command.map(FileGroup.command) ?? file.settings.group
+    }
+
+    /// Changes a file, and keeps the indexes and its record in agreement with it.
+    mutating func update(_ path: String, _ change: (inout PlannedFile) -> Void) {
+        guard var file = files[path] else { return }
+        let saved: FileRecord = file.record
+        change(&file)
+        if file.isSettled {
+            file.record.leader = nil
+            if !file.isEdited { file.failure = nil }
+            unsettled.remove(path)
+        } else {
+            unsettled.insert(path)
+        }
+        if file.record != saved { unsaved[path] = file.record }
+        files[path] = file
+    }
+}

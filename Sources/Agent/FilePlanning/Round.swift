@@ -1,0 +1,89 @@
+/// An action for the planner's caller.
+package enum FileStep: Equatable, Sendable {
+    /// Reads the destination.
+    case read(String)
+    /// Stages the contents, runs a check of the staged file, and replaces the destination. If that
+    /// has these contents already, it only gets its owner and mode.
+    case install(String, [UInt8])
+    /// Runs the file's check on the destination as it is.
+    case check(String)
+    /// Writes the destination without any check, unless it has these contents already.
+    case restore(String, FileContents)
+    /// Runs a reload command.
+    case run(String)
+
+    package enum Result: Sendable {
+        case succeeded
+        case read(FileContents)
+        case failed(String)
+    }
+
+    /// The path, or the command.
+    var subject: String {
+        switch self {
+        case .read(let path), .install(let path, _), .check(let path), .restore(let path, _): path
+        case .run(let command): command
+        }
+    }
+}
+
+/// One attempt to make a group's service load some changes.
+struct Round: Sendable {
+    /// A rejection leads back to the first phase, with fewer files.
+    enum Phase: Comparable {
+        /// Takes back contents that have not passed the checks, also those of an earlier run.
+        case takingBack
+        /// Runs the `objections` again, without the new files.
+        case confirming
+        case reading
+        case placing
+        case checking
+        case loadingNew
+        /// The command has failed, so the files get the contents that it last loaded.
+        case restoring
+        case loadingOld
+        /// It has failed again, so the old files may be what keeps the service from starting.
+        case keeping
+    }
+
+    /// A file's new contents. Newer ones may be rendered during the round.
+    struct Candidate {
+        let contents: [UInt8]
+        let version: Int
+        let settings: FileSettings
+        var onDisk: FileContents = .missing
+        var isChanged: Bool = false
+    }
+
+    let group: FileGroup
+    let plan: RoundSchedule.Plan
+    /// The paths of all files of the group, in order.
+    let members: [String]
+    var candidates: [String: Candidate]
+    /// The versions of other groups' files that must be installed or rejected first, by path.
+    var awaited: [String: Int] = [:]
+
+    private(set) var phase: Phase = .takingBack
+    var steps: ArraySlice<FileStep> = []
+    /// Whether the caller is executing the first of `steps`.
+    var isExecuting: Bool = false
+    /// The failures of this phase, by the step's subject.
+    var failures: [String: String] = [:]
+
+    /// The failed checks of unchanged files, by path.
+    var objections: [String: String] = [:]
+    /// The unchanged files whose checks fail without the new files too.
+    var ignoredChecks: Set<String> = []
+    /// Why the command failed with the new files.
+    var commandFailure: String = ""
+    /// The new contents that `restoring` has replaced, by path.
+    var withdrawn: [String: FileContents] = [:]
+
+    var changed: [String] { members.filter { candidates[$0]?.isChanged == true } }
+
+    mutating func enter(_ phase: Phase, _ steps: [FileStep]) {
+        self.phase = phase
+        self.steps = steps[...]
+        failures = [:]
+    }
+}

@@ -1,0 +1,109 @@
+"""The real agent executes what FilePlanningTests checks in a model, and drains follow a node.
+
+Usage: loading.py SCENARIO PROGRAMS
+"""
+
+import subprocess
+
+from agent.starts import define, stored, template
+from harness import HANG_SECONDS
+from harness.martlet import Martlet, run_scenario
+from harness.processes import wait_for
+
+
+def states(martlet: Martlet) -> list[str]:
+    return [each["state"] for each in martlet.api("a").get("/status").json["templates"]]
+
+
+def one_command(martlet: Martlet) -> None:
+    """The files come from different watches, from writeToFile, and after a wait."""
+    home = martlet.directory
+    define(martlet, "a/templates/all.json", {"templates": [
+        {"contents": f'{{{{key "a/v"}}}}{{{{key "b/v" | writeToFile "{home}/b" "" "" "0600"}}}}',
+         "destination": f"{home}/main", "command": f"cd {home}; echo $(cat main b c d) >>loaded"},
+        {"contents": '{{key "c/v"}}', "destination": f"{home}/c"},
+        {"contents": '{{key "d/v"}}', "destination": f"{home}/d", "wait": "300ms"}]})
+
+    def put(value: str, names: str = "abcd") -> None:
+        puts = "".join(f"put {name}/v {value}\n" for name in names)
+        subprocess.run([martlet.programs / "kvctl", "--endpoints", martlet.endpoint, "txn"], input=f"\n{puts}\n\n",
+                       text=True, capture_output=True, check=True, timeout=HANG_SECONDS)
+
+    def await_load(text: str) -> None:
+        assert wait_for(lambda: (home / "loaded").read_text().endswith(text + "\n")), (home / "loaded").read_text()
+        assert wait_for(lambda: states(martlet) == ["up to date"] * 3)
+
+    put("1")
+    martlet.start_agent("a")
+    await_load("1111")
+    put("2")
+    await_load("2222")
+    put("3", "b")
+    await_load("2322")
+    before = (home / "loaded").read_text()
+    martlet.kill("a")
+    martlet.start_agent("a")
+    await_load("2322")
+    assert (home / "loaded").read_text() == before
+    (home / "b").unlink()
+    assert "SIGHUP" in states(martlet)[-1]
+
+
+def edited_command(martlet: Martlet) -> None:
+    home = martlet.directory
+    martlet.kvctl("put", "app/conf", "new")
+    template(martlet, "conf", check="true", command="exit 7").write_text("old")
+    martlet.start_agent("a")
+    assert wait_for(lambda: "code 7" in "".join(states(martlet)))
+    template(martlet, "conf", check="true", command=f"cp {home}/conf {home}/first")
+    assert wait_for(lambda: states(martlet) == ["up to date"]) and (home / "first").read_text() == "new"
+    martlet.stop("a")
+    template(martlet, "conf", command=f"cp {home}/conf {home}/second")
+    martlet.start_agent("a")
+    assert wait_for(lambda: states(martlet) == ["up to date"]) and (home / "second").read_text() == "new"
+
+
+def failed_restore(martlet: Martlet) -> None:
+    """A rejected file that could not be taken back never counts as checked."""
+    home = martlet.directory
+    obstacle = home / ".conf.kvagent"
+    martlet.kvctl("put", "app/conf", "bad")
+    conf = template(martlet, "conf", check=f"mkdir {home}/once && mkdir {obstacle}; false", command=f"touch {home}/ran")
+    conf.write_text("good")
+    for _ in range(2):
+        martlet.start_agent("a")
+        assert wait_for(lambda: "was not restored" in "".join(states(martlet))) and conf.read_text() == "bad"
+        martlet.kill("a")
+    obstacle.rmdir()
+    martlet.start_agent("a")
+    assert wait_for(lambda: "rejected" in "".join(states(martlet)) and conf.read_text() == "good")
+    assert not (home / "ran").exists()
+
+
+def node_drains(martlet: Martlet) -> None:
+    """Node a is drained just after its crash, and resumed while it is down."""
+    def join(node: str, address: str) -> None:
+        define(martlet, f"{node}/services/all.json", {"services": [
+            {"name": "web", "id": "web", "port": 80}, {"name": "db", "id": "db-" + node, "port": 81},
+            {"name": "log", "port": 82}]})
+        api = martlet.start_agent(node, "--ttl", "1h", address=address)
+        assert wait_for(lambda: [each["registered"] for each in api.get("/status").json["services"]] == [True] * 3)
+        assert b'service_registered{service="web",id="web"} 1' in api.get("/metrics").body
+
+    def service(*words: str) -> list[str]:
+        return martlet.kvctl("service", *words).stdout.splitlines()
+
+    join("a", "127.0.0.1")
+    martlet.kill("a")
+    assert service("drain", "--node", "a") == ["db/db-a drained", "log/a drained", "web/web drained"]
+    martlet.kvctl("lease", "revoke", (martlet.directory / "a/state/lease").read_text().split()[0])
+    join("b", "127.0.0.2")
+    assert [row.split()[3] for row in service("show", "web") if row.startswith("web@b")] == ["passing"]
+    assert service("resume", "web", "web@a") == ["web/web resumed"]
+    assert service("resume", "--node", "a") == ["db/db-a resumed", "log/a resumed"]
+    assert not stored(martlet, "/services/.o")
+    for words in ["--node", "c"], ["--node", ""], ["--node", "b", "web"], ["--node", "b", "--force"], ["web"]:
+        assert martlet.kvctl("service", "drain", *words, check=False).returncode != 0, words
+
+
+run_scenario(one_command, edited_command, failed_restore, node_drains)
