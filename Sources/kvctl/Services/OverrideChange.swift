@@ -54,8 +54,9 @@ struct OverrideChange {
         }
         guard !changes.isEmpty else {
             throw CommandFailure(
-                "the node \"\(node)\" has no instance under \(options.keys.prefix); find its name "
-                    + "with: \(options.suggestion("show", "SERVICE"))")
+                "the node \"\(node)\" has no registered or drained instance under \(options.keys.prefix). "
+                    + "If it is running, find its name with: \(options.suggestion("show", "SERVICE"))"
+            )
         }
         return changes
     }
@@ -73,11 +74,12 @@ struct OverrideChange {
         before.unregistered.filter { isMatched($0.id) }
     }
 
-    var wasDrained: Bool {
-        (instances.map(\.override) + unregistered.map(\.override)).contains {
-            $0.drainReason != nil
-        }
+    /// The reason of a drain from before the change.
+    var drainReason: String? {
+        (instances.map(\.override) + unregistered.map(\.override)).compactMap(\.drainReason).first
     }
+
+    var wasDrained: Bool { drainReason != nil }
 
     /// Whether this instance was in service, and these changes cover all others that were.
     func isLastInService(with changes: [OverrideChange]) -> Bool {

@@ -1,7 +1,8 @@
 import ArgumentParser
-import MartletClientCommand
+import FoundationEssentials
 import KVClient
 import KVDiscovery
+import MartletClientCommand
 
 /// `kvctl service …`.
 struct ServiceCommand: AsyncParsableCommand {
@@ -138,11 +139,15 @@ struct ServiceCommand: AsyncParsableCommand {
             let changes: [OverrideChange] = try await selection.changes(
                 force: force, reason, options)
             for change in changes {
-                try await change.write(.drain, reason.text, done: "drained")
-                if selection.node == nil {
-                    change.noteMatches()
-                } else if change.wasDrained {
-                    Output.note("kvctl: it was drained already; resume --node will resume it too")
+                // A colleague may have drained it for a reason that outlasts the reboot.
+                let earlier: String? = selection.node == nil ? nil : change.drainReason
+                try await change.write(.drain, earlier ?? reason.text, done: "drained")
+                if selection.node == nil { change.noteMatches() }
+                if let earlier {
+                    let text: String = options.globals.printer.cell(Data(earlier.utf8))
+                    Output.note(
+                        "kvctl: it was drained already, and keeps its reason \"\(text)\"; "
+                            + "resume --node will resume it too")
                 }
                 if change.isLastInService(with: changes) {
                     Output.note(

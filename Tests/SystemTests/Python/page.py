@@ -622,6 +622,13 @@ def operates_services(page: browser.Page) -> None:
     submit("Resume …", "Resume", "repaired")
     page.shows(".foot", "1 passing, 1 maintenance.")
     assert [get(key) for key in drains] == [None, None, b"repair"]
+    assert get("/services/.owner:queue:main") is None
+
+    put("/services/queue/first", json.dumps({"Addr": "10.0.0.3:80", "node": "n3"}))
+    page.shows(".foot", "2 passing, 1 maintenance.")
+    submit("Drain …", "Drain", "crashed")
+    page.shows(".foot", "1 passing, 2 maintenance.")
+    assert get("/services/.owner:queue:first") == b'{"node":"n3"}'
 
 
 def tells_how_the_cluster_is(page):

@@ -95,7 +95,9 @@ def node_drains(martlet: Martlet) -> None:
 
     join("a", "127.0.0.1")
     martlet.kill("a")
+    service("drain", "log", "a", "-m", "full disk")
     assert service("drain", "--node", "a") == ["db/db-a drained", "log/a drained", "web/web drained"]
+    assert "a: drained: full disk" in service("show", "log")
     martlet.kvctl("lease", "revoke", (martlet.directory / "a/state/lease").read_text().split()[0])
     join("b", "127.0.0.2")
     assert [row.split()[3] for row in service("show", "web") if row.startswith("web@b")] == ["passing"]
