@@ -33,13 +33,17 @@ extension FilePlanner {
             takeBack(&round)
         case (.loadingNew, nil): return .loaded
         case (.loadingNew, let reason?):
-            restoreLoaded(&round, after: reason)
+            round.commandFailure = reason
+            round.suspects = suspects(of: round)[...]
+            restoreLoaded(&round)
             guard round.steps.isEmpty else { break }
             failAll(round, reason)
             return .stuck
         case (.restoring, _): round.enter(.loadingOld, commandSteps(of: round))
         case (.loadingOld, nil): return .rolledBack
-        case (.loadingOld, _?): keepNew(&round)
+        case (.loadingOld, _?):
+            restoreLoaded(&round)
+            if round.steps.isEmpty { keepNew(&round) }
         case (.keeping, _):
             failAll(round, round.commandFailure)
             return .down
@@ -119,9 +123,18 @@ extension FilePlanner {
         let objections: [String: String] = exchange(&round.objections, with: [:])
         let upheld: [String: String] = objections.filter { round.failures[$0.key] == nil }
         guard let (judge, reason) = upheld.min(by: { $0.key < $1.key }) else { return }
-        for path in round.changed where round.candidates[path]?.settings.check == nil {
+        let unchecked: [String] = round.changed.filter {
+            round.candidates[$0]?.settings.check == nil
+        }
+        for path in firstSuspects(among: unchecked) {
             reject(path, "\(reason) (the check of \(judge))", in: &round)
         }
+    }
+
+    /// Files without a command are suspected last, because they may belong to another program.
+    private func firstSuspects(among paths: [String]) -> [String] {
+        let own: [String] = paths.filter { files[$0]?.settings.command != nil }
+        return own.isEmpty ? paths : own
     }
 
     /// Drops a file from the round, with the other files of its template.
@@ -131,6 +144,7 @@ extension FilePlanner {
             blame(other, reason, in: round)
             files[other]?.judgedVersion = candidate.version
             round.candidates[other] = nil
+            round.hasRejectedFiles = true
         }
     }
 
@@ -151,9 +165,14 @@ extension FilePlanner {
             let loaded: FileContents? = file.record.isLoaded ? file.installed : file.record.fallback
             return loaded != nil && loaded != .missing
         }
+        // If only files without a command are left, nothing ties them to this service any more.
+        let hasOwnFiles: Bool = round.changed.contains {
+            round.candidates[$0]?.settings.command != nil
+        }
+        let needsLoad: Bool = round.group.hasCommand && (hasOwnFiles || !round.hasRejectedFiles)
         for (path, candidate) in round.candidates {
             update(path) { file in
-                if candidate.isChanged, round.group.hasCommand {
+                if candidate.isChanged, needsLoad {
                     if file.record.fallback == nil, file.installed != .missing || hasOlderFiles {
                         file.record.fallback = file.installed
                     }
@@ -174,17 +193,23 @@ extension FilePlanner {
         return [.run(command)]
     }
 
-    private mutating func restoreLoaded(_ round: inout Round, after failure: String) {
-        round.commandFailure = failure
-        for path in round.candidates.keys { blame(path, failure, in: round) }
+    /// The files to restore, in at most two stages. The command runs after each.
+    private func suspects(of round: Round) -> [[String]] {
         let unloaded: [String] = round.members.filter { path in
             files[path]?.record.fallback.map { $0 != files[path]?.installed } == true
         }
         // Files that an earlier round has kept may be the bad ones, so a retry goes on without them.
         let others: [String] = unloaded.filter { round.candidates[$0] == nil }
+        let suspectsOthers: Bool = !round.plan.isNew && !others.isEmpty
+        let first: [String] = firstSuspects(among: suspectsOthers ? others : unloaded)
+        return [first, unloaded.filter { !first.contains($0) }]
+    }
+
+    private mutating func restoreLoaded(_ round: inout Round) {
         var steps: [FileStep] = []
-        for path in round.plan.isNew || others.isEmpty ? unloaded : others {
+        for path in round.suspects.popFirst() ?? [] {
             guard let file = files[path], let old = file.record.fallback else { continue }
+            blame(path, round.commandFailure, in: round)
             round.withdrawn[path] = file.installed
             steps.append(.restore(path, old))
         }
@@ -192,10 +217,13 @@ extension FilePlanner {
     }
 
     /// Leaves the version on disk with which the service is likelier to start: the new one if it
-    /// has passed a check, or if there is no other.
+    /// has passed a check, or if there is no other. Nothing speaks against a file without a command.
     private func keepNew(_ round: inout Round) {
-        let isChecked: Bool = round.members.contains { files[$0]?.settings.check != nil }
-        let kept = round.withdrawn.filter { isChecked || files[$0.key]?.installed == .missing }
+        let hasCheck: Bool = round.members.contains { files[$0]?.settings.check != nil }
+        let isChecked: Bool = hasCheck && round.ignoredChecks.isEmpty
+        let kept = round.withdrawn.filter { path, _ in
+            isChecked || files[path]?.installed == .missing || files[path]?.settings.command == nil
+        }
         round.enter(.keeping, kept.sorted { $0.key < $1.key }.map(FileStep.restore))
     }
 
@@ -216,12 +244,14 @@ extension FilePlanner {
         _ round: Round, _ outcome: RoundSchedule.Outcome, at now: ContinuousClock.Instant
     ) {
         let hasSucceeded: Bool = outcome == .loaded || outcome == .rolledBack
+        let wasDown: Bool = schedules[round.group]?.isDown == true
         for path in round.members {
             files[path]?.isInRound = false
             guard let file = files[path], !file.record.isLoaded, group(of: file) == round.group
             else { continue }
-            // Without a command or anything to restore, a file does not depend on the service.
-            let isIndependent: Bool = file.settings.command == nil && file.record.fallback == nil
+            // Further retries would flip a file that may be another program's between its versions.
+            let isExonerated: Bool = file.record.fallback == nil || (wasDown && !round.plan.isNew)
+            let isIndependent: Bool = file.settings.command == nil && isExonerated
             guard hasSucceeded || isIndependent else { continue }
             update(path) { file in
                 file.record.isLoaded = true

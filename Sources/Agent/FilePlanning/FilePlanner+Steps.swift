@@ -35,7 +35,7 @@ extension FilePlanner {
         case (.restore(let path, _), _) where round.phase == .takingBack:
             update(path) { $0.record.beforeCheck = nil }
         case (.restore(let path, let contents), _): update(path) { $0.installed = contents }
-        default: break
+        case (.read, _), (.install, _), (.check, _), (.run, _): break
         }
         if case .run = step {
             schedules[group]?.recordRun(hasFailed: !round.failures.isEmpty, at: now)

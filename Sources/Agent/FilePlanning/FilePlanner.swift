@@ -7,11 +7,17 @@
 ///    Otherwise a service would load a new certificate with its old key.
 /// 2. Truth. A file is up to date only if its current command has succeeded since it was written.
 ///    A `FileRecord` carries that over a kill.
-/// 3. Isolation. The files of a group that differ in one pass are a *change*. New changes are tried
+/// 3. Isolation. The files of a group that one write alters are a *change*. New changes are tried
 ///    without those that have failed, so that a bad value does not freeze a list of servers.
 /// 4. Recovery. A failed command proves nothing about either version of a file, so each `Round`
 ///    can try both. `RoundSchedule` spaces the rounds, and ends them if the service runs.
 package struct FilePlanner: Sendable {
+    /// What makes files one change. A pass does not: at the start, it covers every missed write.
+    private enum Cause: Hashable {
+        case writes(Set<Int64>)
+        case unknown(template: String)
+    }
+
     var files: [String: PlannedFile] = [:]
     var rounds: [FileGroup: Round] = [:]
     var schedules: [FileGroup: RoundSchedule] = [:]
@@ -81,9 +87,18 @@ package struct FilePlanner: Sendable {
 
     /// Takes the managed files that were rendered together, by path.
     package mutating func render(_ pass: [String: RenderedFile]) {
-        lastChange += 1
+        var changes: [Cause: Int] = [:]
         var changed: [String] = []
-        for (path, rendered) in pass where setDesired(rendered, at: path) { changed.append(path) }
+        for (path, rendered) in pass.sorted(by: { $0.key < $1.key }) {
+            let template: String = files[path]?.settings.template ?? path
+            let cause: Cause =
+                rendered.revisions.isEmpty
+                ? .unknown(template: template) : .writes(rendered.revisions)
+            let change: Int = changes[cause] ?? (lastChange + changes.count + 1)
+            changes[cause] = change
+            if setDesired(rendered, at: path, in: change) { changed.append(path) }
+        }
+        lastChange += changes.count
         let withCommand: [String] = changed.filter { files[$0]?.settings.command != nil }
         for path in changed where files[path]?.settings.command == nil {
             chooseLeader(of: path, among: withCommand)
@@ -91,7 +106,9 @@ package struct FilePlanner: Sendable {
     }
 
     /// Returns whether the file now has something to load that it did not have before.
-    private mutating func setDesired(_ rendered: RenderedFile, at path: String) -> Bool {
+    private mutating func setDesired(_ rendered: RenderedFile, at path: String, in newChange: Int)
+        -> Bool
+    {
         guard let old = files[path] else { preconditionFailure("the file is not managed") }
         let isSame: Bool = old.desired == rendered.contents
         guard !isSame || rendered.isForced else { return false }
@@ -102,7 +119,7 @@ package struct FilePlanner: Sendable {
         let isLoaded: Bool = old.installed == .bytes(rendered.contents) && old.record.isLoaded
         let isReverted: Bool = isLoaded && old.desired != nil && !rendered.isForced
         let earlierChange: Int? = isSame ? old.change : old.savedChange(of: rendered.contents)
-        let change: Int = earlierChange ?? lastChange
+        let change: Int = earlierChange ?? newChange
         update(path) { file in
             file.desired = rendered.contents
             file.version += 1
@@ -131,7 +148,9 @@ package struct FilePlanner: Sendable {
         }
         if Set(candidates.map { files[$0]?.settings.command }).count == 1 {
             update(path) { $0.record.leader = candidates.min() }
-        } else if schedules[group(of: file)]?.isDown == true {
+        }
+        // It may as well be another program's file, which a stopped service must not hold up.
+        if let current = files[path], schedules[group(of: current)]?.isDown == true {
             update(path) { $0.record.leader = nil }
         }
     }

@@ -74,6 +74,9 @@ struct Round: Sendable {
     var objections: [String: String] = [:]
     /// The unchanged files whose checks fail without the new files too.
     var ignoredChecks: Set<String> = []
+    var hasRejectedFiles: Bool = false
+    /// The remaining stages of files to restore until the command succeeds.
+    var suspects: ArraySlice<[String]> = []
     /// Why the command failed with the new files.
     var commandFailure: String = ""
     /// The new contents that `restoring` has replaced, by path.

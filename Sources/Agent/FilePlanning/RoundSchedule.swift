@@ -40,7 +40,7 @@ struct RoundSchedule: Sendable {
     /// systemd's defaults of `StartLimitBurst=` and `StartLimitIntervalSec=`.
     private static let startLimit: Int = 5
     private static let startLimitInterval: Duration = .seconds(10)
-    private static let maxRunsPerRound: Int = 2
+    private static let maxRunsPerRound: Int = 3
 
     private var failures: [Set<Int>: Failures] = [:]
     /// The other files whose changes have caused a retry.

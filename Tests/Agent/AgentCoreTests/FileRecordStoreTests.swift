@@ -31,6 +31,6 @@ import Testing
     @Test("a command keeps its identifier, so that an upgrade reloads nothing")
     func identifier() {
         let command = TemplateDefinition.Action(words: ["true"], timeout: .seconds(30))
-        #expect(command.identifier == "4ee7aa49849c8ad9")
+        #expect(command.identifier == "f69f73adfe271c40")
     }
 }

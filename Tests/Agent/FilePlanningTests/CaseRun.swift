@@ -61,6 +61,11 @@ struct CaseRun {
         case .goodLimits: render(["limits": new])
         case .list: render(["list": new])
         case .limitsAndList: render(["limits": new, "list": new])
+        case .badLimitsAndList: render(["limits": ModelMachine.bad, "list": new])
+        case .missedWrites:
+            desired["limits"] = ModelMachine.bad
+            passes["limits"] = nil
+            apply(.listDuringRestart)
         case .pairWithWait:
             render(["cert": new])
             run(for: .seconds(2))
@@ -78,7 +83,9 @@ struct CaseRun {
         case .restart: restart()
         case .listDuringRestart:
             desired["list"] = new
-            restart(changing: "list")
+            passCount += 1
+            passes["list"] = passCount
+            restart()
         }
     }
 
@@ -100,13 +107,7 @@ struct CaseRun {
         agent.render(desired, revisions: [], isForced: true)
     }
 
-    /// The files that had no verdict yet may be one change for the next run.
-    private mutating func restart(changing changed: String? = nil) {
-        passCount += 1
-        for path in FileCase.paths {
-            let hasVerdict = agent.isUpToDate(path) || agent.hasFailed(path)
-            if !hasVerdict || path == changed { passes[path] = passCount }
-        }
+    private mutating func restart() {
         agent.restart()
         defineAll()
     }
@@ -143,6 +144,9 @@ struct CaseRun {
     private mutating func judgeEnd() {
         run(for: .seconds(500))
         judgeOrder()
+        // During an outage of the service, the key cannot be told from another program's file.
+        let hadOutage = machine.hadOutage || scenario.events.contains(.mistypedCommand)
+        if hadOutage, scenario.layout == .keyWithoutCommand { hasLoneKey = true }
         let pair = ["cert", "key"]
         let isPairBad = desired["cert"] != desired["key"]
         if hasLoneKey, isPairBad { return }
@@ -154,6 +158,9 @@ struct CaseRun {
         let badPasses = Set(bad.filter { !agent.isUpToDate($0) }.map { passes[$0] })
         var held = bad.union(FileCase.paths.filter { badPasses.contains(passes[$0]) })
         if !held.isDisjoint(with: pair) { held.formUnion(pair) }
+        if [.listWithoutCommand, .listWithOtherCommand].contains(scenario.layout) {
+            held.remove("list")
+        }
         if hasLoneKey, held.contains("cert") { return }
         for path in FileCase.paths {
             expect(agent.isUpToDate(path) || held.contains(path), "isolation: \(path) is held back")
@@ -163,7 +170,7 @@ struct CaseRun {
         expect(machine.isRunning, "recovery: the service is down")
         expect(ModelMachine.isUsable(machine.disk), "recovery: the service cannot start again")
         let forgetsStarts: Set<FileCase.Event> = [
-            .restart, .listDuringRestart, .editedCommand, .mistypedCommand,
+            .restart, .listDuringRestart, .missedWrites, .editedCommand, .mistypedCommand,
         ]
         if scenario.killStep == nil, forgetsStarts.isDisjoint(with: scenario.events),
             !scenario.events.contains(.deployment)
@@ -180,11 +187,14 @@ struct CaseRun {
         expect(machine.runs.count == runCount, "truth: a restart has run a command")
     }
 
-    /// If files only ever change together, and nothing fails, no command finds them different.
+    /// If files only ever change together, no command finds them different.
     private mutating func judgeOrder() {
         guard scenario.killStep == nil else { return }
         let events = Set(scenario.events)
-        if events.isSubset(of: [.pair, .goodLimits, .editedCommand, .oneFailure, .badLimits]) {
+        var harmless: Set<FileCase.Event> = [.pair, .goodLimits, .editedCommand]
+        // A rollback first tries whether a file without a command can stay.
+        if scenario.layout != .keyWithoutCommand { harmless.formUnion([.oneFailure, .badLimits]) }
+        if events.isSubset(of: harmless) {
             expect(machine.runs.allSatisfy { $0["cert"] == $0["key"] }, "order: half of a pair")
         }
         if events.isSubset(of: [.limitsAndList, .pair]), scenario.gap != .threeSteps {

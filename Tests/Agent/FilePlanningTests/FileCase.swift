@@ -7,6 +7,8 @@ struct FileCase {
         case allWithCommand, keyWithoutCommand, keyFromWriteToFile
         /// The list belongs to a second service, whose command always succeeds.
         case listWithOtherCommand
+        /// Another program reads the list by itself.
+        case listWithoutCommand
     }
 
     enum Checks: CaseIterable {
@@ -22,7 +24,8 @@ struct FileCase {
     }
 
     enum Event: CaseIterable {
-        case pair, certificate, key, badPair, badLimits, goodLimits, list, limitsAndList
+        case pair, certificate, key, badPair, badLimits, goodLimits, list, limitsAndList,
+            badLimitsAndList
         /// One transaction, but the key's template has a `wait`.
         case pairWithWait
         /// Six changes of the list in six seconds, which exceed the start limit.
@@ -30,6 +33,8 @@ struct FileCase {
         /// The next one or two runs of the command fail.
         case oneFailure, twoFailures
         case mistypedCommand, editedCommand, restart, listDuringRestart
+        /// A bad value, and later a list, while the agent is stopped.
+        case missedWrites
     }
 
     /// How far the agent gets between two events.
@@ -75,7 +80,7 @@ struct FileCase {
         default: break
         }
         switch (layout, path) {
-        case (.keyWithoutCommand, "key"):
+        case (.keyWithoutCommand, "key"), (.listWithoutCommand, "list"):
             return FileSettings(template: path, command: nil, check: nil)
         case (.keyFromWriteToFile, "key"):
             return FileSettings(template: "cert", command: command, check: nil)

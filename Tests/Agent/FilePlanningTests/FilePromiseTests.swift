@@ -8,8 +8,8 @@ import Testing
         arguments: [(1, true, 101), (2, false, 199), (2, true, 4_999), (4, false, 100_003)])
     func promises(events: Int, withKills: Bool, stride: Int) {
         let factor = Int(ProcessInfo.processInfo.environment["MARTLET_FILE_CASES"] ?? "") ?? 1
-        // A stride with a factor of 2 or 3 would skip whole kinds of cases.
-        let step = (max(stride / factor, 1)...).first { $0 % 2 != 0 && $0 % 3 != 0 }!
+        // A stride with a factor of 2, 3 or 5 would skip whole kinds of cases.
+        let step = (max(stride / factor, 1)...).first { $0 % 2 != 0 && $0 % 3 != 0 && $0 % 5 != 0 }!
         let (count, failures) = CaseRun.enumerate(
             events: events, withKills: withKills, stride: step)
         #expect(count > 100)
@@ -49,6 +49,20 @@ import Testing
         try render(["site": ModelMachine.bad], with: &agent)
         try render(["list": [1]], with: &agent)
         #expect(machine.disk["site"] == nil && machine.loaded["reload"]?["list"] == [1])
+    }
+
+    @Test("a stopped service does not hold up a file without a command")
+    func bystander() throws {
+        var agent = ModelAgent(on: machine)
+        agent.define("list", FileSettings(template: "list", command: nil, check: nil))
+        try render(["limits": ModelMachine.first], with: &agent)
+        machine.transientFailures = .max
+        for value: UInt8 in 1...3 {
+            agent.render(["limits": [value], "list": [value]], revisions: [], isForced: false)
+            while try agent.step() == machine.now {}
+            #expect(machine.disk["list"] == [value])
+        }
+        #expect(agent.isUpToDate("list"))
     }
 
     @Test("retries leave a repaired file alone until it is rendered again")

@@ -18,6 +18,8 @@ final class ModelMachine {
     private(set) var runs: [[String: [UInt8]]] = []
     private(set) var refusedStarts = 0
     private(set) var trace: [String] = []
+    /// Whether the command has failed although the files were usable.
+    private(set) var hadOutage = false
     var transientFailures = 0
     var isCounting = false
     private var starts: (begin: ContinuousClock.Instant, count: Int)
@@ -68,6 +70,7 @@ final class ModelMachine {
         runs.append(disk)
         let succeeds = command == Self.otherCommand || (command != Self.mistypedCommand && load())
         if succeeds { loaded[command] = disk }
+        if !succeeds, Self.isUsable(disk) { hadOutage = true }
         note("\(command) \(succeeds ? "succeeds" : "fails")")
         try step()
         return succeeds

@@ -293,7 +293,11 @@ actor FileDeployer {
             return report(await installer(of: path).checkInstalledFile(), at: path, of: group)
         case .restore(let path, let contents): return restore(contents, at: path)
         case .run(let identifier):
-            guard let command = commands[identifier] else { preconditionFailure("no such command") }
+            guard var command = commands[identifier] else { preconditionFailure("no such command") }
+            let timeouts: [Duration?] =
+                planner.members(ofRound: group)
+                .compactMap { files[$0]?.definition.reload }.map(\.timeout) + [command.timeout]
+            command.timeout = timeouts.contains(nil) ? nil : timeouts.compactMap(\.self).max()
             return await reload(command, of: group)
         }
     }

@@ -23,12 +23,11 @@ struct RenderingPass {
 }
 
 extension TemplateDefinition.Action {
-    /// Identifies the command in the saved records. A release that computes another identifier for
+    /// Identifies the command, whatever its timeout. A release that computes another identifier for
     /// the same definition would reload every service at the upgrade.
     var identifier: String {
         let parts: [[String]] = [
-            words, ["\(timeout?.attoseconds ?? 0)"],
-            ["\(environment.isPristine)"], environment.allowlist, environment.denylist,
+            words, ["\(environment.isPristine)"], environment.allowlist, environment.denylist,
             environment.custom.map { "\($0)=\($1)" }.sorted(),
         ]
         let text: String = parts.flatMap { ["\($0.count)"] + $0 }.joined(separator: "\0")

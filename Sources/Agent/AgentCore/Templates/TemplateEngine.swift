@@ -194,14 +194,21 @@ package actor TemplateEngine {
         let isFirst = !keys.prefixes.contains(prefix)
         let changed = keys.apply(update, of: prefix)
         if firstReads.removeValue(forKey: prefix) != nil { wakeups.wake() }
-        var revisions: Set<Int64> = []
-        if case .changes(let events, _) = update { revisions = Set(events.map(\.kv.modRevision)) }
+        var writes: [Int64: Set<[UInt8]>] = [:]
+        if case .changes(let events, _) = update {
+            for event in events {
+                writes[event.kv.modRevision, default: []].insert(Array(event.kv.key))
+            }
+        }
         func isAffected(_ dependency: TemplateDependency) -> Bool {
             let isFirstRead: Bool = isFirst && dependency.prefix?.starts(with: prefix) == true
             return isFirstRead || dependency.isAffected(changed)
         }
         for (path, watched) in templates where watched.dependencies.contains(where: isAffected) {
-            templates[path]?.revisions.formUnion(revisions)
+            for (revision, written) in writes
+            where watched.dependencies.contains(where: { $0.isAffected(written) }) {
+                templates[path]?.revisions.insert(revision)
+            }
             markDirty(path)
         }
     }
