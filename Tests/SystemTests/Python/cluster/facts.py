@@ -180,6 +180,8 @@ def unhealthy_members(martlet):
     martlet.start_store()
     martlet.kvctl("snapshot", "save", "backup")
     await_service(martlet, "--cluster")
+    # A member stops once it needs a new file, and it prepares its spare segment in the background.
+    assert wait_for(lambda: Path("n1/log-0000000000000002").read_bytes().startswith(b"MARTLOG"))
     Path("n1").rename("moved")
     expect_problem(martlet, "n1", "data_directory_missing", "was deleted or moved")
     for name in martlet.members:
