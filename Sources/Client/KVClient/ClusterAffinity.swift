@@ -5,7 +5,8 @@
 /// - It stays while any endpoint serves that cluster. Otherwise a rolling restart would move it to
 ///   a staging copy at a retired member's address.
 /// - It follows another cluster at the endpoint that served it last, so that a restore needs no
-///   restart. While a member of its own still responds, it first waits for an election.
+///   restart. While a member of its own still responds, it first waits for an election. It also
+///   waits before a cluster that it has left or seen beside its own, which a balancer may still list.
 /// - It follows a cluster at another endpoint only after that wait, because its own may merely be
 ///   restarting. It never does if it has seen both serve at once: no outage makes a copy a restore.
 struct ClusterAffinity {
@@ -30,6 +31,7 @@ struct ClusterAffinity {
     private var failingSince: ContinuousClock.Instant?
     /// The clusters that have served beside the client's.
     private var neighbors: Set<UInt64> = []
+    private var former: Set<UInt64> = []
     private var reported: Set<UInt64> = []
     /// Nil while a survey runs.
     private var nextSurvey: ContinuousClock.Instant? = .now
@@ -55,6 +57,13 @@ struct ClusterAffinity {
         return true
     }
 
+    /// The endpoint that served the client last, if another cluster responds there, and the client's
+    /// own nowhere. It may be a load balancer in front of both.
+    func doubtfulEndpoint(among sightings: [Sighting]) -> Int? {
+        guard !sightings.contains(where: { admits($0.cluster) }) else { return nil }
+        return sightings.first { $0.endpoint == own?.endpoint }?.endpoint
+    }
+
     /// Ends a survey. Each ignored cluster is reported once.
     mutating func review(_ sightings: [Sighting], now: ContinuousClock.Instant) -> ReviewResult? {
         nextSurvey = now + Self.surveyInterval
@@ -66,6 +75,7 @@ struct ClusterAffinity {
             served(by: known, at: endpoint, provesQuorum: true)
             neighbors.formUnion(others.filter(\.hasQuorum).map(\.cluster))
         } else if let next = successor(among: others, hasRemnant: !members.isEmpty, now: now) {
+            former.insert(known)
             own = (next.cluster, next.endpoint)
             failingSince = nil
             return .moves(from: known, to: next.cluster, at: next.endpoint)
@@ -82,7 +92,11 @@ struct ClusterAffinity {
     ) -> Sighting? {
         let hasWaited: Bool = now - (failingSince ?? now) >= Self.patience
         let inPlace: Sighting? = others.first { $0.endpoint == own?.endpoint }
-        guard hasWaited else { return hasRemnant ? nil : inPlace }
-        return inPlace ?? others.first { $0.hasQuorum && !neighbors.contains($0.cluster) }
+        if hasWaited {
+            return inPlace ?? others.first { $0.hasQuorum && !neighbors.contains($0.cluster) }
+        }
+        guard let inPlace, !hasRemnant else { return nil }
+        let isKnown: Bool = neighbors.contains(inPlace.cluster) || former.contains(inPlace.cluster)
+        return isKnown ? nil : inPlace
     }
 }

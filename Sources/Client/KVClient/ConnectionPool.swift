@@ -214,6 +214,15 @@ final class ConnectionPool: Sendable {
         connection.drain()
     }
 
+    /// Makes the next request dial again. Pending requests are allowed to finish.
+    func disconnect(_ index: Int) {
+        state.withLock { state in
+            guard let connection = state.connection(index) else { return }
+            state.slots[index] = .empty
+            connection.drain()
+        }
+    }
+
     /// Removes a connection that was made with earlier TLS files, whose certificate may name an
     /// earlier user. Returns whether the next request uses a newer connection than it did at `time`.
     func renewCertificate(_ index: Int, usedAt time: ContinuousClock.Instant) -> Bool {

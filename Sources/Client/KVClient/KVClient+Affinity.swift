@@ -63,11 +63,16 @@ extension KVClient {
     }
 
     private func survey() async {
-        let sightings = await withTaskGroup(of: ClusterAffinity.Sighting?.self) { group in
+        var sightings = await withTaskGroup(of: ClusterAffinity.Sighting?.self) { group in
             for index in pool.order { group.addTask { await self.examine(index) } }
             var found: [ClusterAffinity.Sighting] = []
             for await case let sighting? in group { found.append(sighting) }
             return found.sorted { $0.endpoint < $1.endpoint }
+        }
+        if let index = pool.affinity.withLock({ $0.doubtfulEndpoint(among: sightings) }),
+            await redialsOwnCluster(at: index), let own = await examine(index)
+        {
+            sightings.append(own)
         }
         guard !pool.shutDown.isOpen else { return }
         switch pool.affinity.withLock({ $0.review(sightings, now: .now) }) {
@@ -78,6 +83,31 @@ extension KVClient {
             warn("moving to \(Self.name(new)) at \(endpoints[index]); \(Self.name(old)) is gone")
         case nil: break
         }
+    }
+
+    /// Enough for a load balancer to choose each of its servers in turn.
+    private static let maxRedials: Int = 8
+
+    /// Returns whether a new connection reaches the client's cluster, where the last one did not.
+    private func redialsOwnCluster(at index: Int) async -> Bool {
+        let limit: Duration = configuration.dialTimeout
+        let deadline: ContinuousClock.Instant = .now + limit
+        // The other cluster's token spares it a login for each connection.
+        let token: Login.Token? = try? await login?.token(at: index, waitLimit: limit)
+        for _ in 0..<Self.maxRedials where .now < deadline && !pool.isInCluster(index) {
+            pool.disconnect(index)
+            do throws(FailedAttempt) {
+                _ = try await pool.exchange(
+                    .memberList, [], token: token?.text, effect: .reads, at: index,
+                    timeout: limit, waitLimit: limit)
+            } catch {
+                guard error.cause.isDenial else { continue }
+                _ = try? await attempt(
+                    .memberList, [], effect: .reads, at: index, timeout: limit, waitLimit: limit,
+                    requiresLeader: false)
+            }
+        }
+        return pool.isInCluster(index)
     }
 
     private func examine(_ index: Int) async -> ClusterAffinity.Sighting? {

@@ -20,8 +20,8 @@ struct ClusterAffinityTests {
     private static let cases: [[String]] = [
         ["---", "S-P", "pp"], ["---", "-SP", "pp"], ["---", "S-p", "ps"], ["---", "s--", "pp"],
         ["---", "SR-", "rr"], ["---", "Sr-", "rr"], ["---", "SRp", "pr"], ["---", "R--", "pr"],
-        ["SP-", "S--", "pp"], ["SP-", "S-R", "pr"], ["-SP", "-S-", "pp"], ["RP-", "RR-", "rr"],
-        ["rP-", "Rp-", "pr"],
+        ["SP-", "S--", "pp"], ["SP-", "S-R", "pr"], ["-SP", "-S-", "pp"], ["RP-", "RR-", "pr"],
+        ["rP-", "Rp-", "pr"], ["-R-", "-P-", "rp"],
     ]
 
     @Test("it leaves its cluster only for a restore", arguments: cases)

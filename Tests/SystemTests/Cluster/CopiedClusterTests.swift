@@ -10,6 +10,9 @@ struct CopiedClusterTests {
     @Test("a client ignores other clusters among its endpoints, and follows a restore")
     func staging() throws { try check("staging") }
 
+    @Test("a client stays with its cluster when a balancer also leads to another")
+    func stagingBehindBalancer() throws { try check("staging_behind_balancer") }
+
     @Test("a running client follows its profile's endpoints")
     func newEndpoints() throws { try check("new_endpoints") }
 

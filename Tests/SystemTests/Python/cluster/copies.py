@@ -5,9 +5,11 @@
 
 import functools
 import shutil
+import signal
 from pathlib import Path
 
 from harness import HANG_SECONDS
+from harness.balancer import balance
 from harness.martlet import KVCTL_TIMEOUTS, Martlet, Member, run_scenario
 from harness.ports import HOST
 from harness.processes import wait_for
@@ -65,6 +67,31 @@ def staging(martlet):
     assert "runs with n2" not in martlet.log("client")
     martlet.endpoint = second.url
     assert not martlet.kvctl(root, "get", "/up", check=False).stdout
+
+
+def staging_behind_balancer(martlet):
+    """n1 is production. After the client's first connection, the balancer chooses n2 twice."""
+    for name in "n2", "n1":
+        start_alone(martlet, name)
+        martlet.kvctl("put", "db", f"of {name}")
+        martlet.kvctl("user", "add", "root:secret")
+        martlet.kvctl("auth", "enable")
+    choices = iter(["n1", "n2", "n2"])
+    balance(martlet, lambda: next(choices, "n1"), lambda *_: False)
+    client = martlet.start("client", [
+        martlet.programs / "kvctl", f"--endpoints={martlet.endpoint}", "--user=root:secret", *KVCTL_TIMEOUTS,
+        "watch", "db", "--rev=1"])
+    await_log(martlet, "client", "of n1")
+
+    # The client loses its connection, but never finds production down.
+    client.send_signal(signal.SIGSTOP)
+    martlet.kill("n1")
+    martlet.start_member("n1")
+    martlet.endpoint = martlet.members["n1"].url
+    assert wait_for(lambda: martlet.kvctl("--user=root:secret", "put", "db", "changed", check=False).stdout)
+    client.send_signal(signal.SIGCONT)
+    assert wait_for(lambda: any(value in martlet.log("client") for value in ("changed", "of n2")))
+    assert "of n2" not in martlet.log("client")
 
 
 def new_endpoints(martlet):
@@ -142,5 +169,5 @@ def unreachable_witness(martlet):
 
 
 run_scenario(
-    staging, new_endpoints, rehearsal, unreachable_witness,
+    staging, staging_behind_balancer, new_endpoints, rehearsal, unreachable_witness,
     kind=functools.partial(Martlet, members=("n1", "n2", "n3")), starts_store=False)

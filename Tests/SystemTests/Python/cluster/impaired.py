@@ -5,17 +5,16 @@ import contextlib
 import http.client
 import json
 import os
-import select
 import shutil
 import signal
 import socket
 import subprocess
-import threading
 import time
 from pathlib import Path
 
 from drill.syncs import SyncGate
 from harness import HANG_SECONDS, http2
+from harness.balancer import balance
 from harness.martlet import Martlet, run_scenario
 from harness.ports import HOST, free_ports
 from harness.processes import wait_for
@@ -267,27 +266,6 @@ def accents(cluster):
                 connection.request("GET", path, headers=headers)
                 responses.append(connection.getresponse().read().decode())
         assert all(("combining marks" in response) == (pairs > 50) for response in responses), responses
-
-
-def balance(cluster, choose, withholds):
-    """Gives kvctl one address. A client is no longer heard once `withholds(member, data)` is true."""
-    listener = cluster.enter_context(socket.create_server((HOST, 0)))
-
-    def relay(client, member):
-        with client, socket.create_connection((HOST, cluster.members[member].port)) as link:
-            others = {client: link, link: client}
-            while data := (source := select.select(others, [], [])[0][0]).recv(1 << 16):
-                if source is client and withholds(member, data):
-                    del others[client]
-                else:
-                    others[source].sendall(data)
-
-    def accept():
-        while True:
-            threading.Thread(target=relay, args=(listener.accept()[0], choose()), daemon=True).start()
-
-    threading.Thread(target=accept, daemon=True).start()
-    cluster.endpoint = f"{HOST}:{listener.getsockname()[1]}"
 
 
 def silent_behind_balancer(cluster):
