@@ -51,7 +51,7 @@ final class ConnectionPool: Sendable {
     private static let keepaliveIntervalNanoseconds: Int64 = 2_000_000_000
     private static let silenceNanoseconds: Int64 = 1_500_000_000
     private static let keepaliveTimeoutNanoseconds: Int64 = 10_000_000_000
-    /// How often an endpoint that responds with UNAVAILABLE is dialed at most.
+    /// How often an endpoint that responds with UNAVAILABLE or DEADLINE_EXCEEDED is dialed at most.
     private static let redialInterval: Duration = .seconds(1)
 
     let affinity: Mutex<ClusterAffinity> = Mutex(ClusterAffinity())
@@ -204,7 +204,7 @@ final class ConnectionPool: Sendable {
         let isRemoved = state.withLock { state in
             guard case .open(let current, let since) = state.slots[index], current === connection
             else { return false }
-            let mayRedial = error.status.code == .unavailable && .now - since >= Self.redialInterval
+            let mayRedial: Bool = .now - since >= Self.redialInterval
             guard error.reach != .answered || mayRedial else { return false }
             state.slots[index] = .empty
             return true

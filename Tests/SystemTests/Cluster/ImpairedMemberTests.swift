@@ -14,6 +14,7 @@ struct ImpairedMemberTests {
         arguments: [
             "repeated_renewals", "abandoned", "moved", "deleted_directory", "full_stderr",
             "accents", "silent_behind_balancer", "lock_behind_balancer", "stopping", "late_preface",
+            "deadlines_behind_balancer",
         ])
     func impaired(scenario: String) throws {
         try PythonScript.check("cluster/impaired.py", [scenario, PythonScript.programs])

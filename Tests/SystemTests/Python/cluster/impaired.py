@@ -3,6 +3,7 @@
 import base64
 import contextlib
 import http.client
+import itertools
 import json
 import os
 import shutil
@@ -15,7 +16,7 @@ from pathlib import Path
 from drill.syncs import SyncGate
 from harness import HANG_SECONDS, http2
 from harness.balancer import balance
-from harness.martlet import Martlet, run_scenario
+from harness.martlet import KVCTL_TIMEOUTS, Martlet, run_scenario
 from harness.ports import HOST, free_ports
 from harness.processes import wait_for
 from wire import field
@@ -289,6 +290,27 @@ def lock_behind_balancer(cluster):
     cluster.kvctl("lock", "job", "--ttl=15s", "--dial-timeout=3s", "--", "sleep", "15.5")
 
 
+def deadlines_behind_balancer(cluster):
+    """A member without a leader responds with DEADLINE_EXCEEDED. Only a new connection can reach another."""
+    listener = cluster.enter_context(socket.create_server((HOST, 0)))
+    listener.settimeout(HANG_SECONDS)
+    address = f"{HOST}:{listener.getsockname()[1]}"
+    cluster.start("client", [cluster.programs / "kvctl", f"--endpoints={address}", *KVCTL_TIMEOUTS, "watch", "k"])
+    link, streams = cluster.enter_context(listener.accept()[0]), itertools.count(1, 2)
+    status = http2.header_block({":status": "200", "content-type": "application/grpc", "grpc-status": "4"})
+    link.recv(len(http2.PREFACE), socket.MSG_WAITALL)
+    link.sendall(http2.frame(http2.SETTINGS, 0, 0, b""))
+    limit = time.monotonic() + HANG_SECONDS
+    with contextlib.suppress(ConnectionError):
+        for kind, flags, _ in http2.frames(link):
+            assert time.monotonic() < limit, "the client keeps its connection"
+            if kind == http2.HEADERS:
+                link.sendall(http2.frame(http2.HEADERS, 5, next(streams), status))
+            elif kind == http2.SETTINGS and not flags:
+                link.sendall(http2.frame(http2.SETTINGS, 1, 0, b""))
+    listener.accept()[0].close()
+
+
 def stopping(cluster):
     """A put is on the wire when its member stops."""
     leader, stopped, _ = cluster.started()
@@ -330,4 +352,5 @@ def late_preface(cluster):
 if __name__ == "__main__":
     run_scenario(
         hung_disk, hung_disk_with_login, repeated_renewals, abandoned, moved, deleted_directory, full_stderr,
-        accents, silent_behind_balancer, lock_behind_balancer, stopping, late_preface, kind=Cluster, starts_store=False)
+        accents, silent_behind_balancer, lock_behind_balancer, deadlines_behind_balancer, stopping, late_preface,
+        kind=Cluster, starts_store=False)

@@ -4,18 +4,22 @@ import struct
 
 DATA, HEADERS, SETTINGS, GOAWAY, WINDOW_UPDATE = 0, 1, 4, 7, 8
 FRAME_BYTES = 1 << 14
+PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
 
 def frame(kind, flags, stream, body):
     return struct.pack(">I", len(body))[1:] + struct.pack(">BBI", kind, flags, stream) + body
 
 
+def header_block(fields):
+    return "".join(f"\0{chr(len(name))}{name}{chr(len(text))}{text}" for name, text in fields.items()).encode()
+
+
 def opening(fields, window=1 << 24):
     """The preface of a connection, and the headers of its first request."""
-    head = "".join(f"\0{chr(len(name))}{name}{chr(len(text))}{text}" for name, text in fields.items())
     return b"".join([
-        b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", frame(SETTINGS, 0, 0, struct.pack(">HI", 4, window)),
-        frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", window)), frame(HEADERS, 4, 1, head.encode())])
+        PREFACE, frame(SETTINGS, 0, 0, struct.pack(">HI", 4, window)),
+        frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", window)), frame(HEADERS, 4, 1, header_block(fields))])
 
 
 def first_call(method, message, window=1 << 24):
