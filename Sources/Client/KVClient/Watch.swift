@@ -112,7 +112,8 @@ public actor Watch {
         guard started == generation else { return nil }
         if response.created, isInterrupted { client.pool.prefer(endpointIndex) }
         if let newest, let update = takeRebuilt(newest) { return update }
-        resumption.seen.add(newest ?? response.header)
+        // A restored cluster may first reject the old token, which must not hide its new ID.
+        if !response.canceled { resumption.seen.add(newest ?? response.header) }
         return try take(response)
     }
 

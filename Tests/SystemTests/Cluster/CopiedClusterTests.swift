@@ -13,6 +13,9 @@ struct CopiedClusterTests {
     @Test("a client stays with its cluster when a balancer also leads to another")
     func stagingBehindBalancer() throws { try check("staging_behind_balancer") }
 
+    @Test("a watch notices a restored cluster that first rejects its token")
+    func rejectedToken() throws { try check("rejected_token") }
+
     @Test("a running client follows its profile's endpoints")
     func newEndpoints() throws { try check("new_endpoints") }
 

@@ -8,11 +8,12 @@ import shutil
 import signal
 from pathlib import Path
 
-from harness import HANG_SECONDS
+from harness import HANG_SECONDS, mock
 from harness.balancer import balance
 from harness.martlet import KVCTL_TIMEOUTS, Martlet, Member, run_scenario
 from harness.ports import HOST
 from harness.processes import wait_for
+from wire import field
 
 
 def start_alone(martlet, name):
@@ -94,6 +95,29 @@ def staging_behind_balancer(martlet):
     assert "of n2" not in martlet.log("client")
 
 
+def rejected_token(martlet):
+    """A mock: cluster 1 creates a watch. Cluster 2 rejects its token until just after the client has moved."""
+    created, canceled = b"\x18\x01", b"\x20\x01"
+    first, second = (field(1, bytes([8, cluster, 0x18, 1])) for cluster in (1, 2))
+    watches = []
+
+    def response(head):
+        if b"Watch/Watch" not in head:
+            return [second if watches else first], 0
+        watches.append("moving to cluster" in martlet.log("client"))
+        if len(watches) == 1:
+            return [first + created, second], None
+        if watches.count(True) > 1:
+            return [second + created], None
+        return [second + created + canceled + field(6, b"etcdserver: invalid auth token")], None
+
+    address, _ = mock.serve(martlet, response)
+    martlet.start("client", [
+        martlet.programs / "kvctl", f"--endpoints={address}", "--user=root:secret", *KVCTL_TIMEOUTS, "watch", "k"])
+    assert wait_for(lambda: any(text in martlet.log("client") for text in ("resumed", "was rebuilt")))
+    assert "was rebuilt" in martlet.log("client")
+
+
 def new_endpoints(martlet):
     martlet.start_store()
     martlet.kvctl("put", "/app/db", "first")
@@ -169,5 +193,5 @@ def unreachable_witness(martlet):
 
 
 run_scenario(
-    staging, staging_behind_balancer, new_endpoints, rehearsal, unreachable_witness,
+    staging, staging_behind_balancer, rejected_token, new_endpoints, rehearsal, unreachable_witness,
     kind=functools.partial(Martlet, members=("n1", "n2", "n3")), starts_store=False)

@@ -3,7 +3,6 @@
 import base64
 import contextlib
 import http.client
-import itertools
 import json
 import os
 import shutil
@@ -14,7 +13,7 @@ import time
 from pathlib import Path
 
 from drill.syncs import SyncGate
-from harness import HANG_SECONDS, http2
+from harness import HANG_SECONDS, http2, mock
 from harness.balancer import balance
 from harness.martlet import KVCTL_TIMEOUTS, Martlet, run_scenario
 from harness.ports import HOST, free_ports
@@ -292,23 +291,9 @@ def lock_behind_balancer(cluster):
 
 def deadlines_behind_balancer(cluster):
     """A member without a leader responds with DEADLINE_EXCEEDED. Only a new connection can reach another."""
-    listener = cluster.enter_context(socket.create_server((HOST, 0)))
-    listener.settimeout(HANG_SECONDS)
-    address = f"{HOST}:{listener.getsockname()[1]}"
+    address, links = mock.serve(cluster, lambda _: ([], 4))
     cluster.start("client", [cluster.programs / "kvctl", f"--endpoints={address}", *KVCTL_TIMEOUTS, "watch", "k"])
-    link, streams = cluster.enter_context(listener.accept()[0]), itertools.count(1, 2)
-    status = http2.header_block({":status": "200", "content-type": "application/grpc", "grpc-status": "4"})
-    link.recv(len(http2.PREFACE), socket.MSG_WAITALL)
-    link.sendall(http2.frame(http2.SETTINGS, 0, 0, b""))
-    limit = time.monotonic() + HANG_SECONDS
-    with contextlib.suppress(ConnectionError):
-        for kind, flags, _ in http2.frames(link):
-            assert time.monotonic() < limit, "the client keeps its connection"
-            if kind == http2.HEADERS:
-                link.sendall(http2.frame(http2.HEADERS, 5, next(streams), status))
-            elif kind == http2.SETTINGS and not flags:
-                link.sendall(http2.frame(http2.SETTINGS, 1, 0, b""))
-    listener.accept()[0].close()
+    assert wait_for(lambda: len(links) > 1)
 
 
 def stopping(cluster):
