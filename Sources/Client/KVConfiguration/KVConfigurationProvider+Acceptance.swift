@@ -1,4 +1,5 @@
 import KVClient
+import KVRollouts
 import Logging
 
 /// The one way from the store to the program, at the start and later.
@@ -7,10 +8,10 @@ extension KVConfigurationProvider {
     func judge(_ candidate: StoredConfiguration) async throws(KVClientError)
         -> KVConfigurationError?
     {
-        if removesAllKeys(candidate), try await origin?.isReplaced(for: prefix, client) == true {
-            return KVConfigurationError(
-                place: prefix,
-                cause: "the store was rebuilt and has no keys here; restore it, or write a key")
+        if removesAllKeys(candidate),
+            try await origin?.isReplaced(for: .prefix(prefix), client) == true
+        {
+            return KVConfigurationError(place: prefix, cause: StoreOrigin.rebuiltText)
         }
         let rejection = await SnapshotValidation.rejection(of: candidate, options)
         // A shutdown is no verdict on the values.

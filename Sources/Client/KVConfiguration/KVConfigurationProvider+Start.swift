@@ -58,7 +58,7 @@ extension KVConfigurationProvider {
         var candidate: StoredConfiguration = current
         await load(pairs, at: revision, staged: staged, into: &candidate)
         if let rejection = try await judge(candidate) { return rejection }
-        origin = try await StoreOrigin.read(of: prefix, client)
+        origin = try await StoreOrigin.read(of: .prefix(prefix), client)
         accept(candidate)
         return nil
     }

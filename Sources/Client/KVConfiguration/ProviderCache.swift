@@ -1,3 +1,4 @@
+import KVRollouts
 import MartletFileAccess
 import MartletJSONCoding
 import MartletTextDecoding

@@ -76,7 +76,7 @@ struct StoreFollower {
     /// After an error, the next update tries again.
     private mutating func updateOrigin() async {
         guard mayHaveNewOrigin || provider.origin == nil, provider.rejection == nil,
-            let origin = try? await StoreOrigin.read(of: provider.prefix, provider.client)
+            let origin = try? await StoreOrigin.read(of: .prefix(provider.prefix), provider.client)
         else { return }
         mayHaveNewOrigin = false
         guard origin != provider.origin else { return }

@@ -18,6 +18,8 @@ struct ChangeFeed: Sendable {
     /// True for files and commands, which need the current values. Printed events must be complete
     /// instead, so a compaction or a rejection ends them.
     let keepsState: Bool
+    /// Nil if the empty range of a rebuilt store is delivered like any other state.
+    let rebuildGuard: RebuildGuard?
 
     private var updates: ConfigurationRange {
         if let subscriber { return .subscriber(subscriber.updates) }
@@ -32,7 +34,20 @@ struct ChangeFeed: Sendable {
         var tracker = KeyTracker()
         var hasInitialState: Bool = false
         var isInterrupted: Bool = false
+        var rebuildGuard: RebuildGuard? = rebuildGuard
+        // The deletions of a rebuilt store, which are delivered with its first keys.
+        var withheld: [Etcd.Event] = []
+        func offer(_ batch: ChangeBatch, _ origin: Origin) async {
+            if tracker.isEmpty, await rebuildGuard?.admitsEmptyRange() == false {
+                withheld += batch.events
+                return
+            }
+            guard !withheld.isEmpty else { return await take(batch, origin) }
+            let events: [Etcd.Event] = exchange(&withheld, with: []) + batch.events
+            await take(ChangeBatch(events: events, revision: batch.revision), .difference)
+        }
         for await update in updates.retryingRejections() {
+            await rebuildGuard?.updateOrigin(for: update)
             switch update {
             case .state(let pairs, let revision):
                 if isInterrupted, hasInitialState { Output.note("kvctl: the watch resumed") }
@@ -43,12 +58,12 @@ struct ChangeFeed: Sendable {
                     hasInitialState = true
                     await take(batch, .initialState)
                 } else if !batch.events.isEmpty {
-                    await take(batch, .difference)
+                    await offer(batch, .difference)
                 }
             case .changes(let events, let revision):
                 if keepsState { tracker.follow(events) }
                 let batch = ChangeBatch(events: events, revision: revision)
-                await take(batch, subscriber == nil ? .history : .difference)
+                await offer(batch, subscriber == nil ? .history : .difference)
             case .interrupted(let error):
                 guard error.isRetryable || keepsState && hasInitialState else { throw error }
                 isInterrupted = true

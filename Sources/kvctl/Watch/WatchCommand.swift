@@ -54,7 +54,7 @@ struct WatchCommand: AsyncParsableCommand {
 
     @OptionGroup(title: "Delivery options") var delivery: DeliveryOptions
 
-    @Flag(help: "If the prefix has no keys, empty --dir too, and do not warn.")
+    @Flag(help: "If the prefix has no keys, always empty the files, and do not warn.")
     var allowEmpty: Bool = false
 
     @Option(help: "Wait this long after a change, and merge further changes into one run.")
@@ -123,9 +123,12 @@ struct WatchCommand: AsyncParsableCommand {
         // The hint must not delay the start of the watch.
         let hint = Task { if !delivery.hasFiles { await range.noteNoMatch(client) } }
         defer { hint.cancel() }
+        // `--dir` keeps its files whenever the prefix is empty.
+        let needsGuard: Bool = delivery.hasFiles && delivery.dir == nil && !allowEmpty
         let feed = ChangeFeed(
             client: client, options: options, subscriber: reader,
-            keepsState: !command.isEmpty || delivery.hasFiles)
+            keepsState: !command.isEmpty || delivery.hasFiles,
+            rebuildGuard: needsGuard ? RebuildGuard(client, keys) : nil)
         if feed.keepsState {
             let runner = WatchRunner(
                 feed: feed, delivery: delivery.hasFiles ? delivery : nil, emptyValues: emptyValues,

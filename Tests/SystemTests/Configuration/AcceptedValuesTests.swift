@@ -103,7 +103,7 @@ struct AcceptedValuesTests {
 
     @Test("another ID, a lower revision or another history reveals a rebuilt store")
     func origins() async throws {
-        let own = try #require(try await StoreOrigin.read(of: "/app/", client))
+        let own = try #require(try await StoreOrigin.read(of: .prefix("/app/"), client))
         try await client.delete(.prefix("/app/"))
         let others: [StoreOrigin] = [
             StoreOrigin(clusterID: own.clusterID &+ 1, revision: own.revision),
@@ -111,9 +111,9 @@ struct AcceptedValuesTests {
             StoreOrigin(clusterID: own.clusterID, revision: own.revision - 1),
         ]
         for origin in others + [own] {
-            #expect(try await origin.isReplaced(for: "/app/", client) == (origin != own))
+            #expect(try await origin.isReplaced(for: .prefix("/app/"), client) == (origin != own))
         }
         _ = try await client.compact(own.revision + 1)
-        #expect(try await !own.isReplaced(for: "/app/", client))
+        #expect(try await !own.isReplaced(for: .prefix("/app/"), client))
     }
 }

@@ -159,6 +159,11 @@ def check(store: Store, name: str, probe: str) -> None:
     await_value([
         deliverer for moment, deliverers in groups.items()
         for deliverer, word in zip(deliverers, rows[moment], strict=True) if word != "Exits"], REPAIRED)
+    if name == "Empty new cluster":
+        # The new cluster is now their own, so a deletion there takes effect.
+        deletion = SITUATIONS["Empty prefix"]
+        deletion.begin(store)
+        expect(groups["Running"], documented("Empty prefix")["Running"], REPAIRED, deletion)
 
 
 if __name__ == "__main__":
