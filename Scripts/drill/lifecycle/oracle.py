@@ -62,6 +62,12 @@ def _passing(registrations: Iterable[Registration]) -> list[str]:
     return sorted(each.address for each in registrations if each.status == "passing")
 
 
+def _in_service(keys: Keys, service: str) -> list[str]:
+    """A drain applies to templates at once, even if the instance's agent is cut off and cannot move its key."""
+    drained = {f"/services/{service}/{name}" for name in _under(keys, f"/services/.override:{service}:drain:")}
+    return _passing(_stored({name: key for name, key in keys.items() if name not in drained}, service))
+
+
 def _lines(registrations: Iterable[Registration]) -> list[str]:
     return [" ".join(each).strip() for each in registrations]
 
@@ -159,7 +165,7 @@ def _false_agent_claims(record: Record, keys: Keys | None, machine: str, agent: 
         yield from _compare(f"{claim}, {BANNER}", agent.file.get(BANNER), [record.values[BANNER]])
         for name in SERVICES:
             if keys is not None:
-                yield from _compare(f"{claim}, {name}", agent.file.get(name), _passing(_stored(keys, name)), DISCOVERY)
+                yield from _compare(f"{claim}, {name}", agent.file.get(name), _in_service(keys, name), DISCOVERY)
     for each in agent.status.get("services", []):
         claimed = Registration(each["address"], each["status"], agent.status["node"])
         if (claimed.node, int(claimed.address.rpartition(":")[2])) in record.drains:

@@ -33,8 +33,14 @@ class Process:
     def __init__(self, log: Path, *command: str | Path) -> None:
         self.log = log
         with log.open("ab") as output:
+            self._log_offset = output.tell()
             # A client must not read the user's profile.
             self.child: subprocess.Popen[bytes] = spawn(["env", f"HOME={log.parent}", *map(str, command)], output)
+
+    def has_only_failed_to_connect(self) -> bool:
+        """kvctl exits if its first connection fails, as when the drill resets it during the handshake."""
+        lines = self.log.read_bytes()[self._log_offset:].splitlines()
+        return len(lines) == 1 and b"cannot connect" in lines[0] and b"lost" not in lines[0]
 
     async def wait(self) -> int:
         async def exit_code() -> int | None:

@@ -201,6 +201,7 @@ class Production:
                 if machine not in CONTENDERS:
                     self.note(f"{machine} did not start, and exited with {code}")
                 elif code != 128 + signal.SIGTERM:
-                    self.lost_locks.append(machine)
+                    if not self.processes[machine].has_only_failed_to_connect():
+                        self.lost_locks.append(machine)
                     self.record.waits.add(LOCK_LEASE)
                 self.start(machine)
