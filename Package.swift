@@ -90,7 +90,7 @@ let package = Package(
         library("Sources/Support/ClusterPrograms", ["KVServer", "kvctl"]),
         library("Sources/Support/Settings", ["MartletTextDecoding"]),
         library("Sources/Support/ByteCoding"),
-        library("Sources/Support/JSONCoding"),
+        library("Sources/Support/JSONCoding", ["MartletByteCoding"]),
         library(
             "Sources/Support/YAMLParsing",
             ["CMartletYAML", "MartletJSONCoding", "MartletTextDecoding"]),
@@ -106,14 +106,17 @@ let package = Package(
         library("Sources/Support/TextDecoding"),
         library("Sources/Support/RegularExpressions", ["MartletTextDecoding"]),
         library("Sources/Support/PrefixMap"),
-        library("Sources/Support/FileAccess", ["MartletJSONCoding", "MartletSettings"]),
+        library(
+            "Sources/Support/FileAccess",
+            ["MartletByteCoding", "MartletJSONCoding", "MartletSettings"]),
         library("Sources/Support/IPAddresses"),
         library("Sources/Support/LineDiff"),
 
         library("Sources/Etcd/EtcdMessages", ["SwiftProtobuf"], exclude: ["proto"]),
         library("Sources/Etcd/EtcdWire", ["MartletByteCoding"]),
         library(
-            "Sources/Etcd/EtcdJSON", ["EtcdWire", "MartletJSONCoding"], exclude: ["additions.proto"]
+            "Sources/Etcd/EtcdJSON", ["EtcdWire", "MartletByteCoding", "MartletJSONCoding"],
+            exclude: ["additions.proto"]
         ),
         library(
             "Sources/Etcd/EtcdBackup",
@@ -157,10 +160,7 @@ let package = Package(
             ["CMartletZlib", "EtcdWire", "MartletTextDecoding", "NIOCore", "NIOHPACK", "NIOHTTP1"]),
         library(
             "Sources/Network/Certificates",
-            [
-                "Crypto", "MartletByteCoding", "MartletIPAddresses", "MartletJSONCoding",
-                "SwiftASN1", "X509",
-            ]),
+            ["Crypto", "MartletByteCoding", "MartletIPAddresses", "SwiftASN1", "X509"]),
         library(
             "Sources/Network/SecureTransport",
             [
@@ -194,9 +194,9 @@ let package = Package(
         library(
             "Sources/Client/KVConfiguration",
             [
-                "Configuration", "KVClient", "KVRollouts", "Logging", "MartletConfigDocuments",
-                "MartletFileAccess", "MartletJSONCoding", "MartletTextDecoding",
-                "MartletYAMLParsing", "ServiceLifecycle",
+                "Configuration", "KVClient", "KVRollouts", "Logging", "MartletByteCoding",
+                "MartletConfigDocuments", "MartletFileAccess", "MartletJSONCoding",
+                "MartletTextDecoding", "MartletYAMLParsing", "ServiceLifecycle",
             ]),
         library(
             "Sources/Client/KVDiscovery",
@@ -237,19 +237,19 @@ let package = Package(
         library(
             "Sources/Agent/TemplateFunctions",
             [
-                "CMartletYAML", "Crypto", "MartletGoTemplate", "MartletIPAddresses",
-                "MartletJSONCoding", "MartletRegularExpressions", "MartletSettings",
-                "MartletTextDecoding", "MartletYAMLParsing",
+                "CMartletYAML", "Crypto", "MartletByteCoding", "MartletGoTemplate",
+                "MartletIPAddresses", "MartletJSONCoding", "MartletRegularExpressions",
+                "MartletSettings", "MartletTextDecoding", "MartletYAMLParsing",
             ]),
         library(
             "Sources/Agent/AgentCore",
             [
                 "Crypto", "EtcdMessages", "EtcdWire", "HashTreeCollections", "KVClient",
-                "KVDiscovery", "KVRollouts", "Logging", "MartletConfigDocuments",
-                "MartletConsulRecords", "MartletFileAccess", "MartletFilePlanning",
-                "MartletGoTemplate",
-                "MartletHTTP1Client", "MartletHTTP2", "MartletIPAddresses", "MartletJSONCoding",
-                "MartletSecureTransport", "MartletSettings", "MartletSocketTransport",
+                "KVDiscovery", "KVRollouts", "Logging", "MartletByteCoding",
+                "MartletConfigDocuments", "MartletConsulRecords", "MartletFileAccess",
+                "MartletFilePlanning", "MartletGoTemplate", "MartletHTTP1Client", "MartletHTTP2",
+                "MartletIPAddresses", "MartletJSONCoding", "MartletSecureTransport",
+                "MartletServiceProcess", "MartletSettings", "MartletSocketTransport",
                 "MartletTemplateFunctions", "MartletTextDecoding", "MartletYAMLParsing", "NIOCore",
                 "NIOHTTP1", "NIOPosix", "Subprocess", "SystemPackage",
             ]),

@@ -1,5 +1,5 @@
 import KVDiscovery
-import MartletTextDecoding
+import MartletServiceProcess
 
 extension AgentStatus {
     /// The body of `GET /metrics`, in the Prometheus text format.

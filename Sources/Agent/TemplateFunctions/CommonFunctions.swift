@@ -1,5 +1,5 @@
+import MartletByteCoding
 import MartletGoTemplate
-import MartletJSONCoding
 
 /// The functions that consul-template and confd define identically.
 enum CommonFunctions {

@@ -1,4 +1,5 @@
 import Configuration
+import MartletByteCoding
 import MartletJSONCoding
 
 /// The stored value of a setting, before conversion to the requested type.

@@ -1,6 +1,6 @@
 import KVRollouts
+import MartletByteCoding
 import MartletFileAccess
-import MartletJSONCoding
 import MartletTextDecoding
 
 /// The provider's cache file: a `ConfigurationCache` with a second line for each document.

@@ -1,4 +1,5 @@
 import EtcdWire
+import MartletByteCoding
 import MartletJSONCoding
 
 extension MessageName {

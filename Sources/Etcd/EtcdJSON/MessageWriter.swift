@@ -1,4 +1,5 @@
 import EtcdWire
+import MartletByteCoding
 import MartletJSONCoding
 
 /// Writes one message as a JSON object, field by field.

@@ -1,9 +1,9 @@
 import EtcdWire
-import MartletHTTP2
-import MartletJSONCoding
 import KVCore
-import NIOCore
+import MartletByteCoding
+import MartletHTTP2
 import MartletReplica
+import NIOCore
 
 /// Serves etcd's `Auth` service. The replica stores the users, but passwords and tokens are handled
 /// here, so that no password enters the log or a peer message.

@@ -1,8 +1,9 @@
-import MartletJSONCoding
 import KVCore
-import NIOCore
+import MartletByteCoding
+import MartletJSONCoding
 import MartletServiceProcess
 import MartletTextDecoding
+import NIOCore
 
 /// JSON Web Tokens, as etcd issues them with `--auth-token jwt,…`. Any service that has the signing
 /// key can issue them too.

@@ -1,6 +1,6 @@
 import Crypto
-import MartletJSONCoding
 import KVCore
+import MartletByteCoding
 import MartletRaftCore
 import MartletServiceProcess
 

@@ -1,6 +1,6 @@
 import Crypto
 import EtcdWire
-import MartletJSONCoding
+import MartletByteCoding
 import NIOHTTP1
 
 /// A WebSocket upgrade request (RFC 6455 section 4.2).

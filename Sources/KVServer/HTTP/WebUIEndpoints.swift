@@ -1,6 +1,6 @@
 import Crypto
-import MartletJSONCoding
 import KVCore
+import MartletByteCoding
 import NIOHTTP1
 
 /// Serves the web UI under `/ui/`.

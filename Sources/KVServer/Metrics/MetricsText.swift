@@ -1,4 +1,4 @@
-import MartletTextDecoding
+import MartletServiceProcess
 
 /// A Prometheus metric's name, type and help text.
 struct Metric {

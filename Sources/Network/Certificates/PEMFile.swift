@@ -1,4 +1,4 @@
-import MartletJSONCoding
+import MartletByteCoding
 import SwiftASN1
 
 /// The blocks of a PEM file (RFC 7468). Text outside the blocks is ignored, such as the

@@ -1,3 +1,4 @@
+import MartletByteCoding
 import MartletJSONCoding
 
 /// The cache file with the last known configuration, used if no endpoint is reachable at startup.

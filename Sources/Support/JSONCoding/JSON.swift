@@ -1,3 +1,5 @@
+import MartletByteCoding
+
 /// A JSON value for output. Object properties keep their order, so that output is deterministic.
 package indirect enum JSON: Equatable {
     case null

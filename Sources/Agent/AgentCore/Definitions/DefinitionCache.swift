@@ -1,5 +1,5 @@
+import MartletByteCoding
 import MartletFileAccess
-import MartletJSONCoding
 import MartletTextDecoding
 
 /// The last valid definitions, for a restart during an outage or while a file is invalid.

@@ -1,7 +1,7 @@
 import Glibc
+import MartletByteCoding
 import MartletFileAccess
 import MartletFilePlanning
-import MartletJSONCoding
 
 /// Keeps each destination's `FileRecord` under `--state`.
 ///

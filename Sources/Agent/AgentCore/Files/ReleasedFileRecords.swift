@@ -1,9 +1,9 @@
 import FoundationEssentials
 import Glibc
 import KVClient
+import MartletByteCoding
 import MartletFileAccess
 import MartletFilePlanning
-import MartletJSONCoding
 
 /// Reads the unfinished work of agents up to 0.7.0.
 ///

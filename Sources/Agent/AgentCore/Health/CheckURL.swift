@@ -1,6 +1,6 @@
 import FoundationEssentials
+import MartletByteCoding
 import MartletIPAddresses
-import MartletJSONCoding
 import MartletSettings
 import MartletTextDecoding
 

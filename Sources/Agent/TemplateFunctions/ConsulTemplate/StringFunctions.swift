@@ -1,6 +1,6 @@
 import Crypto
+import MartletByteCoding
 import MartletGoTemplate
-import MartletJSONCoding
 
 /// consul-template's string functions. They take the string last, so that it can be piped in.
 enum StringFunctions {

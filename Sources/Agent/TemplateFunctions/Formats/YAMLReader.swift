@@ -1,5 +1,5 @@
+import MartletByteCoding
 import MartletGoTemplate
-import MartletJSONCoding
 import MartletYAMLParsing
 
 /// Converts YAML to template values, using libyaml.

@@ -1,6 +1,6 @@
 import CMartletYAML
+import MartletByteCoding
 import MartletGoTemplate
-import MartletJSONCoding
 import MartletTextDecoding
 
 /// Serializes values as YAML with libyaml, in the style of go-yaml: lists are not indented, and

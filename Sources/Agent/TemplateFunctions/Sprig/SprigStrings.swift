@@ -1,6 +1,6 @@
 import Crypto
+import MartletByteCoding
 import MartletGoTemplate
-import MartletJSONCoding
 import MartletTextDecoding
 
 /// sprig's string functions, which take the string last.

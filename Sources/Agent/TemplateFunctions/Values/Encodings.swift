@@ -1,5 +1,5 @@
+import MartletByteCoding
 import MartletGoTemplate
-import MartletJSONCoding
 
 /// Base64 and hexadecimal encoding.
 enum Encodings {

@@ -1,3 +1,4 @@
+import MartletByteCoding
 import MartletJSONCoding
 
 /// The route `/v1/txn`, for keys.
