@@ -1,7 +1,7 @@
 import MartletHTTP2
+import MartletSecureTransport
 import NIOCore
 import NIOPosix
-import MartletSecureTransport
 
 /// Receives a connection's events, on its event loop.
 protocol LoadReceiver: AnyObject {

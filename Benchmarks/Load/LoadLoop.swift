@@ -1,7 +1,7 @@
 import ArgumentParser
+import MartletSecureTransport
 import NIOCore
 import NIOPosix
-import MartletSecureTransport
 
 /// The server to load.
 struct Server: Sendable {

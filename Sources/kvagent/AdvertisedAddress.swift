@@ -1,6 +1,6 @@
 import Dispatch
-import MartletFileAccess
 import KVClient
+import MartletFileAccess
 import Synchronization
 
 /// Determines the default advertised address, also while the network is still coming up.

@@ -1,9 +1,9 @@
-import MartletAgentCore
 import ArgumentParser
-import MartletClientCommand
-import MartletIPAddresses
 import KVClient
 import Logging
+import MartletAgentCore
+import MartletClientCommand
+import MartletIPAddresses
 
 /// The flags of the Consul API.
 struct ConsulOptions: ParsableArguments {

@@ -2,9 +2,9 @@
 // `AgentCore`.
 
 import ArgumentParser
-import MartletClientCommand
 import Glibc
 import KVClient
+import MartletClientCommand
 import MartletRelease
 import MartletServiceProcess
 

@@ -1,6 +1,6 @@
-import MartletFileAccess
 import Glibc
 import KVClient
+import MartletFileAccess
 import NIOCore
 import NIOPosix
 

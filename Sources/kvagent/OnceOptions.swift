@@ -1,7 +1,7 @@
-import MartletAgentCore
 import ArgumentParser
-import MartletClientCommand
 import FoundationEssentials
+import MartletAgentCore
+import MartletClientCommand
 import MartletLineDiff
 
 /// The flags for one-shot rendering.

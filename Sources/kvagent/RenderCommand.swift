@@ -1,7 +1,7 @@
 import ArgumentParser
-import MartletClientCommand
-import MartletAgentCore
 import KVDiscovery
+import MartletAgentCore
+import MartletClientCommand
 
 /// `kvagent render`.
 struct RenderCommand: AsyncParsableCommand {

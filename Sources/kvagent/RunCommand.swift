@@ -1,15 +1,15 @@
 import ArgumentParser
-import MartletClientCommand
 import FoundationEssentials
 import Glibc
-import MartletAgentCore
 import KVClient
 import KVDiscovery
 import KVRollouts
 import Logging
-import NIOPosix
+import MartletAgentCore
+import MartletClientCommand
 import MartletServiceProcess
 import MartletSettings
+import NIOPosix
 
 /// `kvagent run`, the default subcommand.
 struct RunCommand: AsyncParsableCommand {

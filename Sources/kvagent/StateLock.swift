@@ -1,7 +1,7 @@
-import MartletClientCommand
 import FoundationEssentials
 import Glibc
 import Logging
+import MartletClientCommand
 
 /// Gives a state directory to one process. Two agents would resume the same lease, and delete each
 /// other's keys.

@@ -1,5 +1,5 @@
-import MartletAgentCore
 import ArgumentParser
+import MartletAgentCore
 import MartletClientCommand
 import MartletHTTP1Client
 import NIOCore

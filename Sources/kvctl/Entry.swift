@@ -11,10 +11,10 @@
 // responses. This module does not import the full Foundation, because scripts start kvctl often.
 
 import ArgumentParser
-import MartletClientCommand
-import MartletFileAccess
 import Glibc
 import KVClient
+import MartletClientCommand
+import MartletFileAccess
 import MartletServiceProcess
 import MartletSettings
 

@@ -1,5 +1,5 @@
-import MartletClientCommand
 import KVClient
+import MartletClientCommand
 
 extension ExitStatus {
     /// `import --exit-code` has found a difference.

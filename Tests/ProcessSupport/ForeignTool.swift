@@ -1,6 +1,6 @@
 import Foundation
-import Synchronization
 import MartletTestSupport
+import Synchronization
 import Testing
 
 /// A program that some tests need and the build does not. `Scripts/test-tools.sh` provides each.

@@ -1,6 +1,6 @@
 import Foundation
-import Synchronization
 import MartletTestSupport
+import Synchronization
 
 /// Hands out ports that no other test process uses.
 ///

@@ -1,7 +1,7 @@
-import MartletClientCommand
-import MartletFileAccess
 import Foundation
 import KVClient
+import MartletClientCommand
+import MartletFileAccess
 import Testing
 
 @testable import kvctl

@@ -1,5 +1,5 @@
-import MartletClientCommand
 import KVClient
+import MartletClientCommand
 import MartletSettings
 import Testing
 

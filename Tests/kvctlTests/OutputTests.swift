@@ -1,5 +1,5 @@
-import MartletJSONCoding
 import KVClient
+import MartletJSONCoding
 import MartletLineDiff
 import Testing
 

@@ -1,6 +1,6 @@
-import MartletClientCommand
 import Foundation
 import KVClient
+import MartletClientCommand
 import Testing
 
 @testable import kvctl

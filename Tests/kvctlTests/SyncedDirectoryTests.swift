@@ -1,5 +1,5 @@
-import MartletClientCommand
 import Foundation
+import MartletClientCommand
 import Testing
 
 @testable import kvctl

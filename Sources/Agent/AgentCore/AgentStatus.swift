@@ -1,6 +1,6 @@
-import MartletJSONCoding
 import KVClient
 import KVDiscovery
+import MartletJSONCoding
 
 /// A snapshot of the agent's services, templates, proxies and errors.
 package struct AgentStatus: Sendable {

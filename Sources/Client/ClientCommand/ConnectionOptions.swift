@@ -1,7 +1,7 @@
 import ArgumentParser
 import KVClient
-import NIOPosix
 import MartletSettings
+import NIOPosix
 
 /// The flags that select a cluster and the credentials for it.
 package struct ConnectionOptions: ParsableArguments, Sendable {

@@ -1,5 +1,5 @@
-import MartletFileAccess
 import Glibc
+import MartletFileAccess
 import MartletSettings
 import MartletTextDecoding
 

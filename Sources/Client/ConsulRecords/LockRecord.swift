@@ -1,5 +1,5 @@
-import MartletJSONCoding
 import KVClient
+import MartletJSONCoding
 
 /// The lock state of a key.
 package struct LockRecord: Equatable, Sendable {

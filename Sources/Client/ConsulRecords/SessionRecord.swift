@@ -1,5 +1,5 @@
-import MartletJSONCoding
 import KVClient
+import MartletJSONCoding
 import MartletTextDecoding
 
 /// A session of the Consul API. It never changes, because a renewal affects only its lease.

@@ -1,8 +1,8 @@
-import MartletHTTP2
 import Logging
+import MartletHTTP2
+import MartletSecureTransport
 import NIOCore
 import NIOPosix
-import MartletSecureTransport
 import Synchronization
 
 #if canImport(Glibc)

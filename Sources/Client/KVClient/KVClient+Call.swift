@@ -1,7 +1,7 @@
 import EtcdWire
 import MartletHTTP2
-import NIOCore
 import MartletSettings
+import NIOCore
 import SwiftProtobuf
 
 extension KVClient {

@@ -15,8 +15,8 @@
 
 import EtcdMessages
 import EtcdWire
-import MartletHTTP2
 import Logging
+import MartletHTTP2
 import NIOCore
 import NIOPosix
 import SwiftProtobuf

@@ -11,12 +11,12 @@
 // Limits. Without `run`, the configuration stays as it was at startup. Only the names listed in
 // `Options.secrets`, and their copies, are hidden from logs and from the cache file.
 
-import MartletConfigDocuments
 import Configuration
-import MartletFileAccess
 import KVClient
 import KVRollouts
 import Logging
+import MartletConfigDocuments
+import MartletFileAccess
 import Synchronization
 
 /// A configuration provider that reads from the store and, run as a service, applies its changes.

@@ -1,5 +1,5 @@
-import Synchronization
 import MartletTextDecoding
+import Synchronization
 
 /// Records how the program reads each key. The value alone cannot tell a document from text:
 /// `Note: closed` is valid YAML, and `port 80` is a valid string.

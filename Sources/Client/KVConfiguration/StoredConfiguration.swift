@@ -1,7 +1,7 @@
-import MartletConfigDocuments
 import KVClient
 import KVRollouts
 import Logging
+import MartletConfigDocuments
 import MartletTextDecoding
 
 /// A snapshot of the configuration under a prefix, and its updates. Performs no I/O.

@@ -1,8 +1,8 @@
 import KVClient
 import Logging
+import MartletTextDecoding
 import ServiceLifecycle
 import Synchronization
-import MartletTextDecoding
 
 /// A client-side load balancer that retries a failed request on another instance.
 public final class ServiceBalancer: Service {

@@ -10,8 +10,8 @@
 // Limits. Weights and health are as registered by each instance's owner. `ServicePool` adds circuit
 // breakers for the failures that it observes.
 
-import MartletIPAddresses
 import KVClient
+import MartletIPAddresses
 import MartletTextDecoding
 
 /// One registered instance of a service.

@@ -1,6 +1,6 @@
 import EtcdWire
-import MartletJSONCoding
 import KVClient
+import MartletJSONCoding
 import MartletTextDecoding
 
 /// A canary rollout of staged values for the keys under a prefix.

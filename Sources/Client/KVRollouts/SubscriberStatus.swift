@@ -1,6 +1,6 @@
 import EtcdWire
-import MartletJSONCoding
 import KVClient
+import MartletJSONCoding
 import MartletTextDecoding
 
 /// A subscriber's status: the revision that it has applied, or why it failed to apply the latest

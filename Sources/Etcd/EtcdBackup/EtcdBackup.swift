@@ -12,8 +12,8 @@
 //   unnoticed unless the caller verifies it.
 // - The reader returns users and roles undecoded, as the protobuf messages that etcd stores.
 
-import MartletDurableLog
 import EtcdWire
+import MartletDurableLog
 
 /// A put, deletion or lease in an etcd backup.
 public enum EtcdBackupItem {

@@ -1,7 +1,7 @@
-import MartletByteCoding
 import Glibc
-import MartletJSONCoding
 import KVCore
+import MartletByteCoding
+import MartletJSONCoding
 import MartletReplica
 import MartletServiceProcess
 

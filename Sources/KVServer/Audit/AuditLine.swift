@@ -1,6 +1,6 @@
 import EtcdWire
-import MartletJSONCoding
 import KVCore
+import MartletJSONCoding
 import MartletReplica
 
 /// Helpers for the audit log's line format. A line never contains values or passwords.

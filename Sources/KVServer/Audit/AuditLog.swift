@@ -1,7 +1,7 @@
 import Logging
-import NIOCore
 import MartletReplica
 import MartletSettings
+import NIOCore
 import Synchronization
 
 /// Writes the audit log, one JSON object per change. Lines are formatted on the event loop and

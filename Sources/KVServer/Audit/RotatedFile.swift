@@ -1,5 +1,5 @@
-import MartletDataDirectory
 import Glibc
+import MartletDataDirectory
 
 /// An append-only file of lines, rotated by size. A full file is renamed to `PATH.1`, the previous
 /// `PATH.1` to `PATH.2`, and so on. The oldest file is deleted.

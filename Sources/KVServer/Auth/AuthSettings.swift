@@ -1,5 +1,5 @@
-import NIOCore
 import MartletSettings
+import NIOCore
 
 /// The settings for passwords and tokens.
 struct AuthSettings: Sendable {

@@ -1,6 +1,6 @@
-import MartletByteCoding
 import Crypto
 import KVCore
+import MartletByteCoding
 import Synchronization
 
 /// The results of recent password checks. It holds only HMACs, whose key never leaves this process.

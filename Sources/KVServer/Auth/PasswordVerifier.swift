@@ -1,7 +1,7 @@
 import Glibc
 import KVCore
-import NIOCore
 import MartletReplica
+import NIOCore
 import Synchronization
 
 /// Hashes and verifies passwords on a `FairWorker`, because each takes tens of milliseconds. Use it

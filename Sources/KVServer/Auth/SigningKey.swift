@@ -1,6 +1,6 @@
-import MartletCertificates
 import Crypto
 import CryptoExtras
+import MartletCertificates
 
 /// An algorithm from RFC 7518 or RFC 8037 with its keys, for signing or only verifying JSON Web
 /// Tokens.

@@ -1,6 +1,6 @@
 import KVCore
-import NIOCore
 import MartletServiceProcess
+import NIOCore
 
 /// Authenticates requests by their tokens. Use it only on the event loop.
 ///

@@ -1,8 +1,8 @@
 import Glibc
 import Logging
-import NIOCore
 import MartletRaftCore
 import MartletSocketTransport
+import NIOCore
 
 /// Ensures that a new cluster is bootstrapped only if it does not exist yet.
 ///

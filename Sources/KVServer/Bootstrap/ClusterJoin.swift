@@ -1,10 +1,10 @@
 import Glibc
 import KVCore
 import Logging
-import NIOCore
 import MartletRaftCore
 import MartletReplica
 import MartletSocketTransport
+import NIOCore
 
 /// Obtains the identity of a member that was added to an existing cluster. The other members look
 /// it up by its peer URLs and return its ID.

@@ -1,8 +1,8 @@
 import KVCore
 import Logging
-import NIOCore
 import MartletReplica
 import MartletSocketTransport
+import NIOCore
 
 /// Queries the peers that do not recognize this member, and executes `DuplicateBootstrapDecision`.
 ///

@@ -1,6 +1,6 @@
 import Logging
-import NIOCore
 import MartletSocketTransport
+import NIOCore
 
 /// Holds a member's ports from before it changes its data directory until the node listens on them.
 ///

@@ -1,6 +1,6 @@
 import Glibc
-import NIOCore
 import MartletSocketTransport
+import NIOCore
 
 /// Checks that `--initial-cluster` and `--initial-advertise-peer-urls` give this member the same
 /// URLs. As in etcd, they need only be equal after name resolution.

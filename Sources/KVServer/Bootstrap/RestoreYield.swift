@@ -1,11 +1,11 @@
-import MartletDataDirectory
-import MartletDurableLog
 import Dispatch
 import Glibc
 import Logging
-import NIOCore
+import MartletDataDirectory
+import MartletDurableLog
 import MartletReplica
 import MartletServiceProcess
+import NIOCore
 
 /// Makes a restored member yield to another member's restore. The process re-executes itself, moves
 /// its files aside, and joins like an empty member. After a crash at any point, it resumes the same

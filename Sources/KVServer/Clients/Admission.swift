@@ -1,6 +1,6 @@
 import EtcdWire
-import MartletHTTP2
 import KVCore
+import MartletHTTP2
 import MartletReplica
 
 /// Identifies the caller of each request and decides whether the member takes it, whichever protocol

@@ -1,8 +1,8 @@
-import MartletHTTP2
 import Logging
-import NIOCore
+import MartletHTTP2
 import MartletReplica
 import MartletSocketTransport
+import NIOCore
 
 /// Listens on the client addresses, and routes HTTP/2 to the gRPC services and HTTP/1.1 to the HTTP
 /// endpoints.

@@ -1,9 +1,9 @@
 import EtcdWire
-import MartletHTTP2
 import Logging
-import NIOCore
+import MartletHTTP2
 import MartletReplica
 import MartletSocketTransport
+import NIOCore
 
 /// Creates and connects the components that serve clients, and shuts them down.
 final class ClientServices {

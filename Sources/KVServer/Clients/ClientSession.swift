@@ -1,6 +1,6 @@
 import EtcdWire
-import MartletHTTP2
 import KVCore
+import MartletHTTP2
 import MartletRaftCore
 import MartletReplica
 import MartletSocketTransport

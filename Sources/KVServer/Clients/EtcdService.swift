@@ -1,6 +1,6 @@
 import EtcdWire
-import MartletHTTP2
 import Logging
+import MartletHTTP2
 import MartletReplica
 
 /// Passes the events of each gRPC, JSON or WebSocket stream through `Admission` to its handler. One

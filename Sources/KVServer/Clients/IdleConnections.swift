@@ -1,5 +1,5 @@
-import MartletHTTP2
 import Logging
+import MartletHTTP2
 import NIOCore
 
 /// Pings idle connections and closes those that do not respond. The pings also keep NAT mappings

@@ -1,6 +1,6 @@
 import EtcdWire
-import MartletHTTP2
 import KVCore
+import MartletHTTP2
 import MartletReplica
 
 /// Requests that a member serves immediately from its local status.

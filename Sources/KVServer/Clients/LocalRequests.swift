@@ -1,6 +1,6 @@
 import EtcdWire
-import MartletHTTP2
 import KVCore
+import MartletHTTP2
 
 /// Serves one kind of `LocalRequest`.
 final class LocalRequests: RequestHandler {

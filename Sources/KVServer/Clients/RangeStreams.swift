@@ -1,9 +1,9 @@
 import EtcdWire
-import MartletHTTP2
 import KVCore
-import NIOCore
+import MartletHTTP2
 import MartletRaftCore
 import MartletReplica
+import NIOCore
 
 /// Streams large ranges to clients. A worker thread reads each range in steps, no faster than its
 /// client receives the bytes. Use this class only on the event loop.

@@ -1,7 +1,7 @@
 import EtcdWire
 import KVCore
-import NIOCore
 import MartletReplica
+import NIOCore
 
 /// Rate limits that keep one client from starving the others: requests per second for each
 /// connection, and for each user across all connections to this member. Both are off by default.

@@ -1,7 +1,7 @@
 import MartletHTTP2
-import NIOCore
 import MartletRaftCore
 import MartletReplica
+import NIOCore
 
 /// Decides when streams that require a leader (`hasleader` metadata) fail.
 ///

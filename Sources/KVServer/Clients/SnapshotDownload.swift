@@ -1,13 +1,13 @@
 import Crypto
-import MartletDurableLog
 import EtcdBackup
 import EtcdWire
-import MartletHTTP2
 import KVCore
 import Logging
-import NIOCore
+import MartletDurableLog
+import MartletHTTP2
 import MartletReplica
 import MartletServiceProcess
+import NIOCore
 
 /// Runs downloads one at a time, because each writes the whole state to disk.
 final class SnapshotDownloads {

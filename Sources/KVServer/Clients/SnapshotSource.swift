@@ -1,6 +1,6 @@
-import MartletDurableLog
 import EtcdBackup
 import KVCore
+import MartletDurableLog
 import MartletReplica
 
 /// The source of a snapshot download: a temporary file, so that a slow client holds no view of the

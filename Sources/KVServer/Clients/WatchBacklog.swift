@@ -1,5 +1,5 @@
-import MartletHTTP2
 import KVCore
+import MartletHTTP2
 
 /// A watch stream's large message, which is sent in steps, and the messages queued after it.
 struct WatchBacklog {

@@ -1,8 +1,8 @@
 import EtcdWire
-import MartletHTTP2
 import KVCore
-import NIOCore
+import MartletHTTP2
 import MartletReplica
+import NIOCore
 
 /// Gives each watch request a `WatchStream`.
 final class WatchStreams: RequestHandler {

@@ -1,9 +1,9 @@
 import EtcdWire
 import MartletHTTP2
 import MartletLocks
-import NIOCore
 import MartletRaftCore
 import MartletReplica
+import NIOCore
 
 /// A request to `v3lockpb.Lock` or `v3electionpb.Election`. Both services are built on ordinary
 /// store operations: each waiter writes a key attached to a lease, and the oldest key holds the

@@ -1,7 +1,7 @@
 import EtcdWire
 import MartletLocks
-import NIOCore
 import MartletReplica
+import NIOCore
 
 /// Observes the leader of an election and its proclaimed value.
 final class LeaderObserver {

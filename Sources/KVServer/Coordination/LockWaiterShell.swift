@@ -1,7 +1,7 @@
 import EtcdWire
 import MartletLocks
-import NIOCore
 import MartletReplica
+import NIOCore
 
 /// Executes the effects of a `LockWaiter`. It outlives its request until the clean-up is done.
 final class LockWaiterShell {

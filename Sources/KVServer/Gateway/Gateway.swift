@@ -1,8 +1,8 @@
 import EtcdJSON
 import EtcdWire
+import Logging
 import MartletHTTP2
 import MartletJSONCoding
-import Logging
 import NIOCore
 import NIOHTTP1
 

@@ -1,6 +1,6 @@
 import MartletIPAddresses
-import NIOCore
 import MartletSettings
+import NIOCore
 
 /// Access control for `/health?details`. It is open to all clients unless an API key or networks
 /// are configured.

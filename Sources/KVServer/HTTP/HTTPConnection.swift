@@ -1,9 +1,9 @@
 import EtcdWire
-import MartletHTTP2
 import Logging
+import MartletHTTP2
+import MartletSocketTransport
 import NIOCore
 import NIOHTTP1
-import MartletSocketTransport
 
 /// Serves an HTTP/1.1 connection. It buffers each request, up to its endpoint's size limit, and
 /// dispatches one request at a time. A pipelined request waits until the client has read nearly all

@@ -1,9 +1,9 @@
 import EtcdWire
-import MartletHTTP2
 import Logging
-import NIOCore
+import MartletHTTP2
 import MartletSecureTransport
 import MartletSocketTransport
+import NIOCore
 
 /// TLS clients choose their HTTP version before the first request, so every route is served over
 /// HTTP/2 as well.

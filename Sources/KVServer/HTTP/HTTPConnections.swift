@@ -1,5 +1,5 @@
-import MartletHTTP2
 import Logging
+import MartletHTTP2
 import NIOCore
 
 /// Sets up HTTP connections under the memory budget, and enforces their timeouts.

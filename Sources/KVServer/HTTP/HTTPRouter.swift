@@ -1,5 +1,5 @@
-import NIOHTTP1
 import MartletTextDecoding
+import NIOHTTP1
 
 /// Maps HTTP paths to their handlers. Each endpoint is registered once, before the first
 /// connection.

@@ -1,8 +1,8 @@
 import EtcdWire
-import MartletJSONCoding
 import KVCore
-import NIOCore
+import MartletJSONCoding
 import MartletReplica
+import NIOCore
 
 /// The per-component status that `/health?details` returns.
 ///

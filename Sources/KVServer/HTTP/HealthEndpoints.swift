@@ -1,10 +1,10 @@
 import EtcdWire
-import MartletJSONCoding
 import KVCore
-import NIOCore
-import NIOHTTP1
+import MartletJSONCoding
 import MartletReplica
 import MartletServiceProcess
+import NIOCore
+import NIOHTTP1
 
 /// Serves `/version` and the health endpoints for probes and load balancers, as etcd 3.6 does.
 ///

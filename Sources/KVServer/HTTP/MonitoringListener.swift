@@ -1,6 +1,6 @@
 import Logging
-import NIOCore
 import MartletSocketTransport
+import NIOCore
 
 /// Serves metrics and health on separate addresses (`--listen-metrics-urls`), so that monitoring
 /// needs no access to the data.

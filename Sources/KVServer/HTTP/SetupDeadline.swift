@@ -1,6 +1,6 @@
 import Logging
-import NIOCore
 import MartletSocketTransport
+import NIOCore
 
 /// Closes an accepted connection that does not complete its setup in time, at any stage: the first
 /// byte, the TLS handshake, the HTTP/2 preface or the first request's headers.

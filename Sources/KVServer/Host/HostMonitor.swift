@@ -1,11 +1,11 @@
-import MartletDataDirectory
 import EtcdWire
 import Glibc
 import Logging
-import NIOCore
+import MartletDataDirectory
 import MartletRelease
 import MartletServiceProcess
 import MartletSocketTransport
+import NIOCore
 
 /// Monitors the host's open files, disk space and data directory for probes, status and metrics.
 ///

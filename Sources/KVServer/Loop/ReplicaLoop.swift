@@ -1,11 +1,11 @@
-import MartletDurableLog
 import EtcdWire
 import KVCore
 import Logging
-import NIOCore
+import MartletDurableLog
 import MartletRaftCore
 import MartletReplica
 import MartletServiceProcess
+import NIOCore
 
 /// Runs a replica on an event loop: supplies it with events and the time, and executes its effects.
 ///

@@ -1,9 +1,9 @@
 import EtcdWire
 import KVCore
 import Logging
-import NIOCore
 import MartletPrefixMap
 import MartletReplica
+import NIOCore
 import Synchronization
 
 /// Validates values and compiles rules on a `FairWorker`: a few hundred bytes of YAML can take half

@@ -1,10 +1,10 @@
 import EtcdWire
 import Glibc
 import KVCore
-import NIOHTTP1
 import MartletRaftCore
 import MartletRelease
 import MartletReplica
+import NIOHTTP1
 
 /// Serves `/metrics` by collecting the counters of all components.
 ///

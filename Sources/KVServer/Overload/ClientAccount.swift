@@ -1,7 +1,7 @@
 import KVCore
-import NIOCore
 import MartletReplica
 import MartletSocketTransport
+import NIOCore
 
 /// Tracks the memory that a member holds for one connection. It outlives the connection until the
 /// connection's requests have ended. A buffer counts with its capacity.

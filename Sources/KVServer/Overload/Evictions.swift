@@ -1,7 +1,7 @@
 import KVCore
 import Logging
-import NIOCore
 import MartletReplica
+import NIOCore
 
 /// Takes the memory of a full budget back from clients that exceed their share and are stalled or
 /// slow. They lose their lagging watch streams or else their connection, and see UNAVAILABLE.

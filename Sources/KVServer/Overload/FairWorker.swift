@@ -1,6 +1,6 @@
 import KVCore
-import NIOCore
 import MartletReplica
+import NIOCore
 import Synchronization
 
 /// A flag with which the event loop cancels work queued on a `FairWorker`.

@@ -1,8 +1,8 @@
 import EtcdWire
 import KVCore
 import Logging
-import NIOCore
 import MartletReplica
+import NIOCore
 
 /// One budget for all memory that a member holds for its clients. Use it only on the event loop.
 ///

@@ -1,5 +1,5 @@
-import NIOCore
 import MartletSocketTransport
+import NIOCore
 
 /// Queries a peer, on a separate connection, for the identity that it has on record for this
 /// member.

@@ -1,7 +1,7 @@
 import Logging
-import NIOCore
 import MartletSecureTransport
 import MartletSocketTransport
+import NIOCore
 
 /// Opens connections to other members, using TLS for `https://` URLs.
 ///

@@ -1,8 +1,8 @@
-import MartletDurableLog
 import KVCore
-import NIOCore
+import MartletDurableLog
 import MartletRaftCore
 import MartletReplica
+import NIOCore
 
 /// The first frame on a connection between members. The response is a `PeerWelcome`.
 ///

@@ -1,5 +1,5 @@
-import MartletByteCoding
 import KVCore
+import MartletByteCoding
 import MartletRaftCore
 
 /// A request for the cluster and member IDs that belong to some peer URLs. A member sends it when

@@ -1,9 +1,9 @@
 import KVCore
 import Logging
-import NIOCore
 import MartletRaftCore
 import MartletReplica
 import MartletSocketTransport
+import NIOCore
 
 /// The outbound connection to one peer, which is kept open for as long as the peer is a member.
 ///

@@ -1,9 +1,9 @@
 import KVCore
 import Logging
-import NIOCore
 import MartletRaftCore
 import MartletReplica
 import MartletSocketTransport
+import NIOCore
 
 /// Accepts connections from other members, checks their identity, and delivers their frames.
 final class PeerListener {

@@ -1,10 +1,10 @@
-import MartletDurableLog
 import KVCore
 import Logging
-import NIOCore
+import MartletDurableLog
 import MartletRaftCore
 import MartletReplica
 import MartletSocketTransport
+import NIOCore
 
 /// Manages the connections to other members: one outbound and one inbound per peer, and one more
 /// for each snapshot transfer. Use it only on the replica's event loop.

@@ -1,12 +1,12 @@
 import CMartletResolver
-import MartletCertificates
 import Dispatch
 import FoundationEssentials
 import Glibc
+import MartletCertificates
 import MartletIPAddresses
-import NIOCore
 import MartletSecureTransport
 import MartletSocketTransport
+import NIOCore
 
 /// Checks that a peer's certificate covers the address that it connects from, as etcd requires
 /// unless `--peer-skip-client-san-verification` is set.

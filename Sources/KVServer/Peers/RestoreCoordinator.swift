@@ -1,10 +1,10 @@
+import Logging
 import MartletDataDirectory
 import MartletDurableLog
-import Logging
-import NIOCore
 import MartletRaftCore
 import MartletReplica
 import MartletServiceProcess
+import NIOCore
 
 /// Exchanges restore records with the other initial members until all of them have joined.
 ///

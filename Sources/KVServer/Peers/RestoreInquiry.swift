@@ -1,7 +1,7 @@
 import MartletByteCoding
-import NIOCore
 import MartletRaftCore
 import MartletReplica
+import NIOCore
 
 /// A request about a restore, sent on a separate peer connection.
 ///

@@ -1,10 +1,10 @@
-import MartletDurableLog
 import KVCore
 import Logging
-import NIOCore
+import MartletDurableLog
 import MartletRaftCore
 import MartletReplica
 import MartletSocketTransport
+import NIOCore
 
 /// The frames of a snapshot connection. After the welcome, the sender sends one header, the file's
 /// chunks in order, and an empty frame. The receiver responds with one byte: 1 when the file is

@@ -1,5 +1,5 @@
-import NIOCore
 import MartletSocketTransport
+import NIOCore
 
 /// The table of all settings. To add one, declare it here and read it in `ServerConfiguration(_:)`.
 enum FlagTable {

@@ -1,9 +1,9 @@
-import MartletDataDirectory
 import KVCore
-import NIOCore
+import MartletDataDirectory
 import MartletReplica
 import MartletSettings
 import MartletSocketTransport
+import NIOCore
 
 extension ServerConfiguration {
     /// More frequent progress notifications would only waste a member's time.

@@ -1,8 +1,8 @@
 import Crypto
 import KVCore
-import NIOCore
 import MartletRaftCore
 import MartletReplica
+import NIOCore
 
 /// The validated configuration of a member.
 struct ServerConfiguration: Sendable {

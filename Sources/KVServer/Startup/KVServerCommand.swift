@@ -1,6 +1,6 @@
-import MartletDataDirectory
 import Glibc
 import Logging
+import MartletDataDirectory
 import MartletRelease
 import MartletServiceProcess
 

@@ -1,7 +1,7 @@
 import Glibc
 import Logging
-import NIOCore
 import MartletSocketTransport
+import NIOCore
 
 extension SocketListener {
     /// Listens on all addresses of these endpoints. See `ListenAddress`.

@@ -1,12 +1,12 @@
-import MartletDataDirectory
-import MartletDurableLog
 import Glibc
 import KVCore
 import Logging
-import NIOCore
+import MartletDataDirectory
+import MartletDurableLog
 import MartletRaftCore
 import MartletReplica
 import MartletSocketTransport
+import NIOCore
 
 /// All components of a running member, on one event loop.
 ///

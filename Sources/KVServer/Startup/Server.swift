@@ -1,14 +1,14 @@
-import MartletDataDirectory
-import MartletDurableLog
 import Glibc
 import KVCore
 import Logging
-import NIOCore
+import MartletDataDirectory
+import MartletDurableLog
 import MartletRaftCore
 import MartletRelease
 import MartletReplica
 import MartletServiceProcess
 import MartletSocketTransport
+import NIOCore
 import Synchronization
 
 /// The lifecycle of a kvserver process, from startup to exit.

@@ -1,12 +1,12 @@
+import Glibc
 import MartletCertificates
 import MartletDataDirectory
 import MartletDurableLog
 import MartletFileAccess
-import Glibc
-import NIOCore
 import MartletReplica
 import MartletSecureTransport
 import MartletSocketTransport
+import NIOCore
 
 /// Implements `kvserver check`, which reports what a startup with these settings would do and what
 /// would prevent it. It resolves host names, but does not modify anything, listen or connect.

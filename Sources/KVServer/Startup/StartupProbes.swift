@@ -1,10 +1,10 @@
+import Logging
 import MartletHTTP2
 import MartletJSONCoding
-import Logging
-import NIOCore
-import NIOHTTP1
 import MartletServiceProcess
 import MartletSocketTransport
+import NIOCore
+import NIOHTTP1
 
 /// Serves health probes during startup, reporting the member as alive but not ready.
 ///

@@ -1,6 +1,6 @@
 import Logging
-import NIOCore
 import MartletServiceProcess
+import NIOCore
 
 /// Logs what a starting member is waiting for, first after a second and then once a minute.
 struct WaitingNotice {

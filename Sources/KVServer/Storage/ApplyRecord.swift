@@ -1,5 +1,5 @@
-import MartletDataDirectory
 import Glibc
+import MartletDataDirectory
 import MartletRelease
 
 /// Records which entry is being applied, so that a crash loop can be detected.

@@ -1,6 +1,6 @@
 import CMartletAsyncIO
-import MartletDataDirectory
 import Glibc
+import MartletDataDirectory
 import MartletSocketTransport
 
 /// Performs asynchronous direct writes, one at a time. The kernel bypasses its page cache and

@@ -1,9 +1,9 @@
-import MartletDataDirectory
-import MartletDurableLog
 import Glibc
 import Logging
-import NIOCore
+import MartletDataDirectory
+import MartletDurableLog
 import MartletSocketTransport
+import NIOCore
 
 /// Executes the log's disk operations for an event loop, one at a time.
 ///

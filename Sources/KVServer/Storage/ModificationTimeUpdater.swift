@@ -1,6 +1,6 @@
 import Glibc
-import NIOCore
 import MartletSocketTransport
+import NIOCore
 
 /// Updates a file's modification time before a write, so that the write does not block on it.
 ///

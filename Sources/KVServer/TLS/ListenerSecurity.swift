@@ -1,8 +1,8 @@
-import MartletCertificates
 import Logging
-import NIOCore
+import MartletCertificates
 import MartletSecureTransport
 import MartletSocketTransport
+import NIOCore
 
 /// Adds TLS to this member's client or peer listeners. Used on its loop only.
 final class ListenerSecurity {

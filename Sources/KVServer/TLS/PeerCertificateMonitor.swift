@@ -1,10 +1,10 @@
-import MartletCertificates
 import KVCore
-import NIOCore
+import MartletCertificates
 import MartletRaftCore
 import MartletReplica
 import MartletSecureTransport
 import MartletSocketTransport
+import NIOCore
 
 /// Finds out whether peers will accept this member's certificates. Open connections hide a bad
 /// renewal until the next restart.

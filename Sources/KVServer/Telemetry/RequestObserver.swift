@@ -1,10 +1,10 @@
 import EtcdWire
-import MartletHTTP2
 import KVCore
 import Logging
-import NIOCore
+import MartletHTTP2
 import MartletRaftCore
 import MartletReplica
+import NIOCore
 
 /// Observes client requests. It counts all of them, logs the slow and failed ones, and traces the
 /// sampled ones.

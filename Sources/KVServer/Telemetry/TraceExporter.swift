@@ -1,14 +1,14 @@
 import Glibc
+import Logging
 import MartletHTTP1Client
 import MartletIPAddresses
-import Logging
-import NIOCore
-import NIOHTTP1
 import MartletRelease
 import MartletSecureTransport
 import MartletServiceProcess
 import MartletSettings
 import MartletSocketTransport
+import NIOCore
+import NIOHTTP1
 
 /// Sends spans to a collector over HTTP, on a separate thread.
 ///

@@ -1,8 +1,8 @@
 import MartletHTTP2
-import NIOCore
 import MartletRelease
 import MartletSecureTransport
 import MartletSettings
+import NIOCore
 
 /// A name and value of a header or attribute.
 struct NamedText: Equatable, Sendable {

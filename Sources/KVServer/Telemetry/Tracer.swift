@@ -1,5 +1,5 @@
-import NIOCore
 import MartletRaftCore
+import NIOCore
 
 /// The span of a traced request that is still in progress.
 struct OpenSpan: Sendable {

@@ -1,6 +1,6 @@
+import MartletTextDecoding
 import NIOCore
 import NIOHTTP1
-import MartletTextDecoding
 
 /// Parses one response, and accepts what Go's client accepts, because services pass Consul's checks
 /// with such responses.

@@ -1,5 +1,5 @@
-import NIOHTTP1
 import MartletTextDecoding
+import NIOHTTP1
 
 extension HTTPRequestHead {
     /// The reason to refuse a request whose strings, which NIO has decoded, are unsafe to use.

@@ -1,6 +1,6 @@
 import EtcdWire
-import NIOHPACK
 import MartletTextDecoding
+import NIOHPACK
 
 /// The parsed headers of a request. A connection's requests with identical headers share one
 /// instance.

@@ -1,5 +1,5 @@
-import MartletDurableLog
 import Glibc
+import MartletDurableLog
 
 /// A read-only `Disk`, for running recovery code that cleans up on a directory that must not
 /// change. Removing a file only hides it from this value, and all writes fail.

@@ -1,5 +1,5 @@
-import MartletByteCoding
 import CMartletLZ4
+import MartletByteCoding
 
 /// Names of snapshot files: `snap-` and the index in sixteen hexadecimal digits.
 public enum SnapshotName {

@@ -1,5 +1,5 @@
-import MartletBounds
 import EtcdWire
+import MartletBounds
 
 /// One member's replicated map: the result of applying all committed entries in order.
 ///

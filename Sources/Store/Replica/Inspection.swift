@@ -1,5 +1,5 @@
-import MartletDurableLog
 import KVCore
+import MartletDurableLog
 import MartletRaftCore
 
 /// Accessors for the simulator and tests. Only `corruptState` changes a replica, and all but

@@ -1,7 +1,7 @@
-import MartletBounds
-import MartletDurableLog
 import EtcdWire
 import KVCore
+import MartletBounds
+import MartletDurableLog
 import MartletRaftCore
 
 /// The state that all components of a `Replica` share: Raft, the store, the log, the current time,

@@ -1,5 +1,5 @@
-import MartletDurableLog
 import KVCore
+import MartletDurableLog
 import MartletRaftCore
 
 /// The state recovered from a member's data directory at startup.

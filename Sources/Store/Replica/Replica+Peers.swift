@@ -1,6 +1,6 @@
-import MartletDurableLog
 import EtcdWire
 import KVCore
+import MartletDurableLog
 import MartletRaftCore
 
 /// Routes peers' messages and changes of their connections to the components.

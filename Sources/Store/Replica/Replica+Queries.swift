@@ -1,6 +1,6 @@
-import MartletDurableLog
 import EtcdWire
 import KVCore
+import MartletDurableLog
 import MartletRaftCore
 
 /// The state that the shell reads between events. Frequent queries have mutating getters although

@@ -1,5 +1,5 @@
-import MartletDurableLog
 import KVCore
+import MartletDurableLog
 import MartletRaftCore
 
 /// Routes Raft's effects and the log's outputs to the components.

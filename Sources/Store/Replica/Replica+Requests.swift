@@ -1,6 +1,6 @@
-import MartletBounds
 import EtcdWire
 import KVCore
+import MartletBounds
 
 /// Admits client requests and routes them to a component.
 ///

@@ -1,5 +1,5 @@
-import MartletJSONCoding
 import Logging
+import MartletJSONCoding
 
 /// The output format of log lines.
 package enum LogFormat: String, Sendable {

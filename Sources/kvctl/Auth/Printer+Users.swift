@@ -1,7 +1,7 @@
-import MartletClientCommand
 import FoundationEssentials
-import MartletJSONCoding
 import KVClient
+import MartletClientCommand
+import MartletJSONCoding
 
 extension Printer {
     /// The output of a successful change that returns no data.

@@ -1,7 +1,7 @@
 import ArgumentParser
-import MartletClientCommand
 import EtcdMessages
 import KVClient
+import MartletClientCommand
 
 /// `kvctl role …`.
 struct RoleCommand: AsyncParsableCommand {

@@ -1,7 +1,7 @@
 import ArgumentParser
-import MartletClientCommand
 import Glibc
 import KVClient
+import MartletClientCommand
 import MartletSettings
 
 /// `kvctl user …`.

@@ -1,6 +1,6 @@
+import Glibc
 import MartletClientCommand
 import MartletFileAccess
-import Glibc
 import MartletSettings
 
 /// A directory of dated backups. Several processes and machines may use it at once, without a lock:

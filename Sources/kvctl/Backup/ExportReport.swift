@@ -1,5 +1,5 @@
-import MartletJSONCoding
 import KVCore
+import MartletJSONCoding
 
 /// What an export to etcd's format contains, and what it leaves out.
 struct ExportReport {

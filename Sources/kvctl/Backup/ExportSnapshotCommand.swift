@@ -1,11 +1,11 @@
 import ArgumentParser
-import MartletClientCommand
 import Crypto
 import EtcdBackup
-import MartletFileAccess
 import Glibc
 import KVClient
 import KVCore
+import MartletClientCommand
+import MartletFileAccess
 
 extension SnapshotCommand {
     struct Export: AsyncParsableCommand {

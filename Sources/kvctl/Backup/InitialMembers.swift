@@ -1,8 +1,8 @@
-import MartletClientCommand
 import Crypto
+import KVCore
+import MartletClientCommand
 import MartletDurableLog
 import MartletIPAddresses
-import KVCore
 import MartletReplica
 import MartletSettings
 import MartletSocketTransport

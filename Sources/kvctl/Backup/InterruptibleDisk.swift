@@ -1,6 +1,6 @@
+import Glibc
 import MartletDataDirectory
 import MartletDurableLog
-import Glibc
 import MartletServiceProcess
 import Synchronization
 

@@ -1,8 +1,8 @@
+import Glibc
+import KVCore
 import MartletClientCommand
 import MartletDataDirectory
 import MartletDurableLog
-import Glibc
-import KVCore
 import MartletReplica
 
 /// Creates the data directory of a restore, completely or not at all.

@@ -1,5 +1,5 @@
-import MartletJSONCoding
 import KVCore
+import MartletJSONCoding
 import MartletReplica
 
 /// The result of a restore.

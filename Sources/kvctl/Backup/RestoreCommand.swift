@@ -1,10 +1,10 @@
 import ArgumentParser
-import MartletClientCommand
 import Crypto
-import MartletFileAccess
 import Glibc
-import MartletJSONCoding
 import KVCore
+import MartletClientCommand
+import MartletFileAccess
+import MartletJSONCoding
 import MartletReplica
 import MartletSettings
 

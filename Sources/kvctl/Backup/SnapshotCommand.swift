@@ -1,10 +1,10 @@
 import ArgumentParser
-import MartletClientCommand
 import EtcdBackup
-import MartletFileAccess
 import Glibc
-import MartletJSONCoding
 import KVClient
+import MartletClientCommand
+import MartletFileAccess
+import MartletJSONCoding
 
 /// `kvctl snapshot …`.
 struct SnapshotCommand: AsyncParsableCommand {

@@ -1,8 +1,8 @@
-import MartletByteCoding
-import MartletClientCommand
 import EtcdBackup
 import KVClient
 import KVCore
+import MartletByteCoding
+import MartletClientCommand
 
 /// A Martlet or etcd snapshot, from `snapshot save` or from a data directory.
 struct SnapshotFile {

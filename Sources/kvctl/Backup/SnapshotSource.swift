@@ -1,6 +1,6 @@
 import ArgumentParser
-import MartletClientCommand
 import KVClient
+import MartletClientCommand
 
 /// Chooses the member that a snapshot is downloaded from.
 struct SnapshotSource {

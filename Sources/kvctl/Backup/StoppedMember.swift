@@ -1,8 +1,8 @@
+import Glibc
+import KVCore
 import MartletClientCommand
 import MartletDataDirectory
 import MartletDurableLog
-import Glibc
-import KVCore
 import MartletReplica
 
 /// Reads the data directory of a stopped member, for a restore or an export. It never

@@ -1,6 +1,6 @@
 import ArgumentParser
-import MartletClientCommand
 import KVClient
+import MartletClientCommand
 
 /// `kvctl endpoint …`.
 struct EndpointCommand: AsyncParsableCommand {

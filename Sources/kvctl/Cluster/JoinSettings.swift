@@ -1,5 +1,5 @@
-import MartletJSONCoding
 import KVClient
+import MartletJSONCoding
 
 /// The settings with which an added member joins its cluster.
 struct JoinSettings {

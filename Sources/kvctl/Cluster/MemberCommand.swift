@@ -1,7 +1,7 @@
 import ArgumentParser
-import MartletJSONCoding
-import MartletClientCommand
 import KVClient
+import MartletClientCommand
+import MartletJSONCoding
 import MartletSettings
 
 /// `kvctl member …`.

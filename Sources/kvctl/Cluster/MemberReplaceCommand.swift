@@ -1,7 +1,7 @@
 import ArgumentParser
-import MartletClientCommand
 import EtcdWire
 import KVClient
+import MartletClientCommand
 import MartletSettings
 
 extension MemberCommand {

@@ -1,7 +1,7 @@
 import ArgumentParser
+import KVClient
 import MartletClientCommand
 import MartletJSONCoding
-import KVClient
 
 extension MemberCommand {
     struct Resync: AsyncParsableCommand {

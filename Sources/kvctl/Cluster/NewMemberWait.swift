@@ -1,6 +1,6 @@
-import MartletClientCommand
 import EtcdWire
 import KVClient
+import MartletClientCommand
 
 /// Waits until an added member has caught up and become a voter.
 struct NewMemberWait {

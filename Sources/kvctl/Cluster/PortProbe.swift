@@ -1,8 +1,8 @@
-import MartletHTTP1Client
 import KVClient
+import MartletHTTP1Client
+import MartletSecureTransport
 import NIOCore
 import NIOPosix
-import MartletSecureTransport
 
 /// Finds out what is at a client port where a gRPC request failed. It needs no login, because it
 /// uses the health endpoints, which a member serves even while it starts.

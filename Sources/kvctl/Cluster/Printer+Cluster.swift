@@ -1,6 +1,6 @@
 import EtcdMessages
-import MartletJSONCoding
 import KVClient
+import MartletJSONCoding
 
 extension Printer {
     func members(_ response: Etcd.MemberListResponse) -> [UInt8] {

@@ -1,6 +1,6 @@
 import EtcdWire
-import MartletJSONCoding
 import KVClient
+import MartletJSONCoding
 import MartletSettings
 
 /// The result of one endpoint's health check.

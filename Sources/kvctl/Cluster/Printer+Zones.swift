@@ -1,6 +1,6 @@
 import EtcdWire
-import MartletJSONCoding
 import KVClient
+import MartletJSONCoding
 
 extension Printer {
     /// `member list --zones`: a row and a round-trip column for each member.

@@ -1,7 +1,7 @@
 import ArgumentParser
-import MartletClientCommand
 import Glibc
 import KVClient
+import MartletClientCommand
 import MartletSettings
 
 /// Lists the names from the cluster that can complete a command line, for `CompletionScript`.

@@ -1,6 +1,6 @@
+import FoundationEssentials
 import MartletClientCommand
 import MartletFileAccess
-import FoundationEssentials
 import MartletSettings
 
 /// Turns values into the files, the directory and the environment that a program reads.

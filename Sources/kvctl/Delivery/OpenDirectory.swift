@@ -1,5 +1,5 @@
-import MartletClientCommand
 import Glibc
+import MartletClientCommand
 import MartletSettings
 
 /// A directory that is accessed through its descriptor, so that replacing it with a link cannot

@@ -1,6 +1,6 @@
-import MartletClientCommand
 import KVClient
 import KVRollouts
+import MartletClientCommand
 import MartletSettings
 
 /// The rollout subscriber of `--as`, for one key range.

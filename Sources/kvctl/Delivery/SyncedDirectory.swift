@@ -1,5 +1,5 @@
-import MartletClientCommand
 import Glibc
+import MartletClientCommand
 import MartletSettings
 
 /// A directory with one file per key, all of which change together.

@@ -2,9 +2,9 @@ import EtcdMessages
 import EtcdWire
 import Glibc
 import KVClient
+import MartletSettings
 import NIOCore
 import NIOPosix
-import MartletSettings
 
 /// Collects the status of all members, concurrently and with short timeouts.
 ///

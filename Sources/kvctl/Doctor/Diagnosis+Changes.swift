@@ -1,5 +1,5 @@
-import MartletClientCommand
 import KVClient
+import MartletClientCommand
 import MartletSettings
 
 /// Rolling changes that have stopped or stalled.

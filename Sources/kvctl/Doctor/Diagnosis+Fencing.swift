@@ -1,6 +1,6 @@
-import MartletClientCommand
 import EtcdWire
 import KVClient
+import MartletClientCommand
 import MartletReplica
 import MartletSettings
 

@@ -1,6 +1,6 @@
-import MartletClientCommand
 import EtcdWire
 import KVClient
+import MartletClientCommand
 
 /// The problems that members report about themselves, with their remedies.
 extension Diagnosis {

@@ -1,7 +1,7 @@
-import MartletClientCommand
 import EtcdMessages
 import EtcdWire
 import KVClient
+import MartletClientCommand
 
 /// Checks of the store and of the members' machines.
 extension Diagnosis {

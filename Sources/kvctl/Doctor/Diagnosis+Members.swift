@@ -1,5 +1,5 @@
-import MartletClientCommand
 import KVClient
+import MartletClientCommand
 import MartletSettings
 
 /// Members that are stopped, partitioned, starting, or that reject this client.

@@ -1,5 +1,5 @@
-import MartletClientCommand
 import EtcdWire
+import MartletClientCommand
 import MartletSettings
 
 /// Users with an empty password.

@@ -1,6 +1,6 @@
-import MartletClientCommand
 import EtcdWire
 import KVClient
+import MartletClientCommand
 import MartletSettings
 
 /// Derives problems and their remedies from a cluster's state. Performs no I/O.

@@ -1,5 +1,5 @@
-import MartletClientCommand
 import EtcdWire
+import MartletClientCommand
 
 /// The remedies that depend on how a member is run. Where no command is known, a shell comment
 /// describes the step.

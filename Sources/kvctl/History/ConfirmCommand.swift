@@ -1,7 +1,7 @@
 import ArgumentParser
+import KVClient
 import MartletClientCommand
 import MartletJSONCoding
-import KVClient
 
 /// `kvctl confirm`.
 struct ConfirmCommand: AsyncParsableCommand {

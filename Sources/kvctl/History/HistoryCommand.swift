@@ -1,10 +1,10 @@
 import ArgumentParser
-import MartletClientCommand
 import EtcdWire
 import FoundationEssentials
-import MartletJSONCoding
 import KVClient
 import KVCore
+import MartletClientCommand
+import MartletJSONCoding
 import MartletSettings
 
 /// `kvctl history …`.

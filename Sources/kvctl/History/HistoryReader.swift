@@ -1,7 +1,7 @@
-import MartletClientCommand
 import EtcdWire
 import FoundationEssentials
 import KVClient
+import MartletClientCommand
 import MartletSettings
 
 /// A command's KEY argument, which covers a key and the keys under it.

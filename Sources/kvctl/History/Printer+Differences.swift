@@ -1,6 +1,6 @@
 import FoundationEssentials
-import MartletJSONCoding
 import KVClient
+import MartletJSONCoding
 
 extension Printer {
     /// The difference between two states, key by key.

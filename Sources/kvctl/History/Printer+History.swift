@@ -1,7 +1,7 @@
 import EtcdWire
 import FoundationEssentials
-import MartletJSONCoding
 import KVClient
+import MartletJSONCoding
 import MartletLineDiff
 
 extension Printer {

@@ -1,8 +1,8 @@
 import ArgumentParser
-import MartletClientCommand
 import EtcdWire
-import MartletJSONCoding
 import KVClient
+import MartletClientCommand
+import MartletJSONCoding
 import MartletSettings
 
 extension HistoryCommand {

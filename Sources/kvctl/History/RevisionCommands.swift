@@ -1,8 +1,8 @@
 import ArgumentParser
-import MartletClientCommand
 import FoundationEssentials
-import MartletJSONCoding
 import KVClient
+import MartletClientCommand
+import MartletJSONCoding
 import MartletSettings
 
 /// `kvctl diff`.

@@ -1,6 +1,6 @@
-import MartletClientCommand
 import EtcdWire
 import KVClient
+import MartletClientCommand
 
 /// Translates a time into a revision, or explains why that is not possible.
 struct TimeResolver {

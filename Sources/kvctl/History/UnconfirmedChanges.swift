@@ -1,7 +1,7 @@
-import MartletClientCommand
 import FoundationEssentials
 import KVClient
 import KVRollouts
+import MartletClientCommand
 
 /// The confirmed commits that are still awaiting confirmation.
 enum UnconfirmedChanges {

@@ -1,6 +1,6 @@
+import Glibc
 import MartletClientCommand
 import MartletFileAccess
-import Glibc
 import MartletSettings
 
 /// Writes the files of an export. Unchanged files are not rewritten. Existing links are followed as

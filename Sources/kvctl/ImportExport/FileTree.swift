@@ -1,6 +1,6 @@
 import ArgumentParser
-import MartletClientCommand
 import Glibc
+import MartletClientCommand
 import MartletSettings
 
 /// The regular files under a directory, following symbolic links. Names are bytes and need not be

@@ -1,7 +1,7 @@
-import MartletClientCommand
 import EtcdWire
 import FoundationEssentials
 import KVClient
+import MartletClientCommand
 import MartletSettings
 import Synchronization
 

@@ -1,6 +1,6 @@
 import ArgumentParser
-import MartletClientCommand
 import Glibc
+import MartletClientCommand
 import MartletSettings
 
 /// A pattern for relative paths, as in `.gitignore` but without negation.

@@ -1,7 +1,7 @@
-import MartletClientCommand
 import EtcdWire
 import FoundationEssentials
 import KVClient
+import MartletClientCommand
 import MartletSettings
 
 /// The keys that `import --prune` deletes: those under the prefix that have no file.

@@ -1,7 +1,7 @@
 import ArgumentParser
-import MartletClientCommand
 import KVClient
 import KVCore
+import MartletClientCommand
 
 /// The flag that records the reason for a change.
 struct ReasonOption: ParsableArguments {

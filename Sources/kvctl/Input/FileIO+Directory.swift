@@ -1,5 +1,5 @@
-import MartletClientCommand
 import Glibc
+import MartletClientCommand
 
 extension FileIO {
     /// The names in a directory, without `.` and `..`. Returns nil and sets `errno` if it cannot be

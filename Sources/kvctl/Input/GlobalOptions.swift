@@ -1,7 +1,7 @@
 import ArgumentParser
+import KVClient
 import MartletClientCommand
 import MartletJSONCoding
-import KVClient
 
 /// The flags that every command takes.
 struct GlobalOptions: ParsableArguments {

@@ -1,7 +1,7 @@
-import MartletClientCommand
-import MartletFileAccess
 import Glibc
 import KVClient
+import MartletClientCommand
+import MartletFileAccess
 import MartletSettings
 
 /// A file that is read in chunks at any offset, because it may be larger than memory.

@@ -1,5 +1,5 @@
-import MartletClientCommand
 import Glibc
+import MartletClientCommand
 import MartletSettings
 
 /// A question to the user at the terminal.

@@ -1,7 +1,7 @@
 import ArgumentParser
-import MartletClientCommand
 import EtcdWire
 import KVClient
+import MartletClientCommand
 
 /// The flag of commands that write a `Changeset`.
 struct AtomicOption: ParsableArguments {

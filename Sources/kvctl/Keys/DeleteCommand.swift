@@ -1,7 +1,7 @@
 import ArgumentParser
-import MartletClientCommand
 import FoundationEssentials
 import KVClient
+import MartletClientCommand
 
 /// `kvctl del`.
 struct DeleteCommand: AsyncParsableCommand {

@@ -1,9 +1,9 @@
 import ArgumentParser
-import MartletClientCommand
 import FoundationEssentials
 import Glibc
-import MartletJSONCoding
 import KVClient
+import MartletClientCommand
+import MartletJSONCoding
 import MartletSettings
 
 /// `kvctl edit`.

@@ -1,5 +1,5 @@
-import MartletJSONCoding
 import KVClient
+import MartletJSONCoding
 
 /// The parts of each pair to print.
 enum KeyContent {

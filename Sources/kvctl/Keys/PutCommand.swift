@@ -1,9 +1,9 @@
 import ArgumentParser
-import MartletClientCommand
 import EtcdWire
 import FoundationEssentials
 import Glibc
 import KVClient
+import MartletClientCommand
 import MartletSettings
 
 /// `kvctl put`.

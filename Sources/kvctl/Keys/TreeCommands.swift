@@ -1,7 +1,7 @@
 import ArgumentParser
 import FoundationEssentials
-import MartletJSONCoding
 import KVClient
+import MartletJSONCoding
 import MartletSettings
 
 /// `kvctl ls`.

@@ -1,6 +1,6 @@
-import MartletClientCommand
 import FoundationEssentials
 import KVClient
+import MartletClientCommand
 import MartletSettings
 
 /// Parses a transaction in etcdctl's format: comparisons, operations on success, and operations on

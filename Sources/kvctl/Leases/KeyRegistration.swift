@@ -1,6 +1,6 @@
 import ArgumentParser
-import MartletClientCommand
 import KVClient
+import MartletClientCommand
 import MartletSettings
 
 /// The options that register keys under a lease while a command runs.

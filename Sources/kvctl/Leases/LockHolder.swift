@@ -1,7 +1,7 @@
 import ArgumentParser
-import MartletClientCommand
 import FoundationEssentials
 import KVClient
+import MartletClientCommand
 import MartletSettings
 import Synchronization
 

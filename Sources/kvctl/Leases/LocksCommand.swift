@@ -1,9 +1,9 @@
 import ArgumentParser
+import FoundationEssentials
+import KVClient
 import MartletClientCommand
 import MartletConsulRecords
-import FoundationEssentials
 import MartletJSONCoding
-import KVClient
 import MartletSettings
 
 /// `kvctl locks`.

@@ -1,5 +1,5 @@
-import MartletJSONCoding
 import KVClient
+import MartletJSONCoding
 
 extension Printer {
     func leaseGrant(_ response: Etcd.LeaseGrantResponse) -> [UInt8] {

@@ -1,5 +1,5 @@
-import MartletClientCommand
 import Glibc
+import MartletClientCommand
 import MartletServiceProcess
 import MartletSettings
 

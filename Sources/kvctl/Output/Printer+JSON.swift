@@ -1,6 +1,6 @@
+import KVClient
 import MartletClientCommand
 import MartletJSONCoding
-import KVClient
 
 // etcdctl's JSON format: the API's field names, bytes in base64, and zero values omitted.
 

@@ -1,6 +1,6 @@
-import MartletClientCommand
 import FoundationEssentials
 import KVClient
+import MartletClientCommand
 import MartletSettings
 
 /// Formats responses in the selected output format. Commands write the result.

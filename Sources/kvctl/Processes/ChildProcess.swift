@@ -1,7 +1,7 @@
 import CMartletGuard
-import MartletClientCommand
 import Dispatch
 import Glibc
+import MartletClientCommand
 import MartletServiceProcess
 import MartletSettings
 

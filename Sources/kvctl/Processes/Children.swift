@@ -1,6 +1,6 @@
 import CMartletGuard
-import MartletClientCommand
 import Glibc
+import MartletClientCommand
 import Synchronization
 
 /// What kvctl was started with. Its libraries later open descriptors and ignore SIGPIPE.

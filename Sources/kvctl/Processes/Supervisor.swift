@@ -1,5 +1,5 @@
-import MartletClientCommand
 import Glibc
+import MartletClientCommand
 
 /// Runs the commands of `run`, `watch`, `lease run`, `lock` and `elect`, one at a time, and
 /// forwards signals to them.

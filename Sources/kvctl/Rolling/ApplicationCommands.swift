@@ -1,8 +1,8 @@
 import ArgumentParser
-import MartletClientCommand
 import FoundationEssentials
-import MartletJSONCoding
 import KVClient
+import MartletClientCommand
+import MartletJSONCoding
 import MartletRollingCore
 
 /// The operator's side of rolling changes.

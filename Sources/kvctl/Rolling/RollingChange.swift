@@ -1,7 +1,7 @@
-import MartletClientCommand
 import FoundationEssentials
-import MartletJSONCoding
 import KVClient
+import MartletClientCommand
+import MartletJSONCoding
 import MartletRollingCore
 import MartletSettings
 

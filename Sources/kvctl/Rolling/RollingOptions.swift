@@ -1,9 +1,9 @@
 import ArgumentParser
 import MartletClientCommand
 import MartletHTTP1Client
+import MartletSettings
 import NIOCore
 import NIOPosix
-import MartletSettings
 
 /// The options of `kvctl run` for rolling changes, and their readiness check.
 struct RollingOptions: ParsableArguments {

@@ -1,8 +1,8 @@
-import MartletClientCommand
 import FoundationEssentials
-import MartletJSONCoding
 import KVClient
 import KVRollouts
+import MartletClientCommand
+import MartletJSONCoding
 import MartletSettings
 
 /// One change that an instance or a subscriber has failed with, and the command that reverts it.

@@ -1,7 +1,7 @@
 import FoundationEssentials
-import MartletJSONCoding
 import KVClient
 import KVRollouts
+import MartletJSONCoding
 import MartletSettings
 
 extension Printer {

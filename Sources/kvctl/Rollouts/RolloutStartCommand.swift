@@ -1,9 +1,9 @@
 import ArgumentParser
-import MartletClientCommand
 import FoundationEssentials
-import MartletJSONCoding
 import KVClient
 import KVRollouts
+import MartletClientCommand
+import MartletJSONCoding
 import MartletSettings
 
 extension RolloutCommand {

@@ -1,7 +1,7 @@
-import MartletClientCommand
 import FoundationEssentials
 import KVClient
 import KVRollouts
+import MartletClientCommand
 import MartletSettings
 
 /// A wait for the outcome of a rollout.

@@ -1,6 +1,6 @@
-import MartletClientCommand
 import FoundationEssentials
 import KVClient
+import MartletClientCommand
 import MartletSettings
 
 extension Rollouts {

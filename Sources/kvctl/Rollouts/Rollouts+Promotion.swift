@@ -1,8 +1,8 @@
-import MartletClientCommand
 import EtcdWire
 import FoundationEssentials
 import KVClient
 import KVRollouts
+import MartletClientCommand
 import MartletSettings
 
 /// Promotion, which makes the staged values the stable ones.

@@ -1,8 +1,8 @@
-import MartletClientCommand
 import EtcdWire
 import FoundationEssentials
 import KVClient
 import KVRollouts
+import MartletClientCommand
 import MartletSettings
 
 /// The operator's side of rollouts: reading, starting, widening and ending them.

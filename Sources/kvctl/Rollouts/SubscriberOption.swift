@@ -1,7 +1,7 @@
 import ArgumentParser
-import MartletClientCommand
 import KVClient
 import KVRollouts
+import MartletClientCommand
 
 /// `--as` for commands that read once.
 struct SubscriberOption: ParsableArguments {

@@ -1,6 +1,6 @@
 import ArgumentParser
-import MartletClientCommand
 import KVClient
+import MartletClientCommand
 
 /// How a wait for a canary rollout or a rolling change has ended. The raw values appear in JSON.
 enum RolloutOutcome: String {

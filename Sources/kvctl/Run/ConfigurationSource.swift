@@ -1,8 +1,8 @@
-import MartletClientCommand
-import MartletFileAccess
 import FoundationEssentials
 import KVClient
 import KVRollouts
+import MartletClientCommand
+import MartletFileAccess
 import MartletRollingCore
 import MartletSettings
 

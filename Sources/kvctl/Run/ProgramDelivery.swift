@@ -1,5 +1,5 @@
-import MartletClientCommand
 import FoundationEssentials
+import MartletClientCommand
 import MartletRollingCore
 
 /// Renders, validates and writes the values of `kvctl run`.

@@ -1,6 +1,6 @@
-import MartletClientCommand
 import Glibc
 import KVClient
+import MartletClientCommand
 import MartletRollingCore
 import MartletServiceProcess
 import MartletSettings

@@ -1,8 +1,8 @@
 import ArgumentParser
-import MartletClientCommand
 import Glibc
 import KVClient
 import KVRollouts
+import MartletClientCommand
 import MartletRollingCore
 import MartletSettings
 

@@ -1,5 +1,5 @@
-import MartletClientCommand
 import Glibc
+import MartletClientCommand
 
 /// The command of `--check` or `--ready-command`.
 struct ShellCheck {

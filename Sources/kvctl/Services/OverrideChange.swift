@@ -1,7 +1,7 @@
-import MartletClientCommand
 import FoundationEssentials
 import KVClient
 import KVDiscovery
+import MartletClientCommand
 import MartletTextDecoding
 
 /// Sets or removes an override of the instance that a command line names.

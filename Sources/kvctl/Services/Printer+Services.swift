@@ -1,6 +1,6 @@
 import FoundationEssentials
-import MartletJSONCoding
 import KVDiscovery
+import MartletJSONCoding
 
 extension Printer {
     /// One row for each service, with the number of instances in each state.

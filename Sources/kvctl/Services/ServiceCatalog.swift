@@ -1,7 +1,7 @@
-import MartletClientCommand
 import FoundationEssentials
 import KVClient
 import KVDiscovery
+import MartletClientCommand
 import MartletTextDecoding
 
 /// The services and overrides in the store at one revision.

@@ -1,6 +1,6 @@
 import ArgumentParser
-import MartletJSONCoding
 import KVClient
+import MartletJSONCoding
 
 /// `kvctl compaction`.
 struct CompactionCommand: AsyncParsableCommand {

@@ -1,5 +1,5 @@
-import MartletClientCommand
 import FoundationEssentials
+import MartletClientCommand
 import MartletJSONCoding
 import MartletSettings
 

@@ -1,5 +1,5 @@
-import MartletClientCommand
 import EtcdWire
+import MartletClientCommand
 import MartletJSONCoding
 
 extension Printer {

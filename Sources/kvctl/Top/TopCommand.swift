@@ -1,6 +1,6 @@
 import ArgumentParser
-import MartletClientCommand
 import KVClient
+import MartletClientCommand
 
 /// `kvctl top`.
 struct TopCommand: AsyncParsableCommand {

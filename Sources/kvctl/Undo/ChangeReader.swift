@@ -1,6 +1,6 @@
-import MartletClientCommand
 import FoundationEssentials
 import KVClient
+import MartletClientCommand
 import enum KVCore.RetainedVersions
 import MartletSettings
 

@@ -1,7 +1,7 @@
-import MartletClientCommand
 import EtcdWire
 import FoundationEssentials
 import KVClient
+import MartletClientCommand
 import MartletSettings
 
 /// The writes that bring a change's keys back to their old values.

@@ -1,6 +1,6 @@
-import MartletClientCommand
 import KVClient
 import KVRollouts
+import MartletClientCommand
 import MartletSettings
 
 /// Carries out an `UndoChoice`, and explains it.

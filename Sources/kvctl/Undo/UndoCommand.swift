@@ -1,10 +1,10 @@
 import ArgumentParser
-import MartletClientCommand
 import EtcdWire
 import FoundationEssentials
 import Glibc
-import MartletJSONCoding
 import KVClient
+import MartletClientCommand
+import MartletJSONCoding
 import MartletSettings
 
 /// `kvctl undo`.

@@ -1,9 +1,9 @@
 import ArgumentParser
-import MartletClientCommand
 import EtcdWire
 import FoundationEssentials
-import MartletJSONCoding
 import KVClient
+import MartletClientCommand
+import MartletJSONCoding
 import MartletSettings
 import MartletValidation
 

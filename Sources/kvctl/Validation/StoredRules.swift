@@ -1,8 +1,8 @@
-import MartletClientCommand
 import EtcdWire
 import FoundationEssentials
-import MartletJSONCoding
 import KVClient
+import MartletClientCommand
+import MartletJSONCoding
 import MartletValidation
 
 /// The cluster's validation rules.

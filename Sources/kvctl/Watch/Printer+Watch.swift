@@ -1,6 +1,6 @@
 import FoundationEssentials
-import MartletJSONCoding
 import KVClient
+import MartletJSONCoding
 
 extension Printer {
     func watch(_ events: [Etcd.Event], revision: Int64) -> [UInt8] {

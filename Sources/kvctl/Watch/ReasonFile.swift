@@ -1,5 +1,5 @@
-import MartletClientCommand
 import Glibc
+import MartletClientCommand
 
 /// The file in which a command can explain why it failed. The command finds it in
 /// `$MARTLET_REASON`.

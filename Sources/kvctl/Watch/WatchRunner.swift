@@ -1,6 +1,6 @@
-import MartletClientCommand
 import FoundationEssentials
 import KVClient
+import MartletClientCommand
 import MartletSettings
 
 /// Writes files and runs a command for every change of a range. Runs never overlap, and no revision

@@ -1,6 +1,6 @@
-import MartletConfigDocuments
 import Foundation
 import Logging
+import MartletConfigDocuments
 import NIOCore
 import NIOPosix
 import Testing

@@ -1,6 +1,6 @@
 import Foundation
-import Testing
 import MartletTextDecoding
+import Testing
 
 @testable import MartletAgentCore
 

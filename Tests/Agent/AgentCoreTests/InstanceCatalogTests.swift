@@ -1,8 +1,8 @@
 import Foundation
 import KVClient
 import KVDiscovery
-import NIOHTTP1
 import MartletTestSupport
+import NIOHTTP1
 import Testing
 
 @testable import MartletAgentCore

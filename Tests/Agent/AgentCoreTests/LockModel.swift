@@ -1,8 +1,8 @@
-import MartletConsulRecords
 import Foundation
 import KVClient
-import NIOCore
+import MartletConsulRecords
 import MartletTestSupport
+import NIOCore
 
 @testable import MartletAgentCore
 

@@ -1,9 +1,9 @@
 import Foundation
 import KVDiscovery
 import Logging
+import MartletTextDecoding
 import NIOPosix
 import Testing
-import MartletTextDecoding
 
 @testable import MartletAgentCore
 

@@ -1,7 +1,7 @@
 import Foundation
 import KVDiscovery
-import Testing
 import MartletTextDecoding
+import Testing
 
 @testable import MartletAgentCore
 

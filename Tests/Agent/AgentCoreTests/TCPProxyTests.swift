@@ -1,8 +1,8 @@
 import Dispatch
 import KVDiscovery
 import Logging
-import NIOPosix
 import MartletProcessSupport
+import NIOPosix
 import Testing
 
 @testable import MartletAgentCore

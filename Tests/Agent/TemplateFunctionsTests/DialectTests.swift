@@ -1,6 +1,6 @@
-import MartletTestSupport
 import Foundation
 import MartletGoTemplate
+import MartletTestSupport
 import Testing
 
 @testable import MartletTemplateFunctions

@@ -2,8 +2,8 @@ import EtcdWire
 import MartletProcessSupport
 import Testing
 
-@testable import MartletHTTP2
 @testable import KVClient
+@testable import MartletHTTP2
 
 @Suite("Retries and failover")
 struct FailoverTests {

@@ -1,6 +1,6 @@
+import MartletProcessSupport
 import NIOCore
 import NIOPosix
-import MartletProcessSupport
 import Synchronization
 import Testing
 

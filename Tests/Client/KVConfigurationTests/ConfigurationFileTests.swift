@@ -1,5 +1,5 @@
-import MartletConfigDocuments
 import Configuration
+import MartletConfigDocuments
 import Testing
 
 @testable import KVConfiguration

@@ -1,7 +1,7 @@
 import Configuration
-import MartletFileAccess
 import Foundation
 import KVClient
+import MartletFileAccess
 import Testing
 
 @testable import KVConfiguration

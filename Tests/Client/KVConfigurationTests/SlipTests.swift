@@ -1,9 +1,9 @@
-import MartletConfigDocuments
 import Configuration
-import MartletFileAccess
 import Foundation
 import KVClient
 import KVRollouts
+import MartletConfigDocuments
+import MartletFileAccess
 import Testing
 
 @testable import KVConfiguration

@@ -1,6 +1,6 @@
-import MartletProcessSupport
 import EtcdWire
 import Foundation
+import MartletProcessSupport
 import MartletTestSupport
 import Testing
 

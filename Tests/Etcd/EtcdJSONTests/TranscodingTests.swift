@@ -2,9 +2,9 @@ import EtcdMessages
 import EtcdWire
 import Foundation
 import MartletJSONCoding
-import SwiftProtobuf
-import MartletTestSupport
 import MartletProcessSupport
+import MartletTestSupport
+import SwiftProtobuf
 import Testing
 
 @testable import EtcdJSON

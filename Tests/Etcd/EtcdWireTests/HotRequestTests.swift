@@ -1,8 +1,8 @@
 import EtcdMessages
 import EtcdWire
 import Foundation
-import SwiftProtobuf
 import MartletTestSupport
+import SwiftProtobuf
 import Testing
 
 /// Compares the in-place codec of each hot-path request with the generated type, in both

@@ -1,7 +1,7 @@
 import EtcdWire
 import Foundation
-import SwiftProtobuf
 import MartletTestSupport
+import SwiftProtobuf
 
 extension Seeded {
     /// Numbers of every varint length, with zero, negative and extreme ones among them.

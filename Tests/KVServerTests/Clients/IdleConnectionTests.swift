@@ -1,5 +1,5 @@
-import MartletHTTP2
 import Logging
+import MartletHTTP2
 import NIOCore
 import NIOEmbedded
 import Testing

@@ -1,10 +1,10 @@
 import EtcdWire
-import MartletHTTP2
 import KVCore
-import NIOCore
-import NIOEmbedded
+import MartletHTTP2
 import MartletProcessSupport
 import MartletReplica
+import NIOCore
+import NIOEmbedded
 
 @testable import KVServer
 

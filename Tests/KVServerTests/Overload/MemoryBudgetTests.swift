@@ -1,8 +1,8 @@
 import KVCore
 import Logging
+import MartletReplica
 import NIOCore
 import NIOEmbedded
-import MartletReplica
 import Testing
 
 @testable import KVServer

@@ -1,10 +1,10 @@
-import MartletProcessSupport
 import EtcdWire
 import Foundation
-import MartletHTTP2
 import Logging
-import NIOCore
+import MartletHTTP2
+import MartletProcessSupport
 import MartletSocketTransport
+import NIOCore
 import Testing
 
 @testable import KVServer

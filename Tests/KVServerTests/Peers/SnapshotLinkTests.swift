@@ -1,12 +1,12 @@
-import MartletProcessSupport
-import MartletDurableLog
 import Foundation
 import KVCore
 import Logging
-import NIOCore
-import NIOPosix
+import MartletDurableLog
+import MartletProcessSupport
 import MartletRaftCore
 import MartletSocketTransport
+import NIOCore
+import NIOPosix
 import Synchronization
 import Testing
 

@@ -1,5 +1,5 @@
-import MartletTestSupport
 import Foundation
+import MartletTestSupport
 import Testing
 
 @testable import KVServer

@@ -1,10 +1,10 @@
-import MartletDataDirectory
-import MartletDurableLog
 import Foundation
 import Logging
-import NIOCore
+import MartletDataDirectory
+import MartletDurableLog
 import MartletSocketTransport
 import MartletTestSupport
+import NIOCore
 import Testing
 
 @testable import KVServer

@@ -1,6 +1,6 @@
+import Foundation
 import MartletDataDirectory
 import MartletDurableLog
-import Foundation
 import Testing
 
 @testable import KVServer

@@ -1,8 +1,8 @@
 import EtcdWire
 import Foundation
 import KVCore
-import NIOCore
 import MartletReplica
+import NIOCore
 import Testing
 
 @testable import KVServer

@@ -1,7 +1,7 @@
 import EtcdWire
+import MartletTestSupport
 import NIOCore
 import NIOHPACK
-import MartletTestSupport
 import Testing
 
 @testable import MartletHTTP2

@@ -1,5 +1,5 @@
-import NIOCore
 import MartletTestSupport
+import NIOCore
 import Testing
 
 @testable import MartletHTTP2

@@ -1,6 +1,6 @@
 import EtcdWire
-import NIOCore
 import MartletTestSupport
+import NIOCore
 import Testing
 
 @testable import MartletHTTP2

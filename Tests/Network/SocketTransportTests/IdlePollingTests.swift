@@ -1,6 +1,6 @@
 import Glibc
-import NIOCore
 import MartletProcessSupport
+import NIOCore
 import Synchronization
 import Testing
 

@@ -1,7 +1,7 @@
 import Glibc
+import MartletProcessSupport
 import NIOCore
 import NIOPosix
-import MartletProcessSupport
 import Testing
 
 @testable import MartletSocketTransport

@@ -1,7 +1,7 @@
 import Glibc
-import NIOCore
 import MartletProcessSupport
 import MartletSocketTransport
+import NIOCore
 import Testing
 
 /// A channel's last handler, which records events and bytes and lets a test wait for them.

@@ -1,8 +1,8 @@
-import MartletConfigDocuments
+import KVDiscovery
 import MartletAgentCore
+import MartletConfigDocuments
 import MartletFuzzing
 import MartletGoTemplate
-import KVDiscovery
 
 /// Checks that an error names a line of the input.
 func checkLine(_ line: Int?, in input: [UInt8]) throws(PropertyViolation) {

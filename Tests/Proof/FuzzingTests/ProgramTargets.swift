@@ -1,10 +1,10 @@
+import KVClient
+import KVCore
 import MartletClientCommand
 import MartletDurableLog
 import MartletFuzzing
-import KVClient
-import KVCore
-import NIOCore
 import MartletReplica
+import NIOCore
 
 @testable import KVServer
 @testable import kvctl

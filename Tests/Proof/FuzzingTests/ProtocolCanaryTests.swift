@@ -1,7 +1,7 @@
 import EtcdMessages
 import EtcdWire
-import MartletHTTP2
 import KVCore
+import MartletHTTP2
 import NIOHPACK
 import Testing
 

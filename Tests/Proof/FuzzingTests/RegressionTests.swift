@@ -1,6 +1,6 @@
+import KVCore
 import MartletByteCoding
 import MartletDurableLog
-import KVCore
 import MartletRaftCore
 import MartletReplica
 import MartletTestSupport

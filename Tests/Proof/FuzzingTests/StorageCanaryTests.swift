@@ -1,11 +1,11 @@
-import MartletCertificates
 import EtcdBackup
 import EtcdWire
 import KVCore
+import MartletCertificates
 import MartletRaftCore
 import MartletTestSupport
-import Testing
 import MartletValidation
+import Testing
 
 @testable import MartletDurableLog
 @testable import MartletFuzzing

@@ -1,6 +1,6 @@
 import EtcdWire
-import MartletDurableLog
 import KVCore
+import MartletDurableLog
 import MartletRaftCore
 import Testing
 

@@ -1,6 +1,6 @@
 import Glibc
-import Testing
 import MartletWatchdog
+import Testing
 
 @Suite("The watchdog of kvsim and kvfuzz")
 struct WatchdogTests {

@@ -1,5 +1,5 @@
-import MartletDurableLog
 import EtcdWire
+import MartletDurableLog
 import MartletRaftCore
 import MartletReplica
 import MartletTestSupport

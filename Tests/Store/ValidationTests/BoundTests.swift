@@ -1,7 +1,7 @@
 import Foundation
 import MartletTestSupport
-import Testing
 import MartletValidation
+import Testing
 
 @Suite("Validation limits")
 struct BoundTests {

@@ -1,5 +1,5 @@
-import Testing
 import MartletValidation
+import Testing
 
 @Suite("Validation rules of cluster version 6")
 struct DocumentRuleTests {

@@ -1,6 +1,6 @@
 import MartletTestSupport
-import Testing
 import MartletValidation
+import Testing
 
 @Suite("Rule lookup by longest prefix")
 struct RuleSetTests {

@@ -1,5 +1,5 @@
-import Testing
 import MartletValidation
+import Testing
 
 @Suite("Validation rule types and their syntax")
 struct RuleTests {

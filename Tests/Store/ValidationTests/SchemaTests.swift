@@ -1,6 +1,6 @@
 import Foundation
-import Testing
 import MartletValidation
+import Testing
 
 @Suite("JSON Schema validation")
 struct SchemaTests {

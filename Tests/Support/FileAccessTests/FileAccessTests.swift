@@ -1,5 +1,5 @@
-import MartletFileAccess
 import Foundation
+import MartletFileAccess
 import MartletProcessSupport
 import MartletSettings
 import Testing

@@ -1,5 +1,5 @@
-import Testing
 import MartletTextDecoding
+import Testing
 
 @Suite("Percent decoding") struct PercentDecodingTests {
     @Test("escapes become bytes, once, whether or not they are UTF-8")

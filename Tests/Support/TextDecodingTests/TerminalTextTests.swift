@@ -1,5 +1,5 @@
-import Testing
 import MartletTextDecoding
+import Testing
 
 @Suite("Escaping for terminals")
 struct TerminalTextTests {

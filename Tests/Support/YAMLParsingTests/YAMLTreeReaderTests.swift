@@ -1,7 +1,7 @@
 import Foundation
 import MartletTestSupport
-import Testing
 import MartletYAMLParsing
+import Testing
 
 @Suite("The YAML tree reader") struct YAMLTreeReaderTests {
     private func read(

@@ -1,8 +1,8 @@
-import MartletProcessSupport
 import EtcdMessages
 import EtcdWire
 import Foundation
 import MartletHTTP2
+import MartletProcessSupport
 import SwiftProtobuf
 import Testing
 

@@ -1,9 +1,9 @@
-import MartletDurableLog
 import Foundation
-import NIOCore
-import NIOPosix
+import MartletDurableLog
 import MartletProcessSupport
 import MartletTestSupport
+import NIOCore
+import NIOPosix
 import Testing
 
 @testable import KVServer

@@ -1,5 +1,5 @@
-import MartletProcessSupport
 import Foundation
+import MartletProcessSupport
 import Testing
 
 @Suite("HTTP routes over HTTP/2", .needs(.curl, .h2load, .openssl))

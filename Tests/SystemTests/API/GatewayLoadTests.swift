@@ -1,5 +1,5 @@
-import MartletProcessSupport
 import Foundation
+import MartletProcessSupport
 import NIOCore
 import Testing
 

@@ -1,8 +1,8 @@
 import EtcdWire
 import MartletHTTP2
+import MartletProcessSupport
 import NIOCore
 import NIOPosix
-import MartletProcessSupport
 import Testing
 
 /// Oversized requests and HTTP/2 frame floods.

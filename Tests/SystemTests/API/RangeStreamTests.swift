@@ -1,8 +1,8 @@
 import EtcdMessages
 import EtcdWire
 import Foundation
-import MartletHTTP2
 import KVClient
+import MartletHTTP2
 import MartletProcessSupport
 import Testing
 

@@ -1,7 +1,7 @@
-import MartletProcessSupport
 import EtcdWire
 import Foundation
 import MartletHTTP2
+import MartletProcessSupport
 import NIOCore
 import Testing
 

@@ -1,5 +1,5 @@
-import MartletProcessSupport
 import Foundation
+import MartletProcessSupport
 import Testing
 
 @Suite("The agent keeps secrets and keeps running", .serialized)

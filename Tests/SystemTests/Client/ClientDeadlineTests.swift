@@ -1,7 +1,7 @@
 import EtcdWire
 import MartletHTTP2
-import NIOCore
 import MartletProcessSupport
+import NIOCore
 import Testing
 
 /// Requests with a `grpc-timeout` that the server enforces.

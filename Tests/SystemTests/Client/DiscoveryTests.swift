@@ -1,7 +1,7 @@
-import MartletProcessSupport
 import Foundation
 import KVClient
 import KVDiscovery
+import MartletProcessSupport
 import Synchronization
 import Testing
 

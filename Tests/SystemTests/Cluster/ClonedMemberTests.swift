@@ -1,8 +1,8 @@
-import MartletProcessSupport
-import MartletDataDirectory
-import MartletDurableLog
 import Foundation
 import KVCore
+import MartletDataDirectory
+import MartletDurableLog
+import MartletProcessSupport
 import Testing
 
 @Suite("A cloned data directory", .serialized)

@@ -1,8 +1,8 @@
-import MartletProcessSupport
-import MartletDataDirectory
-import MartletDurableLog
 import Foundation
 import KVCore
+import MartletDataDirectory
+import MartletDurableLog
+import MartletProcessSupport
 import MartletRaftCore
 import Testing
 

@@ -1,6 +1,6 @@
+import Foundation
 import MartletProcessSupport
 import MartletTestSupport
-import Foundation
 import Testing
 
 /// `Scripts/cluster.sh` changes a cluster while clients write to it.

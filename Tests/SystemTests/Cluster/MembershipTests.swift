@@ -1,5 +1,5 @@
-import MartletProcessSupport
 import Foundation
+import MartletProcessSupport
 import Testing
 
 /// Membership changes with etcd's procedure: `member add`, then a start with the printed settings.

@@ -1,7 +1,7 @@
-import MartletProcessSupport
-import MartletTestSupport
 import EtcdMessages
 import Foundation
+import MartletProcessSupport
+import MartletTestSupport
 import Testing
 
 /// The data of every release must open completely in all later ones.

@@ -1,6 +1,6 @@
+import Foundation
 import MartletProcessSupport
 import MartletTestSupport
-import Foundation
 import Testing
 
 @Suite("Restoring on several members", .serialized)

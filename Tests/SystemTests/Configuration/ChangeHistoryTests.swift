@@ -1,5 +1,5 @@
-import MartletProcessSupport
 import Foundation
+import MartletProcessSupport
 import Testing
 
 /// Change history, rollback, confirmed commits and validation through `kvctl`.

@@ -1,10 +1,10 @@
-import MartletProcessSupport
 import Configuration
 import ConfigurationTesting
 import Foundation
 import InMemoryLogging
 import KVClient
 import Logging
+import MartletProcessSupport
 import ServiceLifecycle
 import Synchronization
 import Testing

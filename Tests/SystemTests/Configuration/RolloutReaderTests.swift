@@ -1,9 +1,9 @@
-import MartletProcessSupport
 import Configuration
 import Foundation
 import KVClient
 import KVConfiguration
 import KVRollouts
+import MartletProcessSupport
 import Testing
 
 /// Rollouts to a Swift application and to the agent's templates.

@@ -1,5 +1,5 @@
-import MartletProcessSupport
 import Foundation
+import MartletProcessSupport
 
 /// Puts numbered keys through several members, and records the acknowledged ones.
 final class AcknowledgedLoad: Sendable {

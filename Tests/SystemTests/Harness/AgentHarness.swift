@@ -1,6 +1,6 @@
-import MartletProcessSupport
 import Foundation
 import KVClient
+import MartletProcessSupport
 import Testing
 
 /// A cluster and an agent whose files are in a test directory.

@@ -1,8 +1,8 @@
 import Foundation
+import MartletProcessSupport
 import NIOCore
 import NIOHTTP1
 import NIOPosix
-import MartletProcessSupport
 import Testing
 
 /// An HTTP/1.1 connection to the JSON gateway.

@@ -1,6 +1,6 @@
-import MartletProcessSupport
 import Foundation
 import KVClient
+import MartletProcessSupport
 import Testing
 
 extension ProcessCluster {

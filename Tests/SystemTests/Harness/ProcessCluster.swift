@@ -1,5 +1,5 @@
-import MartletProcessSupport
 import Foundation
+import MartletProcessSupport
 import Testing
 
 /// Real kvserver processes on free loopback ports, with a temporary directory that is removed on

@@ -1,9 +1,9 @@
 import EtcdMessages
 import EtcdWire
 import MartletHTTP2
+import MartletProcessSupport
 import NIOCore
 import NIOPosix
-import MartletProcessSupport
 
 /// A minimal client for one member. It never retries, so every outcome is the server's own.
 struct RawClient: Sendable {

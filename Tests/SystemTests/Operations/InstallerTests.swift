@@ -1,8 +1,8 @@
-import MartletProcessSupport
 import Foundation
+import MartletProcessSupport
+import MartletSocketTransport
 import NIOCore
 import NIOPosix
-import MartletSocketTransport
 import Testing
 
 @testable import KVServer

@@ -1,9 +1,9 @@
-import MartletProcessSupport
-import MartletTestSupport
 import EtcdMessages
 import EtcdWire
 import Foundation
 import MartletHTTP2
+import MartletProcessSupport
+import MartletTestSupport
 import Testing
 
 @testable import KVServer

@@ -1,5 +1,5 @@
-import MartletProcessSupport
 import Foundation
+import MartletProcessSupport
 import Testing
 
 /// Idle clients must not use up the file descriptors that the log needs.

@@ -2,10 +2,10 @@ import EtcdMessages
 import EtcdWire
 import Foundation
 import MartletHTTP2
-import NIOCore
-import NIOPosix
 import MartletProcessSupport
 import MartletTestSupport
+import NIOCore
+import NIOPosix
 import Testing
 
 /// Tests real processes under many concurrent clients and with silent connections.

@@ -1,6 +1,6 @@
+import Foundation
 import MartletProcessSupport
 import MartletTestSupport
-import Foundation
 import Testing
 
 /// Builds the Debian package from the programs under test and unpacks it in a temporary directory.

@@ -1,6 +1,6 @@
-import MartletProcessSupport
-import MartletDurableLog
 import Foundation
+import MartletDurableLog
+import MartletProcessSupport
 import Testing
 
 /// The messages that an operator sees when flags, ports or files are wrong.

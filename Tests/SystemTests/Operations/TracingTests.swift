@@ -1,8 +1,8 @@
-import MartletProcessSupport
 import EtcdMessages
 import EtcdWire
 import Foundation
 import MartletHTTP2
+import MartletProcessSupport
 import Testing
 
 /// Real members export spans to a collector and log slow and failed requests. The collector decodes

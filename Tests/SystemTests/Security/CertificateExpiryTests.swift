@@ -1,5 +1,5 @@
-import MartletProcessSupport
 import Foundation
+import MartletProcessSupport
 import Testing
 
 @Suite("Certificate expiry", .needs(.curl, .openssl))

@@ -1,5 +1,5 @@
-import MartletProcessSupport
 import Foundation
+import MartletProcessSupport
 import Testing
 
 /// Clusters whose members use TLS for peer connections.

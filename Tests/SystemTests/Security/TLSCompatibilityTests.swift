@@ -1,5 +1,5 @@
-import MartletCertificates
 import Foundation
+import MartletCertificates
 import MartletIPAddresses
 import MartletProcessSupport
 import Testing

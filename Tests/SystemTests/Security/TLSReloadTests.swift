@@ -1,5 +1,5 @@
-import MartletProcessSupport
 import Foundation
+import MartletProcessSupport
 import Testing
 
 /// A member's TLS files are replaced while it serves.

@@ -1,5 +1,5 @@
-import MartletProcessSupport
 import Foundation
+import MartletProcessSupport
 import Testing
 
 /// Users, roles and passwords, tested with third-party clients.

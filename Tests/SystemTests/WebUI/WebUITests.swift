@@ -1,7 +1,7 @@
+import CMartletWebUI
+import Foundation
 import MartletProcessSupport
 import MartletTestSupport
-import Foundation
-import CMartletWebUI
 import Testing
 
 /// The web UI, tested in Debian's Chromium.

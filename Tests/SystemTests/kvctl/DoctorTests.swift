@@ -1,7 +1,7 @@
-import MartletProcessSupport
 import EtcdWire
 import Foundation
 import KVCore
+import MartletProcessSupport
 import Testing
 
 /// Doctor checks disk latency, which must not depend on the machine's other load.

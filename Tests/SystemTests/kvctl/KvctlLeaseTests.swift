@@ -1,6 +1,6 @@
-import MartletProcessSupport
 import Foundation
 import MartletHTTP2
+import MartletProcessSupport
 import Testing
 
 /// `kvctl lease …` against a real member.

@@ -1,7 +1,7 @@
-import MartletProcessSupport
 import EtcdWire
 import Foundation
 import KVClient
+import MartletProcessSupport
 import Testing
 
 /// `kvctl lock`, `kvctl elect`, and the `KVClient` functions behind them.

@@ -1,7 +1,7 @@
-import MartletProcessSupport
 import EtcdWire
 import Foundation
 import KVCore
+import MartletProcessSupport
 import Testing
 
 @Suite("kvctl space", .serialized)

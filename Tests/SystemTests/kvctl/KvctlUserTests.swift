@@ -1,5 +1,5 @@
-import MartletProcessSupport
 import Foundation
+import MartletProcessSupport
 import Testing
 
 /// `kvctl user`, `role` and `auth`, compared with etcdctl.

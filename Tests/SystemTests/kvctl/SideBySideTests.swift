@@ -1,5 +1,5 @@
-import MartletProcessSupport
 import Foundation
+import MartletProcessSupport
 import Testing
 
 /// kvctl's output equals that of etcdctl 3.4 byte for byte, so scripts can use either.

@@ -1,6 +1,6 @@
-import MartletConfigDocuments
 import FoundationEssentials
 import Glibc
+import MartletConfigDocuments
 
 /// The environment variables of a command, as in consul-template's `env` block.
 package struct CommandEnvironment: Hashable, Sendable {

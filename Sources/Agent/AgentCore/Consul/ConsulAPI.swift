@@ -1,10 +1,10 @@
-import MartletJSONCoding
 import KVClient
 import KVDiscovery
 import Logging
+import MartletJSONCoding
+import MartletSettings
 import NIOCore
 import NIOHTTP1
-import MartletSettings
 import Synchronization
 
 /// Consul's HTTP API for services, keys and sessions: admits requests and routes them.

@@ -1,7 +1,7 @@
 import Crypto
 import MartletIPAddresses
-import NIOHTTP1
 import MartletSettings
+import NIOHTTP1
 
 /// Access control for the Consul API, whose callers all act with the agent's permissions.
 package struct ConsulAccess: Sendable {

@@ -1,8 +1,8 @@
 import KVClient
-import NIOCore
-import NIOHTTP1
 import MartletSettings
 import MartletTextDecoding
+import NIOCore
+import NIOHTTP1
 
 /// A failed request: Consul's status code, and the cause as plain text.
 struct ConsulError: Error, Sendable {

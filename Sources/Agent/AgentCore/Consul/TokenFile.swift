@@ -1,5 +1,5 @@
-import MartletFileAccess
 import Logging
+import MartletFileAccess
 import MartletSecureTransport
 import Synchronization
 

@@ -1,6 +1,6 @@
+import MartletSocketTransport
 import NIOCore
 import NIOPosix
-import MartletSocketTransport
 
 /// Serves DNS over UDP and TCP.
 package struct DNSServer: Sendable {

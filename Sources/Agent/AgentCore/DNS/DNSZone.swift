@@ -1,6 +1,6 @@
 import HashTreeCollections
-import MartletIPAddresses
 import KVDiscovery
+import MartletIPAddresses
 import MartletTextDecoding
 
 /// Resolves services and nodes under the names that Consul uses:

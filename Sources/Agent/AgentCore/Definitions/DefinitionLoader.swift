@@ -1,6 +1,6 @@
-import MartletFileAccess
 import KVClient
 import Logging
+import MartletFileAccess
 import MartletTextDecoding
 
 /// Watches the definitions of one kind, in directories and in the store, and delivers them whenever

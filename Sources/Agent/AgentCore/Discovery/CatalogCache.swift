@@ -1,6 +1,6 @@
-import MartletFileAccess
 import FoundationEssentials
 import KVDiscovery
+import MartletFileAccess
 import MartletTextDecoding
 
 /// The files from which an agent serves instances when it starts during an outage.

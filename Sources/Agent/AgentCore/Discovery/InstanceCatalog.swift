@@ -1,7 +1,7 @@
 import HashTreeCollections
-import MartletIPAddresses
 import KVClient
 import KVDiscovery
+import MartletIPAddresses
 import MartletTextDecoding
 
 /// All instances and nodes, with the indexes that DNS, templates and Consul's API read.

@@ -2,9 +2,9 @@ import EtcdMessages
 import KVClient
 import KVDiscovery
 import Logging
+import MartletTextDecoding
 import NIOPosix
 import Synchronization
-import MartletTextDecoding
 
 /// Follows the instances in the store, and keeps the local cache for a start during an outage.
 actor InstanceFollower {

@@ -1,6 +1,6 @@
+import KVDiscovery
 import MartletConfigDocuments
 import MartletJSONCoding
-import KVDiscovery
 
 /// A node's record in the store, so that a node without services is listed too. The key has no
 /// second slash, which makes readers of instances ignore it.

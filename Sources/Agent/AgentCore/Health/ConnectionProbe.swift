@@ -1,10 +1,10 @@
 import Glibc
-import MartletHTTP1Client
 import KVDiscovery
-import NIOCore
-import NIOPosix
+import MartletHTTP1Client
 import MartletSecureTransport
 import MartletSettings
+import NIOCore
+import NIOPosix
 
 /// The TCP check, and the connection setup that other probes share.
 enum ConnectionProbe {

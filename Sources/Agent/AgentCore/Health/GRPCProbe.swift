@@ -1,7 +1,7 @@
 import EtcdWire
+import KVDiscovery
 import MartletHTTP2
 import MartletIPAddresses
-import KVDiscovery
 import NIOCore
 
 /// Queries the standard gRPC health service.

@@ -1,5 +1,5 @@
-import MartletHTTP1Client
 import KVDiscovery
+import MartletHTTP1Client
 import NIOCore
 
 /// Sends an HTTP/1.1 request and maps the response to a check status.

@@ -1,7 +1,7 @@
 import MartletHTTP1Client
+import MartletTextDecoding
 import NIOCore
 import NIOHTTP1
-import MartletTextDecoding
 
 /// The request of an HTTP check, validated so that it can be sent as it is.
 struct ProbeRequest {

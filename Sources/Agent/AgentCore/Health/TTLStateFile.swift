@@ -1,9 +1,9 @@
-import MartletConfigDocuments
-import MartletFileAccess
 import FoundationEssentials
-import MartletJSONCoding
 import KVDiscovery
 import Logging
+import MartletConfigDocuments
+import MartletFileAccess
+import MartletJSONCoding
 import MartletTextDecoding
 
 /// Saves the state of TTL checks. Unlike other checks, the agent cannot run them again after a

@@ -1,7 +1,7 @@
 import KVDiscovery
 import Logging
-import NIOCore
 import MartletTextDecoding
+import NIOCore
 
 /// Starts and stops this node's TCP proxies, and keeps their instances up to date.
 package actor ProxyManager {

@@ -1,10 +1,10 @@
 import KVDiscovery
 import Logging
+import MartletSocketTransport
+import MartletTextDecoding
 import NIOCore
 import NIOPosix
-import MartletSocketTransport
 import Synchronization
-import MartletTextDecoding
 
 /// Listens on a local port and forwards connections to a service's healthy instances.
 package final class TCPProxy: Sendable {

@@ -1,6 +1,6 @@
-import MartletFileAccess
 import FoundationEssentials
 import Logging
+import MartletFileAccess
 
 /// Saves the agent's lease ID in a file, so that a restarted agent can resume the lease.
 ///

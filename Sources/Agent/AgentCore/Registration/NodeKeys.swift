@@ -1,6 +1,6 @@
-import MartletJSONCoding
 import KVClient
 import KVDiscovery
+import MartletJSONCoding
 import MartletTextDecoding
 
 /// Which instance IDs belong to this node's name, whichever process has registered them: a

@@ -1,10 +1,10 @@
-import MartletConsulRecords
 import KVClient
 import KVDiscovery
 import Logging
+import MartletConsulRecords
+import MartletTextDecoding
 import NIOCore
 import Synchronization
-import MartletTextDecoding
 
 /// Declares the keys of this node and its instances to a `KeyReconciler`, and settles conflicts
 /// with other nodes over instance IDs.

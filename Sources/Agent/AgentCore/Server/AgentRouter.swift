@@ -1,10 +1,10 @@
+import KVDiscovery
 import MartletConfigDocuments
 import MartletHTTP2
 import MartletJSONCoding
-import KVDiscovery
+import MartletTextDecoding
 import NIOCore
 import NIOHTTP1
-import MartletTextDecoding
 
 /// The agent's HTTP routes.
 struct AgentRouter: Sendable {

@@ -1,8 +1,8 @@
 import Logging
+import MartletSocketTransport
 import NIOCore
 import NIOHTTP1
 import NIOPosix
-import MartletSocketTransport
 
 /// The agent's HTTP server.
 package struct AgentServer: Sendable {

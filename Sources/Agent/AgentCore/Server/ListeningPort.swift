@@ -1,5 +1,5 @@
-import MartletIPAddresses
 import Logging
+import MartletIPAddresses
 import Synchronization
 
 /// Binds the HTTP or DNS port, and retries while it is busy. The rest of the agent works meanwhile.

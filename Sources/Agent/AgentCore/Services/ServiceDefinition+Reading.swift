@@ -1,5 +1,5 @@
-import MartletConfigDocuments
 import KVDiscovery
+import MartletConfigDocuments
 import MartletSettings
 
 extension ServiceDefinition {

@@ -1,8 +1,8 @@
-import MartletFileAccess
 import Glibc
 import KVClient
 import KVDiscovery
 import Logging
+import MartletFileAccess
 import NIOPosix
 import Synchronization
 

@@ -1,7 +1,7 @@
 import Dispatch
 import Glibc
-import Synchronization
 import MartletTemplateFunctions
+import Synchronization
 
 /// A cache of host name lookups with the system resolver. A lookup can take seconds, so it runs in
 /// the background: the first query returns `notYet`, and a callback reports each change.

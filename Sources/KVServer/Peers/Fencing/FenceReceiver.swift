@@ -1,6 +1,6 @@
+import Logging
 import MartletDataDirectory
 import MartletDurableLog
-import Logging
 import MartletReplica
 import MartletServiceProcess
 

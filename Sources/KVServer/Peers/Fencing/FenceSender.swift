@@ -1,9 +1,9 @@
-import MartletDataDirectory
-import MartletDurableLog
 import EtcdWire
 import Logging
-import NIOCore
+import MartletDataDirectory
+import MartletDurableLog
 import MartletReplica
+import NIOCore
 
 /// The restored side of fencing. It notifies the source cluster's members that they are superseded,
 /// and retries until each has confirmed.

@@ -1,7 +1,7 @@
-import MartletDurableLog
 import EtcdMessages
 import EtcdWire
 import KVCore
+import MartletDurableLog
 import MartletRaftCore
 import MartletReplica
 import MartletTestSupport

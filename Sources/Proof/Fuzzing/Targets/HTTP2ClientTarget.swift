@@ -1,8 +1,8 @@
 import EtcdWire
 import MartletHTTP2
+import MartletTestSupport
 import NIOCore
 import NIOHPACK
-import MartletTestSupport
 
 /// Fuzzes the HTTP/2 client with bytes from a server, while four RPCs are in flight.
 public struct HTTP2ClientTarget: FuzzTarget {

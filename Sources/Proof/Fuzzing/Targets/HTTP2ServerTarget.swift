@@ -1,8 +1,8 @@
 import EtcdWire
 import MartletHTTP2
+import MartletTestSupport
 import NIOCore
 import NIOHPACK
-import MartletTestSupport
 
 /// Fuzzes the HTTP/2 server with bytes from a client, starting with the connection preface.
 public struct HTTP2ServerTarget: FuzzTarget {

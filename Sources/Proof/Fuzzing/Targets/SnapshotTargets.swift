@@ -1,7 +1,7 @@
-import MartletByteCoding
-import MartletDurableLog
 import EtcdWire
 import KVCore
+import MartletByteCoding
+import MartletDurableLog
 import MartletReplica
 import MartletTestSupport
 

@@ -1,7 +1,7 @@
 import EtcdMessages
 import EtcdWire
-import KVCore
 import Foundation
+import KVCore
 
 /// A deliberately simple implementation of etcd's data model that keeps the whole history. It
 /// shares no code with the store that it is compared with.

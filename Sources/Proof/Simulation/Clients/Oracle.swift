@@ -1,8 +1,8 @@
-import MartletByteCoding
 import EtcdMessages
 import EtcdWire
 import Foundation
 import KVCore
+import MartletByteCoding
 import MartletRaftCore
 import MartletReplica
 import SwiftProtobuf

@@ -1,6 +1,6 @@
-import MartletDurableLog
 import EtcdWire
 import KVCore
+import MartletDurableLog
 import MartletRaftCore
 import MartletReplica
 

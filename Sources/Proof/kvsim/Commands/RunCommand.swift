@@ -1,6 +1,6 @@
 import ArgumentParser
-import MartletBounds
 import Foundation
+import MartletBounds
 import MartletSimulation
 import Synchronization
 

@@ -1,6 +1,6 @@
 import ArgumentParser
-import MartletFleetSimulation
 import Foundation
+import MartletFleetSimulation
 import MartletSimulation
 import MartletWatchdog
 

@@ -1,7 +1,7 @@
 import Dispatch
 import Foundation
-import Synchronization
 import MartletWatchdog
+import Synchronization
 
 /// Runs seeds in child processes, so that a failed precondition is reported like any other
 /// violation.

@@ -1,5 +1,5 @@
-import MartletBounds
 import EtcdWire
+import MartletBounds
 
 /// The stateless checks of requests, in etcd's order.
 ///

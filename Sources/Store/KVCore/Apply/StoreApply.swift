@@ -1,5 +1,5 @@
-import MartletBounds
 import EtcdWire
+import MartletBounds
 
 extension Store {
     /// Applies the committed entry at `index`.

@@ -1,5 +1,5 @@
-import MartletByteCoding
 import EtcdWire
+import MartletByteCoding
 
 /// A change to users, roles or the authentication setting.
 public enum AuthChange: Equatable, Sendable {

@@ -1,5 +1,5 @@
-import MartletByteCoding
 import EtcdWire
+import MartletByteCoding
 
 /// Read or write access to a range of keys (`authpb.Permission`).
 public struct Permission: Equatable, Sendable {

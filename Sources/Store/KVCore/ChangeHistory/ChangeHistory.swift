@@ -1,5 +1,5 @@
-import MartletBounds
 import EtcdWire
+import MartletBounds
 
 /// Sorted by revision, then by key: the oldest changes come first.
 enum RevisionOrder: TreeOrder {

@@ -1,5 +1,5 @@
-import MartletByteCoding
 import EtcdWire
+import MartletByteCoding
 
 /// One change of a key in the change history, with its author. It survives compaction.
 public struct ChangeRecord: Sendable {

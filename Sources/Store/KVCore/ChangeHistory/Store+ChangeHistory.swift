@@ -1,5 +1,5 @@
-import MartletBounds
 import EtcdWire
+import MartletBounds
 import MartletPrefixMap
 
 // Recording and querying the change history, which retains manual changes and their previous values

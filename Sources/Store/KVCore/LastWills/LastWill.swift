@@ -1,5 +1,5 @@
-import MartletByteCoding
 import EtcdWire
+import MartletByteCoding
 
 /// One key's change in a confirmed commit. It is reverted if its lease expires or is revoked before
 /// confirmation.

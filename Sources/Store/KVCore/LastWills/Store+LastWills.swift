@@ -1,5 +1,5 @@
-import MartletBounds
 import EtcdWire
+import MartletBounds
 
 // Confirmed commits and last wills, which both act when a lease expires or is revoked.
 

@@ -1,5 +1,5 @@
-import MartletBounds
 import EtcdWire
+import MartletBounds
 import Synchronization
 
 /// Records how far back a view may follow version chains, and whether the view is still in use.

@@ -1,5 +1,5 @@
-import MartletBounds
 import EtcdWire
+import MartletBounds
 
 /// Reads ranges from one state of the map: the store's current state, or a view.
 struct RangeReader {

@@ -1,5 +1,5 @@
-import MartletBounds
 import EtcdWire
+import MartletBounds
 
 /// The large ranges that a member is reading, and the views that it reads them from.
 ///

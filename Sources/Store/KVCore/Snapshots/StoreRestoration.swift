@@ -1,5 +1,5 @@
-import MartletByteCoding
 import EtcdWire
+import MartletByteCoding
 
 // A restore creates a new cluster from an old cluster's store, or from etcd's keys and leases.
 //

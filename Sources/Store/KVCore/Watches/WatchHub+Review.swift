@@ -1,5 +1,5 @@
-import MartletBounds
 import EtcdWire
+import MartletBounds
 
 /// Checks watchers against changed permissions or a replaced store, in steps.
 extension WatchHub {

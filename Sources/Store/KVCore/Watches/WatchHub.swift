@@ -1,5 +1,5 @@
-import MartletBounds
 import EtcdWire
+import MartletBounds
 
 /// All watches of one member.
 ///

@@ -1,5 +1,5 @@
-import MartletByteCoding
 import KVCore
+import MartletByteCoding
 import MartletRaftCore
 
 /// Expires the change history by age. Only the leader proposes this.

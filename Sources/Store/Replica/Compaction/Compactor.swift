@@ -1,6 +1,6 @@
-import MartletDurableLog
 import EtcdWire
 import KVCore
+import MartletDurableLog
 import MartletRaftCore
 
 /// Requests compactions, and frees compacted history in bounded steps. `AutoCompactionPolicy` is

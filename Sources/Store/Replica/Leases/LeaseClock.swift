@@ -1,5 +1,5 @@
-import MartletBounds
 import KVCore
+import MartletBounds
 import MartletRaftCore
 
 /// Tracks lease deadlines on the leader's monotonic clock. It runs only on a leader.

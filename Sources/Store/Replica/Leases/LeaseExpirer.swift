@@ -1,5 +1,5 @@
-import MartletBounds
 import KVCore
+import MartletBounds
 import MartletRaftCore
 
 /// The leader's side of leases: proposes their expiry, and checkpoints their remaining TTL.

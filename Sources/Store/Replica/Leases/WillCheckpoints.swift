@@ -1,5 +1,5 @@
-import MartletBounds
 import KVCore
+import MartletBounds
 import MartletRaftCore
 
 /// Schedules the checkpoints of leases with a last will. A last will must run on time, so a leader

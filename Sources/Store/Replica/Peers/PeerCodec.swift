@@ -1,6 +1,6 @@
-import MartletByteCoding
 import EtcdWire
 import KVCore
+import MartletByteCoding
 import MartletRaftCore
 
 /// Encodes peer messages as frames, and decodes and validates them.

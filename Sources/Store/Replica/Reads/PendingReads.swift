@@ -1,6 +1,6 @@
-import MartletBounds
 import EtcdWire
 import KVCore
+import MartletBounds
 import MartletRaftCore
 
 /// A read that waits until this member has applied everything that was committed when it arrived.

@@ -1,6 +1,6 @@
+import KVCore
 import MartletByteCoding
 import MartletDurableLog
-import KVCore
 
 /// The file `fencing` of a directory restored with `--fence`: the source cluster's members, and
 /// which of them are settled. The layouts are in docs/internals/storage-format.md.

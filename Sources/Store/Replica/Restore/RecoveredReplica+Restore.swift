@@ -1,5 +1,5 @@
-import MartletDurableLog
 import KVCore
+import MartletDurableLog
 import MartletRaftCore
 
 /// The reason why a stopped member's state cannot be recovered.

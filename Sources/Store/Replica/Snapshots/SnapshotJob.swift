@@ -1,5 +1,5 @@
-import MartletDurableLog
 import KVCore
+import MartletDurableLog
 import MartletRaftCore
 
 /// The result of writing a snapshot of the member's own state.

@@ -1,6 +1,6 @@
+import KVCore
 import MartletBounds
 import MartletDurableLog
-import KVCore
 import MartletRaftCore
 
 /// Decides when snapshot files are written, sent to peers and removed, and compacts the log after a

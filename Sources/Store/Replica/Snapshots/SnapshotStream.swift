@@ -1,6 +1,6 @@
+import KVCore
 import MartletBounds
 import MartletDurableLog
-import KVCore
 
 /// The bytes of a snapshot file, encoded and compressed in chunks. Every stream of one job yields
 /// the same bytes.

@@ -1,6 +1,6 @@
-import MartletBounds
 import EtcdWire
 import KVCore
+import MartletBounds
 import MartletRaftCore
 
 /// Watch streams: matched in the store's `WatchHub`, encoded in `WatchOutbox`, sent by the shell.

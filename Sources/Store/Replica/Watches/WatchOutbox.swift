@@ -1,6 +1,6 @@
-import MartletBounds
 import EtcdWire
 import KVCore
+import MartletBounds
 
 /// The hub's deliveries, encoded and handed to the shell in order, a bounded number at a time.
 struct WatchOutbox: ~Copyable {

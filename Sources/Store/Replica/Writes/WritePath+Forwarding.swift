@@ -1,6 +1,6 @@
+import KVCore
 import MartletBounds
 import MartletDurableLog
-import KVCore
 import MartletRaftCore
 
 /// Forwards writes to the leader, and retries those that provably cannot commit.

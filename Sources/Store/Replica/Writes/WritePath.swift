@@ -1,7 +1,7 @@
-import MartletBounds
-import MartletDurableLog
 import EtcdWire
 import KVCore
+import MartletBounds
+import MartletDurableLog
 import MartletRaftCore
 
 /// The write path, in the order in which an admitted put passes through it.

@@ -1,7 +1,7 @@
 import Crypto
 import FoundationEssentials
-import MartletJSONCoding
 import KVDiscovery
+import MartletJSONCoding
 import MartletTextDecoding
 
 /// A node as Consul's clients see it.

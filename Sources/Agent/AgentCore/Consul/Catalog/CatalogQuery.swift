@@ -1,6 +1,6 @@
 import HashTreeCollections
-import MartletJSONCoding
 import KVDiscovery
+import MartletJSONCoding
 import MartletTextDecoding
 
 /// A read of the health or catalog routes, without its blocking options.

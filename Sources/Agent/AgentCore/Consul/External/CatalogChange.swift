@@ -1,6 +1,6 @@
-import MartletConfigDocuments
 import FoundationEssentials
 import KVDiscovery
+import MartletConfigDocuments
 import MartletSettings
 
 /// A request to `catalog/register` or `catalog/deregister`.

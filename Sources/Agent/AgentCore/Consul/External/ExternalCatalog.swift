@@ -1,10 +1,10 @@
 import EtcdMessages
 import HashTreeCollections
-import MartletJSONCoding
 import KVClient
 import KVDiscovery
-import NIOCore
+import MartletJSONCoding
 import MartletTextDecoding
+import NIOCore
 
 /// Serves `catalog/register` and `catalog/deregister`, and stores external nodes without a lease.
 ///

@@ -1,5 +1,5 @@
-import MartletConsulRecords
 import KVClient
+import MartletConsulRecords
 
 /// Decides the requests that run Consul's operations on the store. Performs no I/O.
 ///

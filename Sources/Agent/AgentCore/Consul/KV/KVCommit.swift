@@ -1,5 +1,5 @@
-import MartletConsulRecords
 import KVClient
+import MartletConsulRecords
 
 /// The guarded writes that take the store from the keys that were read to their next state.
 struct KVCommit {

@@ -1,7 +1,7 @@
-import MartletConsulRecords
 import FoundationEssentials
-import MartletJSONCoding
 import KVClient
+import MartletConsulRecords
+import MartletJSONCoding
 
 /// A key as Consul's clients see it. The key and its value are stored as they are, and its flags
 /// and lock in keys of their own.

@@ -1,7 +1,7 @@
-import MartletConsulRecords
 import FoundationEssentials
-import MartletJSONCoding
 import KVClient
+import MartletConsulRecords
+import MartletJSONCoding
 
 /// Applies a transaction's operations in order to the keys that were read, as Consul would.
 ///

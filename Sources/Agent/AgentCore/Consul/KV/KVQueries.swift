@@ -1,8 +1,8 @@
-import MartletConsulRecords
 import EtcdWire
 import KVClient
 import KVRollouts
 import Logging
+import MartletConsulRecords
 import NIOCore
 
 /// Serves reads of keys and sessions from the store, and holds their blocking queries.

@@ -1,5 +1,5 @@
-import MartletJSONCoding
 import KVClient
+import MartletJSONCoding
 import NIOCore
 
 /// The routes below `/v1/kv/`.

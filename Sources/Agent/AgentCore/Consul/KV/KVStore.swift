@@ -1,8 +1,8 @@
-import MartletConsulRecords
 import EtcdMessages
 import FoundationEssentials
 import KVClient
 import KVRollouts
+import MartletConsulRecords
 
 /// What a read selects.
 struct KVSelection: Hashable, Sendable {

@@ -1,5 +1,5 @@
-import MartletJSONCoding
 import KVDiscovery
+import MartletJSONCoding
 import MartletTextDecoding
 
 /// The routes below `/v1/agent/`, which read and change this node's services.

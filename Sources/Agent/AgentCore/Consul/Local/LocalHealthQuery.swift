@@ -1,7 +1,7 @@
-import MartletJSONCoding
 import KVDiscovery
-import NIOHTTP1
+import MartletJSONCoding
 import MartletTextDecoding
+import NIOHTTP1
 
 /// A read of `agent/health/service/`. Its status code shows the health of this node's instances to a
 /// load balancer.

@@ -1,5 +1,5 @@
-import MartletFileAccess
 import Logging
+import MartletFileAccess
 import MartletTextDecoding
 
 /// Combines the services from definition files with those from the Consul API for the monitor.

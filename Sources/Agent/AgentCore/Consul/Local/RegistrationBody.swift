@@ -1,7 +1,7 @@
+import KVDiscovery
 import MartletConfigDocuments
 import MartletIPAddresses
 import MartletJSONCoding
-import KVDiscovery
 
 /// The body of a registration request: a definition as in a file, with stricter validation.
 struct RegistrationBody {

@@ -1,6 +1,6 @@
+import KVDiscovery
 import MartletFileAccess
 import MartletJSONCoding
-import KVDiscovery
 import MartletTextDecoding
 
 /// The services and checks that applications have registered through the Consul API. Services are

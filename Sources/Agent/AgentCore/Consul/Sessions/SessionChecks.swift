@@ -1,7 +1,7 @@
-import MartletConsulRecords
 import KVClient
 import KVDiscovery
 import Logging
+import MartletConsulRecords
 
 /// Ends the sessions that name a check of this node, when it turns critical or is deregistered.
 ///

@@ -1,6 +1,6 @@
+import KVClient
 import MartletConsulRecords
 import MartletJSONCoding
-import KVClient
 import NIOCore
 
 /// The routes below `/v1/session/`.

@@ -1,6 +1,6 @@
-import MartletConsulRecords
 import KVClient
 import KVDiscovery
+import MartletConsulRecords
 import NIOCore
 import Synchronization
 

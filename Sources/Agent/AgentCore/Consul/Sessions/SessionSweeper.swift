@@ -1,6 +1,6 @@
-import MartletConsulRecords
 import KVClient
 import Logging
+import MartletConsulRecords
 
 /// Settles the locks that no client reads, and deletes the sessions of agents that have ended.
 ///
