@@ -308,7 +308,8 @@ private struct Meta {
             do throws(EtcdBackupError) {
                 let meta = try Meta(bytes, offset: offset)
                 guard offset == 0 || offset == meta.pageBytes else { continue }
-                if meta.transaction >= found?.transaction ?? 0 { found = meta }
+                let newest = found?.transaction ?? 0
+                if meta.transaction >= newest { found = meta }
             } catch {
                 // Only the first meta page has a known offset, so only its error is meaningful.
                 if offset == 0 { failure = error }

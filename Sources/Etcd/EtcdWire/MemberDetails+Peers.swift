@@ -45,9 +45,11 @@ extension MemberDetails {
             var body: [UInt8] = []
             WireWriter.appendUInt64(1, id, to: &body)
             WireWriter.appendString(2, zone, to: &body)
+            let heardFlag: UInt64? = isHeardByLeader.map { $0 ? 1 : 0 }
+            let voterFlag: UInt64? = isVoter ? 1 : nil
             let numbers: [UInt64?] = [
-                leaderPriority, roundTripMicroseconds, lagEntries, lagMicroseconds,
-                isHeardByLeader.map { $0 ? 1 : 0 }, isVoter ? 1 : nil,
+                leaderPriority, roundTripMicroseconds, lagEntries, lagMicroseconds, heardFlag,
+                voterFlag,
             ]
             for case (let field, let number?) in zip(UInt32(3)..., numbers) {
                 WireWriter.appendPresentUInt64(field, number, to: &body)

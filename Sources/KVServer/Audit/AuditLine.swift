@@ -33,9 +33,14 @@ extension AuditedEntry {
         case .txn: return ("txn", [])
         case .confirmedCommit, .will:
             let change = try? LeaseTransaction(decoding: envelope.body)
-            let name =
-                envelope.kind == .confirmedCommit
-                ? "txn to confirm" : change?.transaction == nil ? "confirm" : "last will"
+            let name: String =
+                if envelope.kind == .confirmedCommit {
+                    "txn to confirm"
+                } else if change?.transaction == nil {
+                    "confirm"
+                } else {
+                    "last will"
+                }
             return (name, [("lease", .string(String(change?.lease ?? 0, radix: 16)))])
         case .purge:
             let key = (try? PurgeRequest(decoding: envelope.body))?.key ?? []

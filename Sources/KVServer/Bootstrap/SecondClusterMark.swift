@@ -34,9 +34,9 @@ struct SecondClusterMark: SealedRecord {
     static func refusal(of directory: String, on disk: inout some Disk) throws(LogError)
         -> StartupError?
     {
-        guard let mark = try read(from: &disk),
-            try StartRecord.load(from: &disk).startIDs.last ?? 0 == mark.start
-        else { return nil }
+        guard let mark = try read(from: &disk) else { return nil }
+        let lastStart: UInt64 = try StartRecord.load(from: &disk).startIDs.last ?? 0
+        guard lastStart == mark.start else { return nil }
         return .directory(
             "the last run stopped, and this member stays stopped: \(mark.error.cause)",
             remedy: """

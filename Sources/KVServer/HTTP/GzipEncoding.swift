@@ -7,8 +7,9 @@ enum GzipEncoding {
     static func isAccepted(by headers: HTTPHeaders) -> Bool {
         headers[canonicalForm: "accept-encoding"].contains { entry in
             let parts = entry.lowercased().filter { !$0.isWhitespace }.split(separator: ";")
-            let weight = parts.first { $0.hasPrefix("q=") }.flatMap { Double($0.dropFirst(2)) }
-            return parts.first == "gzip" && weight ?? 1 > 0
+            let weight: Double =
+                parts.first { $0.hasPrefix("q=") }.flatMap { Double($0.dropFirst(2)) } ?? 1
+            return parts.first == "gzip" && weight > 0
         }
     }
 

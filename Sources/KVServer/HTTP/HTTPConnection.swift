@@ -134,12 +134,13 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         switch router.route(head.method, HTTPRequest.path(of: head.uri), head.headers) {
         case .endpoint(let endpoint):
             let announced = head.headers.first(name: "content-length").flatMap { Int($0) }
-            guard announced ?? 0 <= endpoint.maxBodyBytes else {
+            if let announced, announced > endpoint.maxBodyBytes {
                 return reject(head, tooLarge: endpoint.maxBodyBytes, context)
             }
             incoming = Incoming(
                 head: head, endpoint: endpoint, beganDuringStop: connections.isStopping)
-            if announced ?? .max > MemoryBudget.lightBytes {
+            let largestBodyBytes: Int = announced ?? .max
+            if largestBodyBytes > MemoryBudget.lightBytes {
                 router.identify(account, head.headers)
             }
             // curl sends `Expect: 100-continue` before a large body and waits a second for the
@@ -174,9 +175,8 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         let capacity: Int = incoming?.body.capacity ?? 0
         incoming?.body.append(contentsOf: bytes.readableBytesView)
         account.chargeBody((incoming?.body.capacity ?? 0) - capacity)
-        if held > MemoryBudget.lightBytes && account.isOverdrawn
-            || account.partialBytes > Self.maxIncomingBytes
-        {
+        let exceedsBudget: Bool = held > MemoryBudget.lightBytes && account.isOverdrawn
+        if exceedsBudget || account.partialBytes > Self.maxIncomingBytes {
             rejectIncoming(
                 .serviceUnavailable,
                 "this connection's requests exceed its share of memory; send fewer at a time")
@@ -259,9 +259,8 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         guard let context else { return }
         let now = connections.now
         let unsent = context.channel.unsentBytes
-        let isMoving =
-            unsent < unsentBytes || exchange != nil && (unsent == 0 || exchange!.allowsSlowClient)
-        if isMoving { progressAt = now }
+        let mayWait: Bool = exchange.map { unsent == 0 || $0.allowsSlowClient } ?? false
+        if unsent < unsentBytes || mayWait { progressAt = now }
         unsentBytes = unsent
         // Pipelined requests may have grown it.
         if queue.isEmpty { queue = [] }

@@ -30,18 +30,23 @@ struct HealthDetails {
     ) {
         let sync = host.syncMicroseconds.map { TimeAmount.microseconds(Int64(clamping: $0)) }
         let isFull = status.alarms.contains { $0.kind == .noSpace }
+        let isSyncSlow: Bool = sync.map { $0 > Self.maxSyncLatency } ?? false
+        let spaceError: String? =
+            if status.isDiskFull {
+                "the disk is full: writes are rejected"
+            } else if isFull {
+                "the space quota is exceeded: writes are rejected"
+            } else {
+                nil
+            }
         parts = [
             Part(name: "leader", error: status.leader == nil ? "no leader is known" : nil),
             Part(name: "quorum", latency: latency, error: failure),
             Part(
                 name: "diskSync", latency: sync,
-                error: sync ?? .zero > Self.maxSyncLatency ? "writes to the log are slow" : nil),
+                error: isSyncSlow ? "writes to the log are slow" : nil),
             Part(name: "appliedLag", error: status.isBehind ? "behind the cluster" : nil),
-            Part(
-                name: "space",
-                error: status.isDiskFull
-                    ? "the disk is full: writes are rejected"
-                    : isFull ? "the space quota is exceeded: writes are rejected" : nil),
+            Part(name: "space", error: spaceError),
         ]
     }
 

@@ -151,9 +151,10 @@ struct HealthEndpoints {
         hasFailed: Bool = false
     ) {
         guard let check = checks.first else {
+            var body: String = hasFailed || isVerbose ? output : ""
+            if !hasFailed { body += "ok\n" }
             return exchange.respond(
-                hasFailed ? .serviceUnavailable : .ok, type: "text/plain; charset=utf-8",
-                (hasFailed || isVerbose ? output : "") + (hasFailed ? "" : "ok\n"),
+                hasFailed ? .serviceUnavailable : .ok, type: "text/plain; charset=utf-8", body,
                 headers: [("x-content-type-options", "nosniff")])
         }
         run(check, for: exchange) { failure in

@@ -270,9 +270,10 @@ final class ReplicaLoop: @unchecked Sendable {
                 caller: caller, tag: tag, timeoutMicroseconds: timeoutMicroseconds,
                 request: shown, principal: principal, account: account, cost: cost))
         let wantsOrigin = replica.isAuthEnabled || !note.isEmpty || replica.retainsAutomaticChanges
+        var extras: [UInt8] = wantsOrigin ? origin() : []
+        if !note.isEmpty { extras = note + extras }
         var request = ClientRequest(
-            id: id, kind: kind, body: body, principal: principal,
-            extras: !wantsOrigin ? [] : note.isEmpty ? origin() : note + origin(),
+            id: id, kind: kind, body: body, principal: principal, extras: extras,
             timeoutMicroseconds: timeoutMicroseconds)
         request.client = account?.id ?? 0
         request.isCleanUp = isCleanUp

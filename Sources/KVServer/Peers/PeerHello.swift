@@ -154,7 +154,8 @@ enum PeerWelcome: Equatable, Sendable {
                 version: version, incarnation: incarnation,
                 profile: PeerProfile(
                     features: PeerFeatures(rawValue: abilities % (1 << Self.limitShift)),
-                    quotaBytes: quota == 0 ? nil : quota, versionLimit: limit == 0 ? nil : limit),
+                    quotaBytes: quota == 0 ? nil : quota,
+                    versionLimit: limit == 0 ? nil : limit),
                 record: DirectoryRecord.decode(ArraySlice(frame.readableBytesView)))
         case 1: self = .rejected(reason: String(buffer: frame))
         case 2: self = .removed

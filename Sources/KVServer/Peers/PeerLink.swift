@@ -252,7 +252,7 @@ final class PeerLink {
 
     private func connectFailed(_ error: any Error) {
         meter.failures += 1
-        if !isKnownToBeGone, endpoint == lastWorking ?? endpoints[0],
+        if !isKnownToBeGone, endpoint == (lastWorking ?? endpoints[0]),
             let error = error as? ConnectError, error.isRefusal
         {
             isKnownToBeGone = true

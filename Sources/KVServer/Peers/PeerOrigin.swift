@@ -50,8 +50,8 @@ enum PeerOrigin {
         let host = (reverseName.last == "." ? reverseName.dropLast() : reverseName[...])
             .lowercased()
         return names.hosts.contains { pattern in
-            CertificateNames.matches(pattern, host)
-                || pattern.hasPrefix("*.") && host.hasSuffix(pattern.dropFirst().lowercased())
+            if CertificateNames.matches(pattern, host) { return true }
+            return pattern.hasPrefix("*.") && host.hasSuffix(pattern.dropFirst().lowercased())
         }
     }
 

@@ -153,10 +153,9 @@ extension ServerConfiguration {
         for text in SettingText.list(settings.text("cors")) {
             let origin = text.hasSuffix("/") ? String(text.dropLast()) : text
             let parts = origin.split(separator: "/", omittingEmptySubsequences: false)
-            guard
-                origin == "*"
-                    || parts.count == 3 && ["http:", "https:"].contains(parts[0].lowercased())
-            else {
+            let isWebOrigin: Bool =
+                parts.count == 3 && ["http:", "https:"].contains(parts[0].lowercased())
+            guard origin == "*" || isWebOrigin else {
                 throw .settings(
                     "\(settings.source("cors")) contains the invalid origin \"\(text)\"",
                     remedy:

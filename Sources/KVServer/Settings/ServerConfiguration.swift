@@ -102,8 +102,9 @@ struct ServerConfiguration: Sendable {
         // A member that never announced its name may share one with another member, if both were
         // started without a name.
         let other = members.first { member in
-            member.id != id
-                && (member.id == initialMemberID || !own.name.isEmpty && member.name == name)
+            guard member.id != id else { return false }
+            let hasConfiguredName: Bool = !own.name.isEmpty && member.name == name
+            return member.id == initialMemberID || hasConfiguredName
         }
         guard let other else { return }
         throw .directory(

@@ -96,7 +96,9 @@ extension Flag {
     /// The placeholder for the flag's value in help texts.
     var placeholder: String {
         switch kind {
-        case .text: name.hasSuffix("file") ? "FILE" : name.hasSuffix("dir") ? "DIRECTORY" : "TEXT"
+        case .text where name.hasSuffix("file"): "FILE"
+        case .text where name.hasSuffix("dir"): "DIRECTORY"
+        case .text: "TEXT"
         case .choice(let words): words.joined(separator: "|")
         case .number: "NUMBER"
         case .duration: "TIME"

@@ -81,9 +81,10 @@ struct StartupCheck {
         } else if others.isEmpty {
             add("member", "\(name), bootstraps a single-member cluster")
         } else {
+            let subject: String = others.count == 1 ? "it has" : "all have"
             let condition =
                 configuration.waitsForMembers
-                ? "once \(others.count == 1 ? "it has" : "all have") responded"
+                ? "once \(subject) responded"
                 : "without waiting for responses"
             add(
                 "member",
@@ -124,8 +125,9 @@ struct StartupCheck {
         let initial: [(name: String, urls: [String])] = configuration.initialCluster
         // The settings of a member that has data may be out of date, but a running one's are
         // all that can be read.
+        let mayHaveGrown: Bool = content == .member && initial.count == 1
         let known: (ownURLs: [String], count: Int)? =
-            membership != nil || content == .member && initial.count == 1
+            membership != nil || mayHaveGrown
             ? membership
             : (initial.first { $0.name == configuration.name }?.urls ?? [], initial.count)
         let check = PeerCertificateCheck(

@@ -41,7 +41,8 @@ struct SyncTimes {
         var recent = ring.filter { $0.end + Self.span >= now }.map(\.took)
         recent.sort()
         var took = recent.isEmpty ? nil : recent[(recent.count * 9 - 1) / 10]
-        if let beginning, now - beginning > took ?? .milliseconds(100) { took = now - beginning }
+        let usual: TimeAmount = took ?? .milliseconds(100)
+        if let beginning, now - beginning > usual { took = now - beginning }
         return took.map { UInt64(max($0.nanoseconds, 0)) / 1_000 }
     }
 }

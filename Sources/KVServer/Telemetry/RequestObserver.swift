@@ -74,7 +74,8 @@ final class RequestObserver {
             tracer?.end(call, span)
         }
         // A cancellation is logged only if the request was slow.
-        if isSlow || call.code != .ok && call.code != .canceled { accessLog.log(call) }
+        let hasFailed: Bool = call.code != .ok && call.code != .canceled
+        if isSlow || hasFailed { accessLog.log(call) }
     }
 
     // MARK: - Other requests
@@ -101,8 +102,9 @@ final class RequestObserver {
     ) {
         counts.ended(method, status.code)
         let session = connection.attachment as? ClientSession
-        guard status.code != .ok && status.code != .canceled || session?.spans.isEmpty == false
-        else { return }
+        let hasFailed: Bool = status.code != .ok && status.code != .canceled
+        let isTraced: Bool = session?.spans.isEmpty == false
+        guard hasFailed || isTraced else { return }
         let now = NIODeadline.now().uptimeNanoseconds
         let call = FinishedRequest(
             method: method, code: status.code, message: status.message, detail: detail,

@@ -11,7 +11,8 @@ struct TraceParent: Equatable, Sendable {
     init?(_ text: String) {
         let bytes = Array(text.utf8)
         // A later version of the format may append fields after a dash.
-        guard bytes.count == 55 || bytes.count > 55 && bytes[55] == UInt8(ascii: "-"),
+        let hasMoreFields: Bool = bytes.count > 55 && bytes[55] == UInt8(ascii: "-")
+        guard bytes.count == 55 || hasMoreFields,
             bytes[2] == UInt8(ascii: "-"), bytes[35] == UInt8(ascii: "-"),
             bytes[52] == UInt8(ascii: "-"),
             let version = Self.number(bytes[0..<2]), version != 0xff,

@@ -56,7 +56,8 @@ package struct CertificateNames: Equatable, Sendable {
         let host = parts(host)
         guard pattern.count == host.count, !host.contains("") else { return false }
         guard pattern.dropFirst() == host.dropFirst() else { return false }
-        if pattern[0] == host[0] || pattern[0] == "*" && pattern.count > 1 { return true }
+        let isWildcard: Bool = pattern[0] == "*" && pattern.count > 1
+        if isWildcard || pattern[0] == host[0] { return true }
         let ends = pattern[0].split(separator: "*", omittingEmptySubsequences: false)
         return partialWildcards && ends.count == 2 && host[0].count >= pattern[0].count
             && !host[0].hasPrefix("xn--") && host[0].hasPrefix(ends[0])

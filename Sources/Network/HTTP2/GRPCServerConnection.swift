@@ -152,8 +152,9 @@ public final class GRPCServerConnection {
     /// True when all output has been written to the socket, except output blocked by flow control.
     public var hasSentAll: Bool {
         guard let context else { return true }
-        let waiting = try? context.channel.syncOptions?.getOption(.bufferedWritableBytes)
-        return core.engine.outbound.readableBytes == 0 && waiting ?? 0 == 0
+        let bufferedBytes: Int =
+            (try? context.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
+        return core.engine.outbound.readableBytes == 0 && bufferedBytes == 0
     }
 
     /// Whether closing now would cut a request or a response.

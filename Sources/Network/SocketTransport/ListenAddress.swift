@@ -76,7 +76,8 @@ package enum ListenAddress {
     /// Returns whether listeners on these two addresses would conflict.
     package static func overlap(_ a: SocketAddress, _ b: SocketAddress) -> Bool {
         func covers(_ wide: SocketAddress, _ other: SocketAddress) -> Bool {
-            wide.ipAddress == "::" || wide.ipAddress == "0.0.0.0" && other.protocol == .inet
+            if wide.ipAddress == "::" { return true }
+            return wide.ipAddress == "0.0.0.0" && other.protocol == .inet
         }
         return a.port == b.port && a.port != 0 && (a == b || covers(a, b) || covers(b, a))
     }

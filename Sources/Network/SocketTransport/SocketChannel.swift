@@ -124,8 +124,9 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
 
     private func updateInterest() {
         guard isOpen, isActive else { return }
-        let wanted =
-            (isReading ? EPOLLIN.rawValue : 0) | (isBlocked ? EPOLLOUT.rawValue : 0)
+        var wanted: UInt32 = 0
+        if isReading { wanted |= EPOLLIN.rawValue }
+        if isBlocked { wanted |= EPOLLOUT.rawValue }
         guard wanted != interest else { return }
         interest = wanted
         loop.change(descriptor, wanted)

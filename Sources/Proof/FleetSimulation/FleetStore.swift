@@ -20,7 +20,10 @@ struct FleetStore {
     /// - Parameter revision: for each prefix; nil for the newest.
     func version(_ prefixes: [Data], at revision: (Data) -> Int64? = { _ in nil }) -> Version {
         let own: [Change] = writes.filter { prefixes.contains($0.prefix) }
-        let visible: [Change] = own.filter { $0.revision <= revision($0.prefix) ?? .max }
+        let visible: [Change] = own.filter { write in
+            let newest: Int64 = revision(write.prefix) ?? .max
+            return write.revision <= newest
+        }
         let earlier: [Int64] = own.compactMap { write in
             revision(write.prefix).flatMap { $0 < write.revision ? $0 : nil }
         }

@@ -366,7 +366,8 @@ private struct Scan {
                 highestEntry = max(highestEntry, entry.index)
                 range = (range?.lowerBound ?? entry.index)...entry.index
             case .compaction(let newBase):
-                if newBase.index >= base?.index ?? 0 { base = newBase }
+                let compactedIndex = base?.index ?? 0
+                if newBase.index >= compactedIndex { base = newBase }
                 dropEntries(through: newBase.index)
             case .reset(let newBase):
                 lastBatchResets = true

@@ -44,7 +44,8 @@ package final class AtomicFile {
         self.stagingPath = stagingPath ?? Self.temporaryPath(beside: path)
         var old = stat()
         let replaces = stat(path.cPath, &old) == 0
-        let mode: mode_t = replaces ? old.st_mode & 0o600 : isPrivate ? 0o600 : 0o644
+        let newFileMode: mode_t = isPrivate ? 0o600 : 0o644
+        let mode: mode_t = replaces ? old.st_mode & 0o600 : newFileMode
         // An unnamed file is linked through /proc.
         if stagingPath == nil, access("/proc/self/fd", X_OK) == 0 {
             descriptor = open(

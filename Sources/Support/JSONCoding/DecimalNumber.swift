@@ -64,9 +64,8 @@ package struct DecimalNumber: Hashable, Sendable {
         if text.first == UInt8(ascii: "-") { position += 1 }
         let first = position
         let wholeCount = skipDigits()
-        guard wholeCount == 1 || wholeCount > 1 && text[first] != UInt8(ascii: "0") else {
-            return false
-        }
+        let hasLeadingZero: Bool = wholeCount > 1 && text[first] == UInt8(ascii: "0")
+        guard wholeCount > 0, !hasLeadingZero else { return false }
         if position < text.endIndex, text[position] == UInt8(ascii: ".") {
             position += 1
             guard skipDigits() > 0 else { return false }

@@ -99,7 +99,8 @@ struct RegexMatcher {
             if !isAnchored || offset == start, try follow(0, at: offset, into: &threads) {
                 return true
             }
-            guard offset < requiredEnd ?? text.count,
+            let end: Int = requiredEnd ?? text.count
+            guard offset < end,
                 !threads.isEmpty || !(isAnchored || program.isAnchored)
             else { return false }
             let character = DecodedCharacter(text, at: offset)
@@ -129,7 +130,7 @@ struct RegexMatcher {
                 work += 1
                 switch program.instructions[thread] {
                 case .match:
-                    guard offset == requiredEnd ?? offset else { break }
+                    if let requiredEnd, offset != requiredEnd { break }
                     openInstructions.removeAll()
                     return true
                 case .character: threads.append(thread)

@@ -104,7 +104,8 @@ struct RegexParser {
                 nodes.append(try parseRepetition(of: item))
             }
         }
-        return nodes.count == 1 ? nodes[0] : nodes.isEmpty ? .empty : .sequence(nodes)
+        if nodes.isEmpty { return .empty }
+        return nodes.count == 1 ? nodes[0] : .sequence(nodes)
     }
 
     /// Parses literal text up to `\E`. A repetition applies only to its last character.
@@ -176,7 +177,8 @@ struct RegexParser {
                 offset = start
                 return nil
             }
-            guard least <= Self.maxCount, most ?? least >= least, most ?? 0 <= Self.maxCount else {
+            let largest: Int = most ?? least
+            guard least <= largest, largest <= Self.maxCount else {
                 throw fault(
                     "invalid repetition {\(least),…}; use ascending counts of at most \(Self.maxCount)"
                 )

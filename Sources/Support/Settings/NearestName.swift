@@ -7,7 +7,8 @@ public enum NearestName {
         var nearest: (name: String, distance: Int)?
         for candidate in candidates {
             let distance = editDistance(from: wanted, to: Array(candidate.lowercased().utf8))
-            if distance <= max(2, wanted.count / 4), distance < nearest?.distance ?? .max {
+            let shortest: Int = nearest?.distance ?? .max
+            if distance <= max(2, wanted.count / 4), distance < shortest {
                 nearest = (candidate, distance)
             }
         }

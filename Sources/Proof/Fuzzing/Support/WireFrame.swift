@@ -51,8 +51,10 @@ struct WireFrame: Equatable {
     static func headers(
         _ stream: UInt32, _ block: [UInt8], end: Bool = false, endHeaders: Bool = true
     ) -> WireFrame {
-        WireFrame(
-            type: 1, flags: (end ? 1 : 0) | (endHeaders ? 4 : 0), stream: stream, payload: block)
+        var flags: UInt8 = 0
+        if end { flags |= 1 }
+        if endHeaders { flags |= 4 }
+        return WireFrame(type: 1, flags: flags, stream: stream, payload: block)
     }
 
     static func settings(_ values: [(UInt16, UInt32)] = []) -> WireFrame {

@@ -47,9 +47,8 @@ struct ReadQuorum {
         if voters[id]?.current != current { voters[id] = (current, time) }
         for read in unchecked.removeValue(forKey: id) ?? [] {
             // The earlier voters may have confirmed it.
-            if Exemption.readUnderEarlierConfiguration.applies(
-                if: read.requestedAt <= voters[id]?.since ?? 0)
-            {
+            let changedAt = voters[id]?.since ?? 0
+            if Exemption.readUnderEarlierConfiguration.applies(if: read.requestedAt <= changedAt) {
                 continue
             }
             Check.readQuorum.decided()

@@ -110,7 +110,9 @@ struct RestoreSafety {
         let clusters = outcomes.compactMap { $0?.clusterID }
         let isSplit = Set(clusters).count > 1
         let isMixed = Set(sources.values).count > 1
-        let isConflict: Bool = isSplit || !sourceMembers.isEmpty && !fencesSource
+        let hasUnfencedSource: Bool = !sourceMembers.isEmpty && !fencesSource
+        let isConflict: Bool = isSplit || hasUnfencedSource
+        let minorityMayServe: Bool = !isConflict && !waitsForMajority
         Check.restoreOutcome.decided()
         for (position, outcome) in outcomes.enumerated() where !sourceMembers.contains(position) {
             let name = "n\(position)"
@@ -120,14 +122,14 @@ struct RestoreSafety {
             }
             let hasMajority = 2 * clusters.count { $0 == outcome.clusterID } > outcomes.count
             try require(
-                serving.contains(position) == (hasMajority || !isConflict && !waitsForMajority),
+                serving.contains(position) == (hasMajority || minorityMayServe),
                 "\(name) \(hasMajority ? "does not serve with" : "serves without") a majority")
             try require(
                 outcome.gate.isConflict == isConflict,
                 "\(name) has the wrong conflict status")
             try require(outcome.isVoter, "\(name) never became a voter")
             try require(
-                sources[position] ?? outcome.source == outcome.source,
+                sources[position] == nil || sources[position] == outcome.source,
                 "\(name) abandoned its source for another one")
         }
         // Without writes, two clusters fail to merge only if members have joined both.

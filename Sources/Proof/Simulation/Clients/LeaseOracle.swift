@@ -140,7 +140,7 @@ struct LeaseOracle {
             throw Violation("LeaseOracle", "a lease is listed twice")
         }
         for lease in listed {
-            guard let known = leases[lease], known.endedAt ?? .max >= invokedAt else {
+            guard let known = leases[lease], (known.endedAt ?? .max) >= invokedAt else {
                 throw Violation("LeaseOracle", "lease \(lease) is listed after it ended")
             }
         }

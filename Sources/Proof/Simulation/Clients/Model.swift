@@ -112,11 +112,11 @@ struct Model {
         revision = next
         firstRevision = next
         // A restored store with users needs a cluster version that supports them.
-        clusterVersion =
-            clusterVersion >= ClusterVersionRecord.versionWithChangeHistory
-            ? clusterVersion
-            : users.revision == 1
+        if clusterVersion < ClusterVersionRecord.versionWithChangeHistory {
+            clusterVersion =
+                users.revision == 1
                 ? ClusterVersionRecord.firstVersion : ClusterVersionRecord.versionWithUsers
+        }
         self.quota = clusterVersion == ClusterVersionRecord.firstVersion ? quota : recordedQuota
         compact(to: next)
     }
@@ -328,7 +328,10 @@ struct Model {
 
     private func holds(_ compare: Etcdserverpb_Compare, _ version: Version) -> Bool {
         let order: Int
-        func sign<Value: Comparable>(_ a: Value, _ b: Value) -> Int { a < b ? -1 : a > b ? 1 : 0 }
+        func sign<Value: Comparable>(_ a: Value, _ b: Value) -> Int {
+            if a == b { return 0 }
+            return a < b ? -1 : 1
+        }
         switch compare.target {
         case .version: order = sign(version.version, compare.version)
         case .create: order = sign(version.create, compare.createRevision)
@@ -336,9 +339,11 @@ struct Model {
         case .lease: order = sign(version.lease, compare.lease)
         case .value:
             let value = Array(compare.value)
-            order =
-                version.value == value
-                ? 0 : version.value.lexicographicallyPrecedes(value) ? -1 : 1
+            if version.value == value {
+                order = 0
+            } else {
+                order = version.value.lexicographicallyPrecedes(value) ? -1 : 1
+            }
         case .UNRECOGNIZED: return false
         }
         switch compare.result {

@@ -546,15 +546,12 @@ extension SimulatedRequest {
         case .deleteRange(let deletion): error == .emptyKey && deletion.key.isEmpty
         case .range(let range): error == .emptyKey && range.key.isEmpty
         case .grant(_, let seconds): error == .leaseTTLTooLarge && seconds > 9_000_000_000
-        case .txn(let txn):
-            error == .tooManyOperations && !txn.fits(within: maxOperations)
-                || txn.isRejected(with: error)
+        case .txn(let txn): txn.isRejected(with: error, maxOperations: maxOperations)
         // Rejected until the cluster version supports authentication.
         case .users: error == .notCapable
         // Rejected until the cluster version supports last wills.
         case .confirmedCommit(_, let txn), .will(_, let txn?):
-            error == .notCapable || error == .tooManyOperations && !txn.fits(within: maxOperations)
-                || txn.isRejected(with: error)
+            error == .notCapable || txn.isRejected(with: error, maxOperations: maxOperations)
         case .will(_, nil): error == .notCapable
         case .compact, .keepAlive, .revoke, .timeToLive, .leases, .members, .hash: false
         }
@@ -574,6 +571,11 @@ extension SimulatedRequest {
 }
 
 extension Etcdserverpb_TxnRequest {
+    fileprivate func isRejected(with error: EtcdError, maxOperations: Int) -> Bool {
+        if error == .tooManyOperations, !fits(within: maxOperations) { return true }
+        return isRejected(with: error)
+    }
+
     /// Whether any comparison or operation is invalid with this error, in either branch.
     fileprivate func isRejected(with error: EtcdError) -> Bool {
         if error == .emptyKey, compare.contains(where: \.key.isEmpty) { return true }

@@ -194,7 +194,7 @@ struct RequestGenerator {
         var txn = transaction(
             id, leases: leases, revision: revision, free: free, depth: 0, isReadOnly: isReadOnly)
         if isReadOnly, random.chance(300) { txn.beSerializable() }
-        while (try? txn.serializedData().count) ?? 0 > Self.maxRequestBytes {
+        while let encoded = try? txn.serializedData(), encoded.count > Self.maxRequestBytes {
             _ = txn.failure.popLast() ?? txn.success.popLast()
         }
         return txn

@@ -117,8 +117,12 @@ struct UserModel {
         init(_ key: [UInt8], _ rangeEnd: [UInt8]) {
             start = key
             let hasKeys = rangeEnd == [0] || key.lexicographicallyPrecedes(rangeEnd)
-            // An empty range is treated as its start key.
-            end = rangeEnd.isEmpty || !hasKeys ? key + [0] : rangeEnd == [0] ? nil : rangeEnd
+            if rangeEnd.isEmpty || !hasKeys {
+                // An empty range is treated as its start key.
+                end = key + [0]
+            } else {
+                end = rangeEnd == [0] ? nil : rangeEnd
+            }
         }
 
         func holds(_ key: [UInt8]) -> Bool {

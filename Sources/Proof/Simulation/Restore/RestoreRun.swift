@@ -155,7 +155,9 @@ public final class RestoreRun {
             } else if position == first || random.chance(800) {
                 try restore(machine, of: count, source: isMixed && random.chance(400) ? 2 : 1)
             }
-            for other in 0..<position where isIsolated || isPartitioned && random.chance(600) {
+            for other in 0..<position {
+                let isCut: Bool = isIsolated || (isPartitioned && random.chance(600))
+                guard isCut else { continue }
                 let end = random.draw((isIsolated ? Self.faultsEnd / 2 : 0)...Self.faultsEnd)
                 cutUntil[position][other] = end
                 cutUntil[other][position] = isIsolated || random.chance(800) ? end : 0
@@ -269,8 +271,8 @@ public final class RestoreRun {
     /// write, they read one that this machine or its cluster has acknowledged.
     func drawWrite(on machine: Machine) throws {
         check.isFinalPhase = now > Self.end - 3 * Self.tick
-        guard check.isFinalPhase || now < Self.faultsEnd && random.chance(writePermille) else {
-            return
+        if !check.isFinalPhase {
+            guard now < Self.faultsEnd, random.chance(writePermille) else { return }
         }
         guard let cluster = machine.process?.replica.identity.clusterID else { return }
         nextRequest += 2

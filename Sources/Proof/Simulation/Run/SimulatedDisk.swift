@@ -324,7 +324,8 @@ extension SimulatedDisk.File {
         let keepsAll = fate == .kept || (fate == nil && random.chance(200))
         for sector in unsynced.keys.sorted() {
             let drawn = random.pick(SimulatedDisk.Tear.Fate.allCases) ?? .kept
-            let fate = forgotten[sector] != nil ? .dropped : fate ?? (keepsAll ? .kept : drawn)
+            let chosen = fate ?? (keepsAll ? .kept : drawn)
+            let fate = forgotten[sector] != nil ? .dropped : chosen
             let start = sector * SimulatedDisk.sectorBytes
             let end = min(start + SimulatedDisk.sectorBytes, bytes.count)
             guard start < end else { continue }

@@ -56,7 +56,8 @@ extension SimulationRun {
         let isCurrent: Bool = process.replica.appliedIndex >= clients.lastAuthIndex
         // Both answer from their own state, and can change nothing: a deposed leader, and a new
         // member that has no alarms to disarm.
-        guard isCurrent || !process.replica.isLeader && kind != .alarm else { return }
+        let usesOwnState: Bool = process.replica.isLeader || kind == .alarm
+        guard isCurrent || !usesOwnState else { return }
         let forbidden = ForbiddenRequest(
             kind: kind, caller: session.principal, usersFloor: clients.oracle.users.newest,
             isMemberCurrent: isCurrent)

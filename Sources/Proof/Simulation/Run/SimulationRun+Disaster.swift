@@ -190,9 +190,10 @@ extension Scenario {
     func initialMembership(isRestored: Bool) -> MembershipRecord {
         MembershipRecord(
             members: (1...members + learners).map {
-                .init(
+                let voterRole: MemberRole = isRestored && $0 > 1 ? .staging : .voter
+                return .init(
                     id: MemberID($0), peerURLs: ["http://n\($0)"],
-                    role: $0 > members ? .learner : isRestored && $0 > 1 ? .staging : .voter)
+                    role: $0 > members ? .learner : voterRole)
             }, removedIDs: [])
     }
 }

@@ -68,10 +68,9 @@ extension SimulationRun {
             let call = clients.requests[request], case .range = call.operation
         else { return }
         Check.memoryBudget.decided()
-        guard
-            process.pausedClients.contains(Self.client(ofSession: call.session))
-                || process.isMemoryFull && heldBytes > limit
-        else { return }
+        let isPaused: Bool = process.pausedClients.contains(Self.client(ofSession: call.session))
+        let exceedsBudget: Bool = process.isMemoryFull && heldBytes > limit
+        guard isPaused || exceedsBudget else { return }
         report("MemoryBudget", "\(call.summary) is served despite the memory budget")
     }
 
@@ -85,9 +84,9 @@ extension SimulationRun {
         guard call.isWrite, error == .timeoutDueToLeaderFailure else { return }
         // Half of the timeout is well before the deadline on any clock that does not jump.
         if now >= call.invokedAt + patience / 2 { return Check.failover.decided() }
+        let lastSnapshot: Microseconds = member.process?.lastSnapshotReceived ?? .max
         guard
-            !Exemption.failoverAfterSnapshot.applies(
-                if: member.process?.lastSnapshotReceived ?? .max >= call.invokedAt),
+            !Exemption.failoverAfterSnapshot.applies(if: lastSnapshot >= call.invokedAt),
             !Exemption.failoverWithClockJumps.applies(if: scenario.machine.jumps),
             !Exemption.failoverWithCorruption.applies(if: members.contains(where: \.wasCorrupt))
         else { return }

@@ -58,9 +58,10 @@ extension SimulationRun {
 
     /// Records that a member is told the index that a majority has applied.
     func told(_ member: Member, _ index: LogIndex, by sender: Int) {
-        guard let process = member.process, process.replica.leader == members[sender].id,
-            process.missing?.index ?? 0 <= process.replica.appliedIndex
-        else { return }
+        guard let process = member.process, process.replica.leader == members[sender].id else {
+            return
+        }
+        if let missing = process.missing, missing.index > process.replica.appliedIndex { return }
         process.missing = (index, member.clock.local(at: now))
     }
 

@@ -128,10 +128,18 @@ extension SimulationRun {
                 throw Violation("WatchOracle", "a watch response cannot be decoded")
             }
             let events = response.events.map { "\($0.kv.modRevision)" }
+            let content: String =
+                if response.created {
+                    "created"
+                } else if response.canceled {
+                    "cancelled"
+                } else {
+                    "\(events)"
+                }
             log(
                 """
                 watcher \(position) receives from n\(member.id) for watch \(response.watchID): \
-                \(response.created ? "created" : response.canceled ? "cancelled" : "\(events)") \
+                \(content) \
                 at \(response.header.revision)
                 """)
             try clients.watchers[position].oracle.received(

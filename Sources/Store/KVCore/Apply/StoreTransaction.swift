@@ -144,7 +144,8 @@ extension Store {
 
     private static func sign(_ left: Int64?, _ right: Int64) -> Int {
         let left = left ?? 0
-        return left == right ? 0 : (left < right ? -1 : 1)
+        if left == right { return 0 }
+        return left < right ? -1 : 1
     }
 
     // MARK: Checks

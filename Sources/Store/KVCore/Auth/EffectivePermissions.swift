@@ -22,7 +22,8 @@ public final class Principal: Equatable, Sendable {
 
     /// Returns whether both have the same user name and auth revision.
     public static func == (a: Principal, b: Principal) -> Bool {
-        a === b || a.name == b.name && a.authRevision == b.authRevision
+        if a === b { return true }
+        return a.name == b.name && a.authRevision == b.authRevision
     }
 }
 

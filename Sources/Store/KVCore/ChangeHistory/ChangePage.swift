@@ -37,8 +37,11 @@ extension Store {
         var scan = ChangeScan(
             changeHistory: extensionState.history.records, keys: keys, limits: limits)
         let isContinued = (1...revision).contains(request.revision)
-        scan.run(
-            from: isContinued ? request.revision : revision, isContinued ? request.fromKey : [])
+        if isContinued {
+            scan.run(from: request.revision, request.fromKey)
+        } else {
+            scan.run(from: revision, [])
+        }
         return scan.page
     }
 }

@@ -43,7 +43,8 @@ struct LeaseTable: Sendable {
         set {
             let shard = LeaseShard.of(id)
             let old = shards[shard].updateOrRemove(newValue, forKey: id)
-            count += (newValue == nil ? 0 : 1) - (old == nil ? 0 : 1)
+            if newValue != nil { count += 1 }
+            if old != nil { count -= 1 }
         }
     }
 

@@ -20,7 +20,8 @@ func compareBytes(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointe
         if leftByte != rightByte { return leftByte < rightByte ? -1 : 1 }
         offset &+= 1
     }
-    return left.count == right.count ? 0 : (left.count < right.count ? -1 : 1)
+    if left.count == right.count { return 0 }
+    return left.count < right.count ? -1 : 1
 }
 
 /// Returns the eight bytes at `offset` as an integer that sorts as they do, zero-padded past the

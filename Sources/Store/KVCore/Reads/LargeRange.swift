@@ -65,7 +65,8 @@ public struct LargeRange: Sendable {
         self.header = header
         self.filter = filter
         options = RangeOptions(request)
-        limit = request.countOnly ? 0 : (request.limit > 0 ? Int(request.limit) : .max)
+        let requestedLimit: Int = request.limit > 0 ? Int(request.limit) : .max
+        limit = request.countOnly ? 0 : requestedLimit
         keysOnly = request.keysOnly
         whole = KeyRange(key: request.key, rangeEnd: request.rangeEnd)
         rest = whole

@@ -165,9 +165,10 @@ struct RangeOptions {
         let isOwnOrder =
             request.sortOrder == .none || (target == .key && request.sortOrder == .ascend)
         isStreamable = request.countOnly || (target == .key && isOwnOrder)
+        let canStopAtLimit: Bool = isStreamable || (isOwnOrder && !isFiltered)
         if request.countOnly {
             fetchLimit = 0
-        } else if (isStreamable || isOwnOrder && !isFiltered) && request.limit > 0 {
+        } else if canStopAtLimit && request.limit > 0 {
             fetchLimit = Int(request.limit == .max ? .max : request.limit + 1)
         } else {
             fetchLimit = .max
@@ -223,7 +224,8 @@ struct RangeOptions {
         sort(&versions, isDescending) { left, right in
             let left = number(left)
             let right = number(right)
-            return left == right ? 0 : (left < right ? -1 : 1)
+            if left == right { return 0 }
+            return left < right ? -1 : 1
         }
     }
 

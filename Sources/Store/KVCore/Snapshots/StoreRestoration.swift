@@ -62,11 +62,10 @@ extension Store {
         }
         auth.tokenSecret = hasUsers ? tokenSecret : []
         authBox = Boxed(auth)
+        let lowestVersion: UInt32 =
+            hasUsers ? ClusterVersionRecord.versionWithUsers : ClusterVersionRecord.firstVersion
         versionRecord = ClusterVersionRecord(
-            clusterVersion: supportsChangeHistory
-                ? versionRecord.clusterVersion
-                : hasUsers
-                    ? ClusterVersionRecord.versionWithUsers : ClusterVersionRecord.firstVersion,
+            clusterVersion: supportsChangeHistory ? versionRecord.clusterVersion : lowestVersion,
             quotaBytes: limits.quotaBytes)
         raisedAlarms = []
         rejectedBytes = 0

@@ -97,7 +97,11 @@ struct EventEncoder {
     init(_ version: VersionStorage, compactedRevision: Int64) {
         self.version = version
         let isVisible = version.modRevision - 1 >= compactedRevision
-        previous = isVisible ? version.previous.flatMap { $0.isTombstone ? nil : $0 } : nil
+        if isVisible, let earlier = version.previous, !earlier.isTombstone {
+            previous = earlier
+        } else {
+            previous = nil
+        }
     }
 
     /// The size of the variants encoded so far.

@@ -65,7 +65,7 @@ struct ClusterVersionManager: ~Copyable {
     mutating func holdsFirstWrite(_ request: ClientRequest, _ node: borrowing NodeState) -> Bool {
         let version = ClusterVersionRecord.versionWithChangeHistory
         guard node.store.versionRecord.clusterVersion == ClusterVersionRecord.firstVersion,
-            node.settings.supportedVersion >= version, limit(node) ?? .max >= version,
+            node.settings.supportedVersion >= version, (limit(node) ?? .max) >= version,
             node.peerProfiles.values.allSatisfy({ $0.features.clusterVersion >= version })
         else { return false }
         let end = firstWritesDeadline ?? node.now + VersionGatedRequests.maxWaitMicroseconds

@@ -59,7 +59,7 @@ struct LagMonitor: ~Copyable {
 
     mutating func majorityApplied(_ index: LogIndex, from leader: MemberID, _ node: inout NodeState)
     {
-        guard leader == node.core.leader ?? leader else { return }
+        if let known = node.core.leader, known != leader { return }
         let timeout: Microseconds = node.settings.raft.electionTimeoutMicroseconds
         leaderKnownUntil = node.now + timeout
         let applied: LogIndex = node.store.appliedIndex
@@ -86,7 +86,8 @@ struct LagMonitor: ~Copyable {
 
         let isActive: Bool = node.core.isLeader || !missing.isEmpty || node.now < behindUntil
         nextDeadline = isActive ? node.now + timeout / Self.reviewsPerElectionTimeout : .max
-        let isLed: Bool = leader != nil || !node.core.isLeader && node.now < leaderKnownUntil
+        let hadLeaderRecently: Bool = !node.core.isLeader && node.now < leaderKnownUntil
+        let isLed: Bool = leader != nil || hadLeaderRecently
         let isBehind: Bool = isLed && node.now < behindUntil
         behindSince = node.now < behindUntil ? behindSince ?? node.now : nil
         node.refusesRenewals =
@@ -106,10 +107,13 @@ extension NodeState {
     /// The failure of a request that this member has not executed, because it is behind.
     var lagRefusal: RequestFailure {
         let cause: String =
-            isBehindOnFullDisk
-            ? diskFullDetail
-            : isDiskStalled
-                ? "its disk is stalled" : "it receives or applies the leader's entries too slowly"
+            if isBehindOnFullDisk {
+                diskFullDetail
+            } else if isDiskStalled {
+                "its disk is stalled"
+            } else {
+                "it receives or applies the leader's entries too slowly"
+            }
         return RequestFailure(
             .useAnotherMember,
             detail: "this member is behind its cluster, so use another one: \(cause)")

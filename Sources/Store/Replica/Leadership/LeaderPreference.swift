@@ -187,7 +187,10 @@ struct LeaderPreference: ~Copyable {
         healthySince = Dictionary(
             uniqueKeysWithValues: preferred.map { ($0, healthySince[$0] ?? node.now) })
         guard !node.core.isTransferring, holdEnd(node) == nil else { return }
-        let open: [MemberID] = preferred.filter { node.now >= backoffs[$0]?.retryAt ?? 0 }
+        let open: [MemberID] = preferred.filter { member in
+            let retryAt: Microseconds = backoffs[member]?.retryAt ?? 0
+            return node.now >= retryAt
+        }
         // Waiting for the highest priority saves a second transfer.
         let highest: UInt8? = open.first.map(node.placements.priority)
         let target: MemberID? = open.first {

@@ -253,8 +253,8 @@ struct LeaseClock: ~Copyable {
         // Skip short leases, which expire before a regular checkpoint could help.
         let wanted: [Int64] = leases.filter { lease in
             guard let item = items[lease] else { return false }
-            return item.inheritedEnd != nil
-                || !isEarly && item.grantedMicroseconds > checkpointMicroseconds
+            if item.inheritedEnd != nil { return true }
+            return !isEarly && item.grantedMicroseconds > checkpointMicroseconds
         }
         return checkpoint(of: wanted, now: now)
     }

@@ -44,7 +44,8 @@ package struct RestoreArbiter: Sendable {
         for (index, member) in record.members.enumerated() {
             // A replacement has a new id and the same name.
             let hasJoined = joined.contains {
-                $0.id == member.id || member.isRemoved && $0.name == member.name
+                let isReplacement: Bool = member.isRemoved && $0.name == member.name
+                return $0.id == member.id || isReplacement
             }
             if hasJoined { noteJoined(index) }
             if removed.contains(member.id) {
@@ -106,7 +107,8 @@ package struct RestoreArbiter: Sendable {
     /// Whether this side may fence the cluster. Only the fencing member knows the source cluster's
     /// ID, so the others of its side rely on its reports.
     private func maySupersede(_ clusterID: UInt64) -> Bool {
-        record.fencesSource && supersededClusterID ?? clusterID == clusterID
+        let mayBeSource: Bool = supersededClusterID == nil || supersededClusterID == clusterID
+        return record.fencesSource && mayBeSource
     }
 
     /// Merges the record of another member of this side.

@@ -240,10 +240,11 @@ extension NodeState {
         extras: [UInt8] = [], _ body: ArraySlice<UInt8>
     ) -> [UInt8] {
         let isTimed = store.versionRecord.clusterVersion > ClusterVersionRecord.firstVersion
+        let time = isTimed && core.isLeader ? entryClock.next(now: now) : 0
         return Envelope.encode(
             kind: kind, origin: Origin(member: id, boot: boot, sequence: sequence),
             authRevision: principal?.authRevision ?? 0,
-            time: isTimed ? (core.isLeader ? entryClock.next(now: now) : 0) : nil,
+            time: isTimed ? time : nil,
             user: principal?.name[...] ?? [], extras: isTimed ? extras[...] : [], body: body)
     }
 

@@ -219,12 +219,14 @@ enum TextFormat: String, Sendable, CaseIterable {
             offset = sign == 0x2d ? -minutes : minutes
         }
         let parts = clock.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
-        guard parts.count == 1 || parts.count == 2 && !parts[1].isEmpty && !parts[1].contains(0x3a),
+        let hasFraction: Bool = parts.count == 2 && !parts[1].isEmpty && !parts[1].contains(0x3a)
+        guard parts.count == 1 || hasFraction,
             parts[0].count == 8, let minutes = minutes(parts[0].prefix(5)),
             parts[0][parts[0].startIndex + 5] == 0x3a,
             let seconds = number(parts[0].suffix(2), digits: 2)
         else { return false }
         // Leap seconds come at the end of a day in UTC.
-        return seconds < 60 || seconds == 60 && (minutes - offset + 2_880) % 1_440 == 1_439
+        let isLeapSecond: Bool = seconds == 60 && (minutes - offset + 2_880) % 1_440 == 1_439
+        return seconds < 60 || isLeapSecond
     }
 }

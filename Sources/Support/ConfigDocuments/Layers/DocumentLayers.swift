@@ -130,9 +130,13 @@ package struct DocumentLayers<Failure: Error> {
                     "profile \($0) is not active"
                 }
             let role: String =
-                !member.profiles.isEmpty
-                ? "profile \(member.profiles.joined(separator: " and "))"
-                : isAlone ? "belongs to no profile" : "base file"
+                if !member.profiles.isEmpty {
+                    "profile \(member.profiles.joined(separator: " and "))"
+                } else if isAlone {
+                    "belongs to no profile"
+                } else {
+                    "base file"
+                }
             return Verdict(
                 file: member.file, directory: family.directory, isApplied: obstacle == nil,
                 reason: obstacle ?? role,
@@ -177,8 +181,8 @@ package struct DocumentLayers<Failure: Error> {
         ]
         let members: [DocumentNode.Member] = final.compactMap { name, names in
             // A selection is always one value, which also replaces an inherited variable.
-            guard let own = lists[name], own != names || name == "active" && profiles.isSelected
-            else { return nil }
+            let isSelection: Bool = name == "active" && profiles.isSelected
+            guard let own = lists[name], own != names || isSelection else { return nil }
             return DocumentNode.Member(
                 name: "spring.profiles.\(name)", text: names.joined(separator: ","), line: 1)
         }

@@ -40,8 +40,12 @@ package struct DocumentSection: Equatable, Sendable {
         self.content = content
         self.assignments = assignments
         profileLists = lists
-        // Only the application can detect its cloud platform, so such a section never applies.
-        condition = needsPlatform ? .any([]) : conditions.isEmpty ? nil : .any(conditions)
+        if needsPlatform {
+            // Only the application can detect its cloud platform, so such a section never applies.
+            condition = .any([])
+        } else {
+            condition = conditions.isEmpty ? nil : .any(conditions)
+        }
     }
 
     /// The section with other values for its `spring.profiles.NAME` settings.

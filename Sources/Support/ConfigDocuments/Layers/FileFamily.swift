@@ -197,8 +197,9 @@ struct FileFamily: Hashable {
                 directory: file.directory, base: "\(convention)", convention: convention)
             return Member(file: file, family: family, profiles: profiles.map(String.init))
         }
-        if name == ".env" || name.hasPrefix(".env.") && DocumentFormat(fileName: name.utf8) == .env
-        {
+        let isDotenvVariant: Bool =
+            name.hasPrefix(".env.") && DocumentFormat(fileName: name.utf8) == .env
+        if name == ".env" || isDotenvVariant {
             return member(.dotenv, Array(name.split(separator: ".").dropFirst()))
         }
         let stem: String = split(name).stem
@@ -233,11 +234,19 @@ extension [FileFamily.Member] {
         }
         func precedence(_ member: FileFamily.Member) -> [Int] {
             let name: String = member.file.name
+            let formatRank: Int =
+                if name.hasSuffix(".properties") {
+                    2
+                } else if name.hasSuffix(".yml") {
+                    1
+                } else {
+                    0
+                }
             return [
                 member.file.prefix, families[member.family] ?? 0, member.layer ?? 0,
                 name.hasPrefix("bootstrap") ? 0 : 1,
                 member.profiles.compactMap { ranks[$0] }.max() ?? -1, member.profiles.count,
-                name.hasSuffix(".properties") ? 2 : name.hasSuffix(".yml") ? 1 : 0,
+                formatRank,
             ]
         }
         return filter { $0.layer != nil && $0.profiles.allSatisfy { ranks[$0] != nil } }

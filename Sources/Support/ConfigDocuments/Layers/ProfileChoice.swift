@@ -39,8 +39,9 @@ package struct ProfileChoice: Sendable {
 
     /// The value of `spring.profiles.active` that the program must see.
     package var chosen: [String] {
-        selection.profiles.isEmpty || selection.isInherited && isSetByVariable
-            ? lists["active"] ?? [] : selection.profiles
+        let isOverridden: Bool = selection.isInherited && isSetByVariable
+        if selection.profiles.isEmpty || isOverridden { return lists["active"] ?? [] }
+        return selection.profiles
     }
 
     var isSelected: Bool { !selection.profiles.isEmpty }

@@ -66,7 +66,8 @@ struct DotenvParser {
     private mutating func readUnquoted() throws(DocumentError) {
         while true {
             let blanks = cursor.take(while: \.isBlank)
-            if cursor.isAtEndOfLine || !blanks.isEmpty && isAtEndOfStatement { return }
+            if cursor.isAtEndOfLine { return }
+            if !blanks.isEmpty, isAtEndOfStatement { return }
             value += blanks
             if cursor.take("$") {
                 try readReference()

@@ -55,8 +55,13 @@ extension TextScanner {
         case "v": return "\u{b}"
         case "\"", "\\": return String(character)
         case "x", "u", "U":
-            let digits = String(
-                text[position...].prefix(character == "x" ? 2 : character == "u" ? 4 : 8))
+            let digitCount: Int =
+                switch character {
+                case "x": 2
+                case "u": 4
+                default: 8
+                }
+            let digits = String(text[position...].prefix(digitCount))
             guard let number = UInt32(digits, radix: 16), let scalar = Unicode.Scalar(number) else {
                 throw fault("\\\(character) must be followed by a hexadecimal code point")
             }
