@@ -13,7 +13,7 @@ extension Raft {
     /// committed entries, then the one that was sent the most entries, because a voter with a
     /// longer log would deny it a vote. Ties go to the highest match index.
     func bestSuccessor(now: Microseconds) -> MemberID? {
-        func merit(_ voter: MemberID) -> (LogIndex, LogIndex, LogIndex) {
+        func rank(_ voter: MemberID) -> (LogIndex, LogIndex, LogIndex) {
             let peer = progress[voter]!
             return (min(peer.match, commitIndex), peer.next, peer.match)
         }
@@ -22,7 +22,7 @@ extension Raft {
                 voter != id
                     && progress[voter]!.lastContact + settings.electionTimeoutMicroseconds >= now
             }
-            .max { merit($0) < merit($1) }
+            .max { rank($0) < rank($1) }
     }
 
     /// Sends `timeoutNow` once the target has caught up. A target that lacks entries would lose its

@@ -20,11 +20,11 @@ struct ScriptTests {
         let file = Self.directory.appendingPathComponent(name)
         let text = try String(contentsOf: file, encoding: .utf8)
         var runner = ScriptRunner()
-        let told = runner.run(text)
+        let transcript = runner.run(text)
         if ProcessInfo.processInfo.environment["MARTLET_UPDATE_SCRIPTS"] == "1" {
-            try told.write(to: file, atomically: true, encoding: .utf8)
+            try transcript.write(to: file, atomically: true, encoding: .utf8)
         }
-        #expect(told == text)
+        #expect(transcript == text)
     }
 }
 

@@ -1,4 +1,4 @@
-/// `etcdserverpb.WatchResponse`. Events are encoded once per revision with `appendEvent` into a
+/// `etcdserverpb.WatchResponse`. Events are encoded once per revision with `beginEvent` into a
 /// buffer of their own, which every watcher's response then shares as its last part.
 public struct WatchResponse: Equatable, Sendable {
     /// The watch that the response belongs to; -1 for a stream's progress notification or a
@@ -29,7 +29,7 @@ public struct WatchResponse: Equatable, Sendable {
             + WireWriter.boolSize(7, fragment) + eventsSize
     }
 
-    /// Appends the encoded message. `events` is the output of `appendEvent`, and may be empty.
+    /// Appends the encoded message. `events` holds the encoded events, and may be empty.
     public func encode(
         _ header: ResponseHeader, events: UnsafeRawBufferPointer, into out: inout [UInt8]
     ) {

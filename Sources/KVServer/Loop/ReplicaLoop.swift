@@ -119,8 +119,8 @@ final class ReplicaLoop: @unchecked Sendable {
         self.audit = audit
         self.logger = logger
         self.stop = stop
-        let valueDesk = ValueValidator(loop: loop, logger: logger)
-        self.validator = valueDesk
+        let validator = ValueValidator(loop: loop, logger: logger)
+        self.validator = validator
         var settings = MemoryLimit.current.applied(
             to: configuration.replica, clientBytes: configuration.clientMemoryBytes, logger: logger)
         settings.maxRequestBytes = configuration.maxRequestBytes
@@ -129,7 +129,7 @@ final class ReplicaLoop: @unchecked Sendable {
             boot: boot, seed: seed, now: 0,
             applyObserver: Replica.ApplyObserver(
                 begin: { applyRecord.begin($0) }, end: { applyRecord.end() }),
-            valueChecks: valueDesk.checks)
+            valueChecks: validator.checks)
     }
 
     /// Microseconds since this process began to serve.

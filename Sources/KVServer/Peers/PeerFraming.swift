@@ -115,7 +115,7 @@ final class PeerFrameHandler: ChannelInboundHandler {
     }
 
     private let callbacks: Callbacks
-    @exclusivity(unchecked) private var cutter = PeerFrameDecoder()
+    @exclusivity(unchecked) private var frameDecoder = PeerFrameDecoder()
     @exclusivity(unchecked) private var isFirstRead: Bool = true
 
     init(_ callbacks: Callbacks) { self.callbacks = callbacks }
@@ -130,7 +130,7 @@ final class PeerFrameHandler: ChannelInboundHandler {
         }
         isFirstRead = false
         while true {
-            switch cutter.next(from: &bytes) {
+            switch frameDecoder.next(from: &bytes) {
             case .frame(let payload): callbacks.frame(context.channel, payload)
             case .incomplete: return
             case .malformed(let reason):

@@ -184,11 +184,11 @@ struct TraceSettingsReader {
                 name: "service.instance.id",
                 text: given.explicitValue("distributed-tracing-instance-id")?.text ?? memberName),
         ]
-        var said = pairs(self["RESOURCE_ATTRIBUTES"] ?? "", of: "OTEL_RESOURCE_ATTRIBUTES")
+        var configured = pairs(self["RESOURCE_ATTRIBUTES"] ?? "", of: "OTEL_RESOURCE_ATTRIBUTES")
         if let name = self["SERVICE_NAME"] {
-            said.append(NamedText(name: "service.name", text: name))
+            configured.append(NamedText(name: "service.name", text: name))
         }
-        for attribute in said {
+        for attribute in configured {
             attributes.removeAll { $0.name == attribute.name }
             attributes.append(attribute)
         }

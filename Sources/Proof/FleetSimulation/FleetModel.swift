@@ -31,7 +31,7 @@ final class FleetModel {
     /// The probe of a waiting pipeline, and the number of writes before it.
     private var watched: (probe: Int64, writes: Int)?
     /// The earliest action is the last.
-    private var agenda: [(time: Int, action: () -> Void)] = []
+    private var scheduled: [(time: Int, action: () -> Void)] = []
 
     /// - Parameter limit: `--max-unavailable`; nil without an application.
     init(seed: UInt64, limit: Int?, policy: ProgramPolicy) {
@@ -64,16 +64,16 @@ final class FleetModel {
     // MARK: - Time
 
     func after(_ delay: Int, _ action: @escaping () -> Void) {
-        let index: Int = agenda.firstIndex { $0.time <= now + delay } ?? agenda.count
-        agenda.insert((now + delay, action), at: index)
+        let index: Int = scheduled.firstIndex { $0.time <= now + delay } ?? scheduled.count
+        scheduled.insert((now + delay, action), at: index)
     }
 
     /// - Parameter isDone: is asked after each write.
     func run(milliseconds: Int, until isDone: () -> Bool = { false }) {
         let end: Int = now + milliseconds
-        while let next = agenda.last, next.time <= end {
+        while let next = scheduled.last, next.time <= end {
             let revision: Int64 = store.keys.revision
-            now = agenda.removeLast().time
+            now = scheduled.removeLast().time
             next.action()
             if store.keys.revision != revision, isDone() { return }
         }
@@ -81,7 +81,7 @@ final class FleetModel {
     }
 
     /// Drops the pending actions, which keep the model alive.
-    func finish() { agenda = [] }
+    func finish() { scheduled = [] }
 
     // MARK: - The operator
 

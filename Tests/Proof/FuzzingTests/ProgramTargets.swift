@@ -56,13 +56,13 @@ struct PeerFramingTarget: FuzzTarget {
 
     static func cut(_ input: [UInt8], piece: Int) -> Reading {
         var reading = Reading()
-        var cutter = PeerFrameDecoder()
+        var frameDecoder = PeerFrameDecoder()
         var rest = input[...]
         while !rest.isEmpty {
             var received = ByteBuffer(bytes: rest.prefix(piece))
             rest = rest.dropFirst(piece)
             cutting: while true {
-                switch cutter.next(from: &received) {
+                switch frameDecoder.next(from: &received) {
                 case .frame(let payload): reading.payloads.append(payload)
                 case .incomplete: break cutting
                 case .malformed:

@@ -72,7 +72,7 @@ struct CheckTests {
     }
 
     @Test("two different committed histories are detected")
-    func canon() throws {
+    func committedHistory() throws {
         var check = CommittedHistory()
         let log = StubMember.log(terms: [1, 1, 2])
         let first = try check.observe(StubMember(id: 1, commitIndex: 2, log: log))
@@ -90,15 +90,16 @@ struct CheckTests {
 
     @Test("a leader that lacks a committed entry is detected")
     func completeness() throws {
-        var canon = CommittedHistory()
+        var committedHistory = CommittedHistory()
         let log = StubMember.log(terms: [1, 1, 2])
-        _ = try canon.observe(StubMember(id: 1, commitIndex: 3, log: log))
+        _ = try committedHistory.observe(StubMember(id: 1, commitIndex: 3, log: log))
         var check = LeaderCompleteness()
-        try check.observe(StubMember(id: 1, term: 3, role: .leader, log: log), history: canon)
+        try check.observe(
+            StubMember(id: 1, term: 3, role: .leader, log: log), history: committedHistory)
         #expect(throws: Violation.self) {
             try check.observe(
                 StubMember(id: 2, term: 4, role: .leader, log: StubMember.log(terms: [1, 1])),
-                history: canon)
+                history: committedHistory)
         }
     }
 
@@ -115,11 +116,13 @@ struct CheckTests {
     @Test("a second uncommitted configuration is detected")
     func configurations() throws {
         let check = OneConfigurationChange()
-        let canon = CommittedHistory()
-        try check.observe(StubMember(role: .leader, configurationIndexes: [0, 5]), history: canon)
+        let committedHistory = CommittedHistory()
+        try check.observe(
+            StubMember(role: .leader, configurationIndexes: [0, 5]), history: committedHistory)
         #expect(throws: Violation.self) {
             try check.observe(
-                StubMember(role: .leader, configurationIndexes: [0, 5, 6]), history: canon)
+                StubMember(role: .leader, configurationIndexes: [0, 5, 6]),
+                history: committedHistory)
         }
     }
 
@@ -359,18 +362,18 @@ struct CheckTests {
 
     @Test("recovery of a different entry as committed is detected")
     func recoveredCommit() throws {
-        var canon = CommittedHistory()
+        var committedHistory = CommittedHistory()
         let log = StubMember.log(terms: [1, 1])
-        _ = try canon.observe(StubMember(id: 1, commitIndex: 2, log: log))
-        try canon.observeRecovery(of: 2, commitIndex: 2, positions: [.zero] + log)
+        _ = try committedHistory.observe(StubMember(id: 1, commitIndex: 2, log: log))
+        try committedHistory.observeRecovery(of: 2, commitIndex: 2, positions: [.zero] + log)
         #expect(throws: Violation.self) {
-            try canon.observeRecovery(
+            try committedHistory.observeRecovery(
                 of: 2, commitIndex: 2, positions: [.zero] + StubMember.log(terms: [1, 2]))
         }
     }
 
     @Test("a leader that stays in office with responses only from learners is detected")
-    func lonelyLeader() throws {
+    func isolatedLeader() throws {
         var check = LeaderStepDown(timeout: 1_000)
         var leader = StubMember(id: 1, term: 4, role: .leader)
         leader.configuration = Configuration(voters: [1, 2, 3], learners: [4])

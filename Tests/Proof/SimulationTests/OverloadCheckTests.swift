@@ -82,7 +82,8 @@ struct OverloadCheckTests {
 
     @Test("a follower that lacks an index for too long must send its clients away")
     func shedding() {
-        world.told(world.members[(leader.position + 1) % 3], 1 << 40, by: leader.position)
+        world.recordMajorityApplied(
+            world.members[(leader.position + 1) % 3], 1 << 40, by: leader.position)
         world.runUntil(world.now + 3_000_000)
         #expect(world.violation == nil)
         world.runUntil(world.now + 10_000_000)
@@ -117,7 +118,7 @@ struct OverloadCheckTests {
     func sheddingWithOlderRelease(leads: Bool) {
         let others: [Member] = world.members.filter { $0 !== leader }
         others[0].process?.olderPeers = [leads ? leader.id : others[1].id]
-        world.told(others[0], 1 << 40, by: leader.position)
+        world.recordMajorityApplied(others[0], 1 << 40, by: leader.position)
         world.runUntil(world.now + 13_000_000)
         #expect(world.violation?.check == (leads ? nil : "Shedding"))
     }

@@ -29,7 +29,7 @@ struct SimulationRunTests {
     }
 
     @Test("a run without faults violates no invariant and completes requests")
-    func calm() {
+    func faultFree() {
         var scenario = Scenario()
         scenario.faultMicroseconds = 10_000_000
         let result = SimulationRun(seed: 9, scenario: scenario).run()

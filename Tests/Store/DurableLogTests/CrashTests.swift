@@ -103,8 +103,8 @@ struct CrashTests {
             disk = driver.disk
             disk.crash(random: &random)
             let after = try LogRecovery.open(&disk, identity: testIdentity)
-            let isFaithful = model.matches(after, atLeast: acknowledged)
-            #expect(isFaithful, "seed \(seed), acknowledged \(acknowledged)")
+            let matchesModel = model.matches(after, atLeast: acknowledged)
+            #expect(matchesModel, "seed \(seed), acknowledged \(acknowledged)")
         }
     }
 
@@ -204,7 +204,7 @@ struct DamageTests {
     }
 
     @Test("a flipped bit in a segment header is corruption")
-    func rottenHeader() throws {
+    func corruptHeader() throws {
         var disk = try tenBatches(marker: true)
         disk.flipBit(in: segment, at: 20)
         #expect(throws: LogError.self) {
@@ -215,7 +215,7 @@ struct DamageTests {
     @Test(
         "a damaged segment header is corruption even if only the last batch follows it",
         arguments: [false, true])
-    func rottenHeaderOfLastSegment(isZeroed: Bool) throws {
+    func corruptHeaderOfLastSegment(isZeroed: Bool) throws {
         var disk = try freshDisk()
         let file = "log-0000000000000002"
         var driver = LogDriver(

@@ -241,7 +241,7 @@ struct ChangeHistoryStoreTests {
     }
 
     @Test("timestamps of a clock that ran ahead for long are ignored once it is corrected")
-    func mendedClock() {
+    func correctedClock() {
         let member = Member.withChangeHistory()
         let day: UInt64 = 86_400
         for second in stride(from: 10 * day, to: 10 * day + 4_000, by: 5) {

@@ -65,9 +65,9 @@ struct CorruptionAlarmTests {
         try cluster.start((wrong + 2) % 3)
 
         let order = AlarmRequest(action: .resync, member: id, kind: .corrupt)
-        let mended = cluster.call(.alarm, order.encode(), on: healthy)
+        let resynced = cluster.call(.alarm, order.encode(), on: healthy)
         cluster.run(microseconds: 10_000_000)
-        #expect(cluster.succeeded(mended))
+        #expect(cluster.succeeded(resynced))
         #expect(cluster.nodes[healthy].status?.alarms == [])
         let again = cluster.get("k", on: wrong)
         cluster.run(microseconds: 1_000_000)

@@ -32,14 +32,14 @@ struct DeadlineTests {
         let (cluster, follower) = try isolated(seed: 41)
         let start = cluster.now
         let patient = cluster.get("a", on: follower)
-        let hasty = cluster.get("a", timeout: 1_000_000, on: follower)
-        let hastier = cluster.get("a", timeout: 100_000, on: follower)
+        let short = cluster.get("a", timeout: 1_000_000, on: follower)
+        let shorter = cluster.get("a", timeout: 100_000, on: follower)
         cluster.run(microseconds: 7_000_000)
-        #expect(cluster.respondedAt[hastier] == start + 90_000)
-        #expect(cluster.respondedAt[hasty] == start + 980_000)
+        #expect(cluster.respondedAt[shorter] == start + 90_000)
+        #expect(cluster.respondedAt[short] == start + 980_000)
         #expect(cluster.respondedAt[patient] == start + 5_000_000)
-        #expect(try failure(hastier, cluster).error == .deadlineExceeded)
-        #expect(try failure(hasty, cluster).error == .deadlineExceeded)
+        #expect(try failure(shorter, cluster).error == .deadlineExceeded)
+        #expect(try failure(short, cluster).error == .deadlineExceeded)
         #expect(try failure(patient, cluster).error == .noLeader)
     }
 

@@ -150,15 +150,16 @@ struct GatewayLoadTests {
         let before = try cluster.residentBytes(0)
         var idlers: [GatewayClient] = []
         for number in 0..<1_000 {
-            let idler = try await GatewayClient.connect(port: cluster.clientPorts[0])
+            let idleClient = try await GatewayClient.connect(port: cluster.clientPorts[0])
             // Some connections have a partial request, and some a completed one.
             if number % 3 == 0 {
-                try await idler.send("/v3/kv/put", "{\"key\":\"", announcing: 1_000)
+                try await idleClient.send("/v3/kv/put", "{\"key\":\"", announcing: 1_000)
             }
             if number % 3 == 1 {
-                #expect(try await idler.call("/v3/kv/range", "{\"key\":\"YQ==\"}").status == 200)
+                #expect(
+                    try await idleClient.call("/v3/kv/range", "{\"key\":\"YQ==\"}").status == 200)
             }
-            idlers.append(idler)
+            idlers.append(idleClient)
         }
         let each = (try cluster.residentBytes(0) - before) / idlers.count
         #expect(each < 40 << 10, "\(each) bytes a connection")
@@ -167,6 +168,6 @@ struct GatewayLoadTests {
         #expect(try await endless.status() == 413)
         #expect(try await endless.body()["code"] as? Int == 3)
         _ = try await client.put("a", "1")
-        for idler in idlers { await idler.close() }
+        for idleClient in idlers { await idleClient.close() }
     }
 }

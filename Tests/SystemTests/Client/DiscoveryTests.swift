@@ -65,7 +65,7 @@ struct DiscoveryTests {
     }
 
     /// The addresses of each list of instances.
-    private final class Told: Sendable {
+    private final class ReceivedLists: Sendable {
         private let lists = Mutex<[[String]]>([])
 
         func withLock<Value>(_ body: (inout sending [[String]]) -> sending Value) -> Value {
@@ -86,36 +86,36 @@ struct DiscoveryTests {
         let cluster = try await ProcessCluster.started(size: 1)
         let client = try cluster.makeClient()
         let copy = cluster.directory.appendingPathComponent("copy").path
-        let told = Told()
+        let received = ReceivedLists()
         let session = LeaseSession(client, ttlSeconds: 600) { client, lease in
             try await client.put("/services/web/1", "10.0.0.1:80", lease: lease)
         }
-        var listening = told.listen(client, copy)
-        try await eventually("the empty list") { told.withLock { $0 } == [[]] }
+        var listening = received.listen(client, copy)
+        try await eventually("the empty list") { received.withLock { $0 } == [[]] }
         try await session.start()
-        try await eventually("the first") { told.withLock { $0.last } == ["10.0.0.1:80"] }
+        try await eventually("the first") { received.withLock { $0.last } == ["10.0.0.1:80"] }
 
         // A restarted program resumes its lease, or gets a new one if that has expired.
         let id = await session.id
-        let heir = LeaseSession(client, ttlSeconds: 600) { client, lease in
+        let successor = LeaseSession(client, ttlSeconds: 600) { client, lease in
             try await client.put("/services/web/2", "10.0.0.2:80", lease: lease)
         }
-        try await heir.resume(id)
-        #expect(await heir.id == id)
-        try await eventually("both") { told.withLock { $0.last?.count } == 2 }
+        try await successor.resume(id)
+        #expect(await successor.id == id)
+        try await eventually("both") { received.withLock { $0.last?.count } == 2 }
         try await session.end()
-        try await eventually("nobody") { told.withLock { $0.last } == [] }
-        try await heir.resume(id)
-        #expect(await heir.id != id)
-        try await eventually("the second") { told.withLock { $0.last } == ["10.0.0.2:80"] }
+        try await eventually("nobody") { received.withLock { $0.last } == [] }
+        try await successor.resume(id)
+        #expect(await successor.id != id)
+        try await eventually("the second") { received.withLock { $0.last } == ["10.0.0.2:80"] }
         listening.cancel()
         _ = await listening.result
 
         cluster.kill9(0)
-        told.withLock { $0 = [] }
+        received.withLock { $0 = [] }
         let late = try cluster.makeClient(commandTimeout: .seconds(1))
-        listening = told.listen(late, copy)
-        try await eventually("the cached list") { told.withLock { $0 } == [["10.0.0.2:80"]] }
+        listening = received.listen(late, copy)
+        try await eventually("the cached list") { received.withLock { $0 } == [["10.0.0.2:80"]] }
         listening.cancel()
     }
 

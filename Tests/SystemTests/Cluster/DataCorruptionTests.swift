@@ -65,9 +65,9 @@ struct DataCorruptionTests {
         #expect(try kvctl(cluster, "alarm", "list").output.contains("CORRUPT"))
         #expect(try kvctl(cluster, "put", "other", "value").code == 0)
 
-        let mended = try kvctl(cluster, "member", "resync", "n2", "-w", "json")
-        #expect(mended.code == 0, "\(mended.errors)")
-        #expect(mended.output.wholeMatch(of: /\{"resynced":\d+\}\n/) != nil, "\(mended.output)")
+        let resynced = try kvctl(cluster, "member", "resync", "n2", "-w", "json")
+        #expect(resynced.code == 0, "\(resynced.errors)")
+        #expect(resynced.output.wholeMatch(of: /\{"resynced":\d+\}\n/) != nil, "\(resynced.output)")
         let response = try read()
         #expect(response.output == "right\n", "\(response.errors)")
         #expect(try kvctl(cluster, "alarm", "list").output == "")

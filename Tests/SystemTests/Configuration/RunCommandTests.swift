@@ -184,7 +184,7 @@ struct RunCommandTests {
     }
 
     @Test("a forwarded HUP does not end the restarts, and ignoring TERM does not prevent one")
-    func stubborn() async throws {
+    func ignoredSignal() async throws {
         _ = try await harness.client.put("app/x", "1")
         let runner = try run(
             "app/", "--grace", "200ms",

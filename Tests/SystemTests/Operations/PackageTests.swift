@@ -150,10 +150,10 @@ struct PackageTests {
         let symbols = try run(
             "dpkg-deb", ["-c", unpacked.package.replacing("/martlet_", with: "/martlet-dbgsym_")])
         #expect(symbols.output.matches(of: #/\.debug\n/#).count == 3, "\(symbols)")
-        let bill = try String(
+        let sbom = try String(
             contentsOfFile: unpacked.path("usr/share/doc/martlet/martlet.cdx.json"), encoding: .utf8
         )
-        #expect(bill.matches(of: #/pkg:github/google/boringssl@[0-9a-f]{40}/#).count == 2)
+        #expect(sbom.matches(of: #/pkg:github/google/boringssl@[0-9a-f]{40}/#).count == 2)
 
         #expect(access(unpacked.path("usr/lib/martlet/swift-backtrace"), X_OK) == 0)
 

@@ -116,7 +116,7 @@ struct TLSTests {
     @Test(
         "a client that does not trust the member's certificate fails and reports the reason",
         .needs(.curl))
-    func unbelievable() async throws {
+    func untrusted() async throws {
         let member = try Member(try TestCA())
         try await member.wait()
         let other = try TestCA(name: "Other CA")
@@ -181,16 +181,17 @@ struct TLSTests {
 
         let own = try ca.issue("client", hosts: "DNS:app.example")
         let foreign = try ca.issue("foreign", hosts: "DNS:web.example")
-        let choosy = try Member(
+        let restrictive = try Member(
             ca,
             [
                 "--trusted-ca-file", ca.certificate,
                 "--client-cert-allowed-hostname=app.example",
             ])
-        try await choosy.wait(own.flags)
+        try await restrictive.wait(own.flags)
         let put = Self.rejectionTimeouts + foreign.flags + ["put", "a", "1"]
-        #expect(try choosy.etcdctl(put).code != 0)
-        try await choosy.expectLog("none of the names that --client-cert-allowed-hostname allows")
+        #expect(try restrictive.etcdctl(put).code != 0)
+        try await restrictive.expectLog(
+            "none of the names that --client-cert-allowed-hostname allows")
     }
 
     @Test(

@@ -74,14 +74,15 @@ struct KvctlLockTests {
     func lost() async throws {
         let cluster = try await ProcessCluster.started(size: 1)
         let store = try await cluster.connect()
-        let told = cluster.directory.appendingPathComponent("told").path
-        let script = "trap 'touch \(told); exit' TERM; echo up; while true; do sleep 0.05; done"
+        let signalled = cluster.directory.appendingPathComponent("signalled").path
+        let script =
+            "trap 'touch \(signalled); exit' TERM; echo up; while true; do sleep 0.05; done"
         let holder = try kvctl(cluster, "lock", "--ttl", "5", "job", "--", "sh", "-c", script)
         try await eventually("the command has set its trap") { holder.output.hasSuffix("up\n") }
         #expect(try await store.all(prefix: "job/").count == 1)
         cluster.kill9(0)
         #expect(try await holder.exitCode() == 1)
-        #expect(FileManager.default.fileExists(atPath: told))
+        #expect(FileManager.default.fileExists(atPath: signalled))
         #expect(holder.errors.contains("\"job\" was lost"), "\(holder.errors)")
     }
 

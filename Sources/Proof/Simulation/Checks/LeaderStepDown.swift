@@ -35,21 +35,21 @@ struct LeaderStepDown {
             tenures[id] = nil
             return
         }
-        var reign = tenures[id] ?? Tenure(boot: member.boot, term: member.term)
-        if reign.boot != member.boot || reign.term != member.term {
-            reign = Tenure(boot: member.boot, term: member.term)
+        var tenure = tenures[id] ?? Tenure(boot: member.boot, term: member.term)
+        if tenure.boot != member.boot || tenure.term != member.term {
+            tenure = Tenure(boot: member.boot, term: member.term)
         }
         let voters = member.configuration.voters
-        if reign.voters != voters {
-            reign.voters = voters
-            reign.since = now
+        if tenure.voters != voters {
+            tenure.voters = voters
+            tenure.since = now
         }
-        tenures[id] = reign
+        tenures[id] = tenure
         // A configuration without voters has no quorum to check.
-        guard !voters.isEmpty, now > reign.since + timeout else { return }
+        guard !voters.isEmpty, now > tenure.since + timeout else { return }
         Check.leaderStepDown.decided()
         let hearing = voters.count {
-            $0 == id || reign.lastResponse[$0, default: 0] + timeout >= now
+            $0 == id || tenure.lastResponse[$0, default: 0] + timeout >= now
         }
         guard 2 * hearing > voters.count else {
             throw Violation(

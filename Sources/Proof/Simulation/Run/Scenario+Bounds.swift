@@ -80,7 +80,8 @@ extension Scenario {
             settings.requestTimeoutMicroseconds = 15_000_000
             // Other faults usually end in a new term, which frees the windows anyway.
             let others: [Simplification] = [
-                .loss, .cuts, .crashes, .pauses, .transfers, .ambushes, .fickleKinds, .diskFailures,
+                .loss, .cuts, .crashes, .pauses, .transfers, .targetedFaults, .unreliableFrameTypes,
+                .diskFailures,
             ]
             if seed.isMultiple(of: 2) { for fault in others { fault.apply(to: &self) } }
         }

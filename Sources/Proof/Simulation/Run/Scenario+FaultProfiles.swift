@@ -22,7 +22,7 @@ extension Scenario {
     /// Election storms: the leader changes several times per second, and deposed leaders keep
     /// unreplicated entries.
     private mutating func addElectionStorms(_ random: inout RandomStream) {
-        hurryElections(&random)
+        shortenElections(&random)
         network.faultEveryMicroseconds = random.draw(UInt64(100_000)...800_000)
         machine.crashEveryMicroseconds = random.draw(UInt64(300_000)...2_000_000)
         machine.pauseEveryMicroseconds = random.draw(UInt64(300_000)...2_000_000)
@@ -31,7 +31,7 @@ extension Scenario {
         faultMicroseconds = 30_000_000
     }
 
-    private mutating func hurryElections(_ random: inout RandomStream) {
+    private mutating func shortenElections(_ random: inout RandomStream) {
         settings.raft.electionTimeoutMicroseconds = random.draw(UInt64(100_000)...300_000)
         settings.raft.heartbeatIntervalMicroseconds =
             settings.raft.electionTimeoutMicroseconds / random.draw(UInt64(4)...8)
@@ -60,7 +60,7 @@ extension Scenario {
         network.forksEveryMicroseconds = random.draw(UInt64(300_000)...2_000_000)
         settings.raft.maxMessageEntries = random.draw(1...3)
         work.sessions += 6
-        if random.chance(500) { hurryElections(&random) }
+        if random.chance(500) { shortenElections(&random) }
         if random.chance(500) { settings.log.maxBatchPayloadBytes = random.draw(1...400) }
     }
 
@@ -75,7 +75,7 @@ extension Scenario {
 
     /// Many leases with frequent checkpoints, under frequent leader changes.
     private mutating func stressLeases(_ random: inout RandomStream) {
-        hurryElections(&random)
+        shortenElections(&random)
         machine.jumps = false
         machine.driftPerMillion = 0
         machine.transferEveryMicroseconds = random.draw(UInt64(500_000)...3_000_000)

@@ -268,7 +268,9 @@ extension SimulationRun {
                 bytes.integer(at: 1), connection, member.clock.local(at: now)
             )
         }
-        if bytes[0] == Self.majorityAppliedTag { told(member, bytes.integer(at: 1), by: from) }
+        if bytes[0] == Self.majorityAppliedTag {
+            recordMajorityApplied(member, bytes.integer(at: 1), by: from)
+        }
         deliver(.peerFrame(MemberID(from + 1), bytes), to: member)
     }
 

@@ -57,7 +57,7 @@ extension SimulationRun {
     }
 
     /// Records that a member is told the index that a majority has applied.
-    func told(_ member: Member, _ index: LogIndex, by sender: Int) {
+    func recordMajorityApplied(_ member: Member, _ index: LogIndex, by sender: Int) {
         guard let process = member.process, process.replica.leader == members[sender].id else {
             return
         }

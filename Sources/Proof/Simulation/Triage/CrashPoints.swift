@@ -90,9 +90,10 @@ public struct CrashPoints: Sendable {
     private static let seed: UInt64 = 1
 
     private static let scripts: [Script] = [
-        Script(name: "a single member", scenario: calm(members: 1), member: 0, failsCalls: true),
-        Script(name: "the leader of three", scenario: calm(members: 3), member: 0),
-        Script(name: "a follower of three", scenario: calm(members: 3), member: 2),
+        Script(
+            name: "a single member", scenario: faultFree(members: 1), member: 0, failsCalls: true),
+        Script(name: "the leader of three", scenario: faultFree(members: 3), member: 0),
+        Script(name: "a follower of three", scenario: faultFree(members: 3), member: 2),
         Script(
             name: "a follower that receives snapshots", scenario: lagging, member: 2,
             failsCalls: true),
@@ -102,7 +103,7 @@ public struct CrashPoints: Sendable {
 
     /// Returns a scenario without faults, with segments and snapshots so small that every code path
     /// runs.
-    private static func calm(members: Int) -> Scenario {
+    private static func faultFree(members: Int) -> Scenario {
         var scenario = Scenario()
         scenario.members = members
         scenario.faultMicroseconds = 2_500_000
@@ -123,7 +124,7 @@ public struct CrashPoints: Sendable {
     }
 
     private static var lagging: Scenario {
-        var scenario = calm(members: 3)
+        var scenario = faultFree(members: 3)
         scenario.settings.retainedEntries = 0
         scenario.settings.snapshotEntries = 5
         scenario.network.lossPermille = 300
@@ -132,14 +133,14 @@ public struct CrashPoints: Sendable {
     }
 
     private static var filling: Scenario {
-        var scenario = calm(members: 1)
+        var scenario = faultFree(members: 1)
         scenario.disk.fillsEveryMicroseconds = 200_000
         scenario.settings.diskSpaceRetryMicroseconds = 100_000
         return scenario
     }
 
     private static var changing: Scenario {
-        var scenario = calm(members: 3)
+        var scenario = faultFree(members: 3)
         scenario.machine.membershipEveryMicroseconds = 400_000
         scenario.machine.transferEveryMicroseconds = 500_000
         return scenario

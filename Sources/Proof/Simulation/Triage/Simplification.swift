@@ -1,7 +1,8 @@
 import KVCore
 import MartletRaftCore
 
-/// A way to simplify a scenario without changing the other values drawn from its seed.
+/// A way to simplify a scenario without changing the other values drawn from its seed. The raw
+/// values are arguments of kvsim, and must not change.
 public enum Simplification: String, CaseIterable, Sendable {
     /// No frame is lost.
     case loss
@@ -24,9 +25,9 @@ public enum Simplification: String, CaseIterable, Sendable {
     /// No clock jumps.
     case jumps
     /// No targeted fault is injected.
-    case ambushes
+    case targetedFaults = "ambushes"
     /// No frame type is less reliable than the others.
-    case fickleKinds
+    case unreliableFrameTypes = "fickleKinds"
     /// All disks are equally fast.
     case slowDisk
     /// Snapshots are transferred and deleted at the default speed.
@@ -77,8 +78,8 @@ public enum Simplification: String, CaseIterable, Sendable {
         case .transfers: scenario.machine.transferEveryMicroseconds = 0
         case .drift: scenario.machine.driftPerMillion = 0
         case .jumps: scenario.machine.jumps = false
-        case .ambushes: scenario.targetedFaults = []
-        case .fickleKinds: scenario.network.unreliablePermille = 0
+        case .targetedFaults: scenario.targetedFaults = []
+        case .unreliableFrameTypes: scenario.network.unreliablePermille = 0
         case .slowDisk: scenario.disk.slowMember = nil
         case .slowSnapshots:
             scenario.network.snapshotMicroseconds =

@@ -26,10 +26,10 @@
             var missed: [Int] = []
             var times: [Double] = []
             for bug in plantedBugs where only.isEmpty || only.contains(bug.number) {
-                let hunt = Hunt(
+                let search = BugSearch(
                     bug: bug.number, file: bug.file, seeds: seeds, wanted: wanted,
                     jobs: jobs)
-                let result = hunt.run()
+                let result = search.run()
                 if result.caught.count < wanted { missed.append(bug.number) }
                 if let first = result.secondsToFirst { times.append(first) }
                 print(result.row(bug.number, bug.title))
@@ -47,7 +47,7 @@
     }
 
     /// The search for seeds that catch a bug.
-    struct Hunt {
+    struct BugSearch {
         var bug: Int
         /// The source file of the bug, which decides the kind of simulation.
         var file: String

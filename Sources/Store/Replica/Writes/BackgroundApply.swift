@@ -9,9 +9,9 @@ public struct StoreJob: Sendable {
 
     /// Frees a store that is no longer used.
     init(discarding store: consuming Store) {
-        let parcel = TransferBox(store)
+        let box = TransferBox(store)
         work = {
-            _ = parcel.take()
+            _ = box.take()
             return nil
         }
     }
