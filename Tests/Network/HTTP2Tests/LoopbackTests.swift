@@ -41,6 +41,9 @@ private final class PathService: GRPCService {
     ) {
         switch paths[ObjectIdentifier(connection)]?[stream] {
         case "/echo": connection.sendUnary(stream, message)
+        case "/silent-count":
+            let count = paths[ObjectIdentifier(connection)]?.values.count { $0 == "/silent" }
+            connection.sendUnary(stream, [UInt8(count ?? 0)])
         case "/progress":
             let sent = sources.values.max() ?? 0
             connection.sendUnary(stream) { $0.writeInteger(UInt32(sent)) }
@@ -227,7 +230,7 @@ struct LoopbackTests {
                 }
             }
             // Wait until this call is in progress. The next one is cancelled before it starts.
-            try await Task.sleep(for: .milliseconds(30))
+            while try await connection.unary(GRPCRequest(path: "/silent-count"), [0]) == [0] {}
             task.cancel()
             #expect(await task.value?.status.code == .canceled)
             let early = Task {
@@ -326,12 +329,12 @@ struct LoopbackTests {
         try await withConnection(serverLimits: limits) { connection in
             _ = try await connection.unary(GRPCRequest(path: "/echo"), [0])
             let silent = connection.openStream(GRPCRequest(path: "/silent"))
-            async let response = connection.unary(GRPCRequest(path: "/echo"), [5])
-            // Wait until both calls have started.
-            try await Task.sleep(for: .milliseconds(30))
+            // The connection's loop starts both calls, and then cancels the first.
+            let queued = connection.openStream(GRPCRequest(path: "/source"))
             silent.cancel()
-            let message = try await response
-            #expect(message == [5])
+            let message = try await queued.receive()
+            #expect(message?.count == 10_004)
+            queued.cancel()
         }
     }
 

@@ -15,6 +15,11 @@ struct SocketChannelTests {
         }
     }
 
+    /// To accept a connection, the loop polls all its sockets, so a faulty channel would read.
+    private static func awaitPoll(of loop: SocketLoop) async throws {
+        try await Connection(on: loop).peer.close()
+    }
+
     @Test("received bytes are delivered completely and in order, however they are fragmented")
     func reads() async throws {
         let connection = try await Connection()
@@ -218,8 +223,7 @@ struct SocketChannelTests {
             try $0.syncOptions!.setOption(.autoRead, value: false)
         }
         connection.peer.send([1, 2, 3])
-        // Give a faulty channel time to read.
-        try await Task.sleep(for: .milliseconds(20))
+        try await Self.awaitPoll(of: connection.loop)
         #expect(try await connection.loop.submit { connection.recorder.bytes }.get() == [])
         try await connection.recorder.with {
             try $0.syncOptions!.setOption(.autoRead, value: true)
@@ -242,8 +246,7 @@ struct SocketChannelTests {
         let connection = try await Connection { [holder] }
         for number in 1...3 {
             connection.peer.send([UInt8](repeating: 1, count: 100))
-            // Give a faulty channel time to read without a request.
-            try await Task.sleep(for: .milliseconds(10))
+            try await Self.awaitPoll(of: connection.loop)
             #expect(
                 try await connection.loop.submit { connection.recorder.bytes.count }.get()
                     == (number - 1) * 100)
