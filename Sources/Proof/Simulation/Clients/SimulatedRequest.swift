@@ -161,14 +161,18 @@ struct SimulatedRequest {
             if let txn { request.txn = txn }
             bytes = Self.bytes(request)
         case .users(let change):
-            // The store uses only the secret of the first auth change, and any value works here.
-            var secret: [UInt8] = []
-            secret.append(littleEndian: id)
-            secret += [UInt8](repeating: 0, count: AuthState.tokenSecretBytes - secret.count)
-            return AuthEntry(change, tokenSecret: secret).encode()
+            return Self.body(of: change, id: id)
         }
         if isWrite { WireWriter.appendUInt64(Self.idField, id, to: &bytes) }
         return bytes
+    }
+
+    static func body(of change: AuthChange, id: SimulatedRequestID) -> [UInt8] {
+        // The store uses only the secret of the first auth change, and any value works here.
+        var secret: [UInt8] = []
+        secret.append(littleEndian: id)
+        secret += [UInt8](repeating: 0, count: AuthState.tokenSecretBytes - secret.count)
+        return AuthEntry(change, tokenSecret: secret).encode()
     }
 
     private static func bytes(_ message: some SwiftProtobuf.Message) -> [UInt8] {

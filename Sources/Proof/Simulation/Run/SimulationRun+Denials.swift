@@ -47,6 +47,27 @@ struct ForbiddenRequest {
 }
 
 extension SimulationRun {
+    /// A user that no session has, so that its role `root` hides no other denial.
+    static let administrator = Principal(name: Array("admin".utf8), authRevision: .max)
+
+    /// Returns a batch in which `administrator` loses its role between the admission of its request
+    /// and the entry. Only such a race reaches a check in apply that admission also makes. The
+    /// first batch creates the user.
+    func racingWithRevocation(_ request: ClientRequest) -> [ClientRequest] {
+        let name: [UInt8] = Self.administrator.name
+        let exists: Bool = clients.oracle.model.users.users[name] != nil
+        let first: AuthChange =
+            exists ? .revokeRole(AuthState.root, user: name) : .addUser(name, passwordHash: [1])
+        return [authRequest(first), request, authRequest(.grantRole(AuthState.root, user: name))]
+    }
+
+    private func authRequest(_ change: AuthChange) -> ClientRequest {
+        let id: RequestID = clients.nextOperatorRequest()
+        return ClientRequest(
+            id: id, kind: .auth(.change), body: SimulatedRequest.body(of: change, id: id),
+            principal: Clients.root)
+    }
+
     func sendForbiddenRequest() {
         guard let member = faults.random.pick(runningMembers), member.isTrustworthy,
             let process = member.process, let session = faults.random.pick(clients.sessions),

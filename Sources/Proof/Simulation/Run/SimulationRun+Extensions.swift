@@ -71,9 +71,17 @@ extension SimulationRun {
 
     func purgeHistory() {
         guard let member = faults.random.pick(runningMembers) else { return }
+        if clients.oracle.model.users.isEnabled, faults.random.chance(300) {
+            let purge: ClientRequest = purgeRequest(by: Self.administrator, to: member)
+            return deliver(.requests(racingWithRevocation(purge)), to: member)
+        }
         let session: Int = faults.random.index(clients.sessions.count)
         let caller: Principal? =
             faults.random.chance(400) ? Clients.root : clients.sessions[session].principal
+        deliver(.requests([purgeRequest(by: caller, to: member)]), to: member)
+    }
+
+    private func purgeRequest(by caller: Principal?, to member: Member) -> ClientRequest {
         let key: String = "k\(faults.random.index(scenario.work.keys))"
         let id: RequestID = clients.nextOperatorRequest()
         var body: [UInt8] = []
@@ -81,13 +89,7 @@ extension SimulationRun {
         WireWriter.appendUInt64(SimulatedRequest.idField, id, to: &body)
         clients.purges[id] = .sent
         log("a client asks n\(member.id) to purge \(key) (request \(id))")
-        deliver(
-            .requests([
-                ClientRequest(
-                    id: id, kind: .extensionRequest(.purge), body: body, principal: caller)
-            ]
-            ),
-            to: member)
+        return ClientRequest(id: id, kind: .extensionRequest(.purge), body: body, principal: caller)
     }
 
     func purgeCommitted(_ envelope: Envelope) throws(Violation) {
