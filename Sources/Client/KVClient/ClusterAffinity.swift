@@ -8,13 +8,18 @@
 ///   restart. While a member of its own still responds, it first waits for an election. It also
 ///   waits before a cluster that it has left or seen beside its own, which a balancer may still list.
 /// - It follows a cluster at another endpoint only after that wait, because its own may merely be
-///   restarting. It never does if it has seen both serve at once: no outage makes a copy a restore.
+///   restarting, and only if that cluster reports that it is a replacement: it fences the client's,
+///   or was restored during the outage. Otherwise a long outage would move it to a staging copy.
 struct ClusterAffinity {
     /// What one endpoint has responded in a survey.
     struct Sighting: Sendable {
         let endpoint: Int
         let cluster: UInt64
         let hasQuorum: Bool
+        /// When the member's directory was restored, at the earliest.
+        var restoredAt: ContinuousClock.Instant?
+        /// The cluster that the member fences.
+        var superseded: UInt64?
     }
 
     /// A decision that the user should learn of.
@@ -93,10 +98,16 @@ struct ClusterAffinity {
         let hasWaited: Bool = now - (failingSince ?? now) >= Self.patience
         let inPlace: Sighting? = others.first { $0.endpoint == own?.endpoint }
         if hasWaited {
-            return inPlace ?? others.first { $0.hasQuorum && !neighbors.contains($0.cluster) }
+            return inPlace ?? others.first { $0.hasQuorum && isReplacement($0) }
         }
         guard let inPlace, !hasRemnant else { return nil }
         let isKnown: Bool = neighbors.contains(inPlace.cluster) || former.contains(inPlace.cluster)
         return isKnown ? nil : inPlace
+    }
+
+    private func isReplacement(_ other: Sighting) -> Bool {
+        if other.superseded == own?.cluster { return true }
+        guard let restoredAt = other.restoredAt, let failingSince else { return false }
+        return restoredAt >= failingSince
     }
 }

@@ -124,8 +124,21 @@ extension KVClient {
             hasQuorum =
                 error.cause.kind == .refused(.permissionDenied) || error.cause.isMemberBehind
         }
-        return ClusterAffinity.Sighting(
+        var sighting = ClusterAffinity.Sighting(
             endpoint: index, cluster: Self.clusterID(in: list), hasQuorum: hasQuorum)
+        if hasQuorum, !pool.isInCluster(index) { await addOrigin(to: &sighting) }
+        return sighting
+    }
+
+    /// Asks a member whether it was restored. etcd and releases before 0.8.0 do not say.
+    private func addOrigin(to sighting: inout ClusterAffinity.Sighting) async {
+        let asked: ContinuousClock.Instant = .now
+        guard let status = try? await inquire(.status, [], at: sighting.endpoint),
+            Self.clusterID(in: status) == sighting.cluster,
+            let details = try? MemberDetails(decoding: status[...])
+        else { return }
+        sighting.restoredAt = details.restoreAgeMicroseconds.map { asked - .microseconds($0) }
+        sighting.superseded = details.supersededClusterID
     }
 
     private func inquire(_ method: RPCMethod, _ message: [UInt8], at index: Int)

@@ -79,6 +79,10 @@ public struct MemberDetails: Equatable, Sendable {
     public var unusableTLSFile: String?
     /// Whether something keeps opening TLS connections to a lone member's plaintext peer port.
     package var isDialedWithTLS: Bool = false
+    /// The time since a restore created this member's data directory, by the member's own clock.
+    package var restoreAgeMicroseconds: UInt64?
+    /// The cluster that a restore with `--fence` has replaced with this member's.
+    package var supersededClusterID: UInt64?
 
     /// Creates details with no field set.
     public init() {}
@@ -121,6 +125,8 @@ public struct MemberDetails: Equatable, Sendable {
         static let unusableTLSFile: UInt32 = 1_057
         static let dialedWithTLS: UInt32 = 1_058
         static let clients: UInt32 = 1_060
+        static let restoreAge: UInt32 = 1_061
+        static let supersededCluster: UInt32 = 1_062
     }
 
     /// Appends the fields that are set. Zeros are encoded, because they differ from absent fields.
@@ -170,6 +176,8 @@ public struct MemberDetails: Equatable, Sendable {
         WireWriter.appendString(Field.unusableTLSFile, unusableTLSFile ?? "", to: &message)
         WireWriter.appendBool(Field.dialedWithTLS, isDialedWithTLS, to: &message)
         for client in clients { client.append(field: Field.clients, to: &message) }
+        add(Field.restoreAge, restoreAgeMicroseconds)
+        add(Field.supersededCluster, supersededClusterID)
     }
 
     /// Decodes the details from a `StatusResponse`, or from the unknown fields that another decoder
@@ -215,6 +223,8 @@ public struct MemberDetails: Equatable, Sendable {
             case Field.unusableTLSFile: unusableTLSFile = try Self.text(&reader, tag)
             case Field.restoreMinority: restoreMinority = try Self.text(&reader, tag)
             case Field.dialedWithTLS: isDialedWithTLS = try reader.readBool(tag)
+            case Field.restoreAge: restoreAgeMicroseconds = try reader.readUInt64(tag)
+            case Field.supersededCluster: supersededClusterID = try reader.readUInt64(tag)
             case Field.zone: zone = try Self.text(&reader, tag)
             case Field.leaderPriority: leaderPriority = try reader.readUInt64(tag)
             case Field.leaderHold: leaderHoldSeconds = try reader.readUInt64(tag)

@@ -27,6 +27,8 @@ final class Node: @unchecked Sendable {
     private let clients: ClientListener
     private let fenceReceiver: FenceReceiver
     private var fenceSender: FenceSender?
+    /// Nil unless a restore has created the data directory.
+    var restoreOrigin: RestoreOrigin?
     private var duplicateBootstrapDetector: DuplicateBootstrapDetector?
     private let certificates: PeerCertificateMonitor
     private var isStopping = false
@@ -107,6 +109,7 @@ final class Node: @unchecked Sendable {
             details.isBehind = self.replica.lagReason != nil
             details.addPlacement(self.replica, peers)
             details.unfencedMembers = fenceSender?.unconfirmed ?? []
+            restoreOrigin?.add(to: &details)
             details.peerCertificateProblem = certificates.problem
             details.unusableTLSFile = security.fileError?.description
         }

@@ -1,14 +1,17 @@
 import FoundationEssentials
 import Glibc
 
-/// The wall-clock time, for display only. No timeout depends on it.
+/// The wall-clock time. No timeout depends on it.
 package enum WallClock {
     /// Microseconds since 1970.
     package static var now: UInt64 {
         var time = timespec()
         clock_gettime(CLOCK_REALTIME, &time)
-        return UInt64(clamping: time.tv_sec) * 1_000_000 + UInt64(
-            clamping: time.tv_nsec) / 1_000
+        return microseconds(time)
+    }
+
+    package static func microseconds(_ time: timespec) -> UInt64 {
+        UInt64(clamping: time.tv_sec) * 1_000_000 + UInt64(clamping: time.tv_nsec) / 1_000
     }
 
     /// The current time in ISO 8601, in UTC with milliseconds.

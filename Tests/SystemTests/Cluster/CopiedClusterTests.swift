@@ -10,6 +10,9 @@ struct CopiedClusterTests {
     @Test("a client ignores other clusters among its endpoints, and follows a restore")
     func staging() throws { try check("staging") }
 
+    @Test("in a long outage, a client follows a restore at another endpoint, and no earlier copy")
+    func restoreElsewhere() throws { try check("restore_elsewhere") }
+
     @Test("a client stays with its cluster when a balancer also leads to another")
     func stagingBehindBalancer() throws { try check("staging_behind_balancer") }
 

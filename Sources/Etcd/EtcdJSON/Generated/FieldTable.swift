@@ -632,6 +632,8 @@ extension MessageShape {
             FieldShape(1057, "unusableTLSFile", .string),
             FieldShape(1058, "dialedWithTLS", .bool),
             FieldShape(1060, "clients", .message(.clientUsage), .list),
+            FieldShape(1061, "restoreAgeMicroseconds", .uint64),
+            FieldShape(1062, "supersededClusterID", .uint64),
         ]),
         MessageShape("etcdserverpb.DowngradeInfo", [
             FieldShape(1, "enabled", .bool),

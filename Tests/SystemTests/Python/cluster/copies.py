@@ -55,8 +55,6 @@ def staging(martlet):
     martlet.stop("n1")
     await_log(martlet, "client", "staying with cluster")
 
-    # No verdict may depend on the restore being faster than the client's patience.
-    write_profile(first, third)
     shutil.rmtree("n1")
     martlet.kvctl(
         "snapshot", "restore", "backup", "--name=n1", "--data-dir=n1", f"--initial-cluster=n1={first.peer_url}")
@@ -68,6 +66,34 @@ def staging(martlet):
     assert "runs with n2" not in martlet.log("client")
     martlet.endpoint = second.url
     assert not martlet.kvctl(root, "get", "/up", check=False).stdout
+
+
+def restore_elsewhere(martlet):
+    """n1 is production. n2 is restored before its outage, and starts during it. n3 is restored during it."""
+    root = "--user=root:secret"
+
+    def restore(name):
+        martlet.kvctl(
+            "snapshot", "restore", f"{name}.snap", f"--name={name}", f"--data-dir={name}",
+            f"--initial-cluster={name}={martlet.members[name].peer_url}")
+
+    start_alone(martlet, "n1")
+    martlet.kvctl("user", "add", "root:secret")
+    martlet.kvctl("auth", "enable")
+    for name in "n3", "n2", "n1":
+        martlet.kvctl(root, "put", "/app/db", name)
+        martlet.kvctl(root, "snapshot", "save", f"{name}.snap")
+    restore("n2")
+    write_profile(*martlet.members.values())
+    start_client(martlet)
+    await_log(martlet, "client", "runs with n1")
+    martlet.kill("n1")
+    martlet.start_member("n2", f"--initial-cluster=n2={martlet.members['n2'].peer_url}")
+    await_log(martlet, "client", "staying with cluster")
+    restore("n3")
+    martlet.start_member("n3", f"--initial-cluster=n3={martlet.members['n3'].peer_url}")
+    assert wait_for(lambda: martlet.log("client").count("runs with n") > 1), martlet.log("client")
+    assert "runs with n3" in martlet.log("client") and "runs with n2" not in martlet.log("client")
 
 
 def staging_behind_balancer(martlet):
@@ -193,5 +219,5 @@ def unreachable_witness(martlet):
 
 
 run_scenario(
-    staging, staging_behind_balancer, rejected_token, new_endpoints, rehearsal, unreachable_witness,
+    staging, restore_elsewhere, staging_behind_balancer, rejected_token, new_endpoints, rehearsal, unreachable_witness,
     kind=functools.partial(Martlet, members=("n1", "n2", "n3")), starts_store=False)

@@ -1,0 +1,26 @@
+import EtcdWire
+import Glibc
+import MartletReplica
+import MartletServiceProcess
+
+/// What a restored member tells clients, so that they can tell a replacement of their cluster from
+/// a copy that has run beside it.
+struct RestoreOrigin {
+    /// Microseconds since 1970. The restore writes its mark once, so restarts do not change this.
+    private var restoredAt: UInt64?
+    private let supersededClusterID: UInt64?
+
+    init(directory: String, plan: FencingPlan?) {
+        supersededClusterID = plan?.sourceClusterID
+        var mark = stat()
+        guard stat("\(directory)/\(RestoreMark.file)", &mark) == 0 else { return }
+        restoredAt = WallClock.microseconds(mark.st_mtim)
+    }
+
+    func add(to details: inout MemberDetails) {
+        details.supersededClusterID = supersededClusterID
+        let now: UInt64 = WallClock.now
+        // The age is unknown if the clock has been set back.
+        if let restoredAt, restoredAt <= now { details.restoreAgeMicroseconds = now - restoredAt }
+    }
+}
