@@ -84,11 +84,12 @@ extension Application {
 
         /// Only an instance that is ready with the values proves them.
         private func advancedRecord(of prefix: Prefix, readers: [Instance]) -> Proven? {
-            let isSuspect: Bool =
-                status.reason != nil && basis.failure?.prefixes?.contains(prefix) != false
+            let mayHaveFailed: Bool = basis.failure?.prefixes?.contains(prefix) ?? true
+            let isSuspect: Bool = status.reason != nil && mayHaveFailed
+            let lowestRevision: Int64 = basis.proven[prefix]?.record.revision ?? 1
             guard status.state == .ready, status.isHealthy, !isSuspect,
                 !readers.contains(where: \.isInChange), let seen = readers.compactMap(\.seen).min(),
-                seen >= basis.proven[prefix]?.record.revision ?? 1,
+                seen >= lowestRevision,
                 // A higher one is from before the cluster was rebuilt.
                 seen <= basis.revision
             else { return nil }

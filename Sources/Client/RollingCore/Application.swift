@@ -125,9 +125,10 @@ package struct Application: Sendable {
 
     /// The proven version that a new instance starts with; nil for the newest values.
     package func startingPoint(of prefix: Prefix) -> Proven? {
+        let provenRevision: Int64 = proven[prefix]?.record.revision ?? 0
         // Instances of 0.5.0 record only their failures.
         if let failure, failure.prefixes == nil,
-            failure.goodRevision >= proven[prefix]?.record.revision ?? 0, stopReason != nil
+            failure.goodRevision >= provenRevision, stopReason != nil
         {
             return Proven(revision: failure.goodRevision, isOpen: true)
         }

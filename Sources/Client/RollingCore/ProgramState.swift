@@ -132,6 +132,7 @@ package struct ProgramState<Values: ProgramValues> {
 
     private var isBehind: Bool { current.values != target.values }
     private var isChange: Bool { origin == .turn || origin == .attempt }
+    private var isSpreading: Bool { rolling?.isSpreading ?? false }
     private var isOnTrial: Bool { isChange && !isProven }
     /// Whether a failure from now on is the program's own.
     private var isSettled: Bool { isProven && !isChange }
@@ -249,7 +250,8 @@ package struct ProgramState<Values: ProgramValues> {
         }
         let result = ProgramExit(status: status)
         // A program that ends successfully has done its work, unless a change has made it end.
-        guard isCausedByUser || status == 0 && !isChange else {
+        let hasFinished: Bool = status == 0 && !isChange
+        guard isCausedByUser || hasFinished else {
             let verb: String = status == 0 ? "ended" : "failed"
             return fail("\(policy.name) \(verb) with exit code \(status)", orExit: result)
         }
@@ -359,7 +361,9 @@ package struct ProgramState<Values: ProgramValues> {
 
     /// The newest values, if no failure holds them back.
     private var dueChange: Version? {
-        target.isUsable && rolling?.allows(target) != false ? target.version : nil
+        guard target.isUsable else { return nil }
+        guard let rolling else { return target.version }
+        return rolling.allows(target) ? target.version : nil
     }
 
     /// The proven version, if the program has fallen behind it (rule 6).
@@ -372,7 +376,7 @@ package struct ProgramState<Values: ProgramValues> {
     }
 
     private func isCatchUp(_ version: Version) -> Bool {
-        rolling?.provenVersion(replacing: good)?.values == version.values
+        rolling?.isCatchUp(from: good, to: version.values) ?? false
     }
 
     /// The values that the program should have next.
@@ -392,7 +396,8 @@ package struct ProgramState<Values: ProgramValues> {
     /// `due`, unless the program must wait for a turn.
     private var permitted: Version? {
         guard let due else { return nil }
-        return health != .healthy || rolling?.hasTurn(for: due.values) != false ? due : nil
+        guard let rolling, health == .healthy else { return due }
+        return rolling.hasTurn(for: due.values) ? due : nil
     }
 
     private mutating func select(_ version: Version, as newOrigin: Origin) {
@@ -438,7 +443,7 @@ package struct ProgramState<Values: ProgramValues> {
 
     private mutating func supervise(_ earlier: Run) {
         if !policy.checksReadiness, hasPassed(endOfMinimumUptime(earlier)) { prove() }
-        if isProven, rolling?.isSpreading != true { origin = .known }
+        if isProven, !isSpreading { origin = .known }
         if isSettled, !earlier.wasReloaded { fallbacks = [] }
         let run: Run = cacheIfDue(earlier)
         if let permitted {

@@ -149,7 +149,7 @@ package struct RollingState<Values: ProgramValues> {
             instance: status.name, reason: reason, revision: revision, goodRevision: good.revision,
             prefixes: bad.values.changedPrefixes(since: good.values),
             ignored: Application.ignoredList(bad.values.ignoredKeys.union(good.values.ignoredKeys)),
-            isCatchUp: provenVersion(replacing: good)?.values == bad.values ? true : nil)
+            isCatchUp: isCatchUp(from: good, to: bad.values) ? true : nil)
     }
 
     /// Whether nothing that the other instances know speaks against these values.
@@ -160,13 +160,16 @@ package struct RollingState<Values: ProgramValues> {
 
     /// The same for values that are the proven version, which no other change's failure holds back.
     func allowsCatchUp(to target: Target) -> Bool {
-        allows(target) || failure(of: target).map { $0.isCatchUp != true } == true
+        if allows(target) { return true }
+        guard let failure = failure(of: target) else { return false }
+        return failure.isCatchUp != true
     }
 
     /// Whether `failure(of:)` can answer.
     private var isInformed: Bool {
-        application.revision > 0
-            && application.failure.map { $0.revision == recollection?.revision } ?? true
+        guard application.revision > 0 else { return false }
+        guard let failure = application.failure else { return true }
+        return failure.revision == recollection?.revision
     }
 
     /// The failure that stops these values, because they have not changed since.
@@ -207,6 +210,11 @@ package struct RollingState<Values: ProgramValues> {
             hasMoved(past: old.revision, under: $0)
         }
         return isNewer ? version : nil
+    }
+
+    /// Whether these values are the proven version, and `old` is behind it.
+    func isCatchUp(from old: Version, to values: Values) -> Bool {
+        provenVersion(replacing: old)?.values == values
     }
 
     private mutating func readProvenVersion(_ program: Program) -> [Effect] {
@@ -268,7 +276,8 @@ package struct RollingState<Values: ProgramValues> {
     private var isGranted: Bool { if case .granted = turn { true } else { false } }
 
     private func isAvailable(_ program: Program) -> Bool {
-        program.isReady && (!program.registers || registration.isInStore && !isGranted)
+        let staysRegistered: Bool = registration.isInStore && !isGranted
+        return program.isReady && (!program.registers || staysRegistered)
     }
 
     private mutating func advanceTurn(_ program: Program) {
@@ -288,8 +297,8 @@ package struct RollingState<Values: ProgramValues> {
     }
 
     private func isCatchingUp(_ program: Program) -> Bool {
-        guard let version = provenVersion(replacing: program.current) else { return false }
-        return version.values == program.wanted
+        guard let wanted = program.wanted else { return false }
+        return isCatchUp(from: program.current, to: wanted)
     }
 
     private func placeInQueue(_ program: Program) -> Int64? {
@@ -405,7 +414,8 @@ package struct RollingState<Values: ProgramValues> {
         write.updateProvenVersion(
             changed: changedPrefixes(program.target, since: program.good),
             good: program.good.revision)
-        if let unreported, unreported.revision > application.failure?.revision ?? 0 {
+        let storedFailureRevision: Int64 = application.failure?.revision ?? 0
+        if let unreported, unreported.revision > storedFailureRevision {
             write.failure = unreported
         } else if let failure = failureOfLostTurns(program) {
             write.failure = failure
@@ -438,7 +448,8 @@ package struct RollingState<Values: ProgramValues> {
             return false
         }
         return others.allSatisfy {
-            $0.state == .ready || !$0.isHealthy && !$0.isInChange && $0.reason == nil
+            let isBystander: Bool = !$0.isHealthy && !$0.isInChange && $0.reason == nil
+            return $0.state == .ready || isBystander
         }
     }
 }
