@@ -80,7 +80,7 @@ package struct ProgramState<Values: ProgramValues> {
     private var current: Version
     private var origin: Origin = .start
     /// Whether the program has been ready for the minimum uptime with `current`.
-    private var isProven: Bool = false
+    private var hasStayedReady: Bool = false
     /// What to try if `current` fails, in order.
     private var fallbacks: [Version]
     private var target: ProgramTarget<Values>
@@ -133,9 +133,9 @@ package struct ProgramState<Values: ProgramValues> {
     private var isBehind: Bool { current.values != target.values }
     private var isChange: Bool { origin == .turn || origin == .attempt }
     private var isSpreading: Bool { rolling?.isSpreading ?? false }
-    private var isOnTrial: Bool { isChange && !isProven }
+    private var isOnTrial: Bool { isChange && !hasStayedReady }
     /// Whether a failure from now on is the program's own.
-    private var isSettled: Bool { isProven && !isChange }
+    private var isSettled: Bool { hasStayedReady && !isChange }
     private var mayFallBack: Bool { endSignal == nil && !isSettled }
     /// The values before the change that is on trial, or else the current ones.
     private var good: Version { isOnTrial ? fallbacks[0] : current }
@@ -215,7 +215,7 @@ package struct ProgramState<Values: ProgramValues> {
         if let reason = target.verdict { effects.append(.failed(reason, revision: new.revision)) }
         guard !isBehind else { return }
         current = target.version
-        if isProven { effects.append(.applied(revision: new.revision)) }
+        if hasStayedReady { effects.append(.applied(revision: new.revision)) }
         guard case .running(var run) = phase else { return }
         run.isCached = false
         phase = .running(run)
@@ -256,7 +256,7 @@ package struct ProgramState<Values: ProgramValues> {
             return fail("\(policy.name) \(verb) with exit code \(status)", orExit: result)
         }
         if !isCausedByUser { prove() }
-        if isProven, !run.isCached { effects.append(.cache(current.values)) }
+        if hasStayedReady, !run.isCached { effects.append(.cache(current.values)) }
         enter(.ended, .exit(result))
     }
 
@@ -403,7 +403,7 @@ package struct ProgramState<Values: ProgramValues> {
     private mutating func select(_ version: Version, as newOrigin: Origin) {
         current = version.values == target.values ? target.version : version
         origin = newOrigin
-        isProven = false
+        hasStayedReady = false
         losesTurn = isChange && policy.checksReadiness
     }
 
@@ -443,7 +443,7 @@ package struct ProgramState<Values: ProgramValues> {
 
     private mutating func supervise(_ earlier: Run) {
         if !policy.checksReadiness, hasPassed(endOfMinimumUptime(earlier)) { prove() }
-        if isProven, !isSpreading { origin = .known }
+        if hasStayedReady, !isSpreading { origin = .known }
         if isSettled, !earlier.wasReloaded { fallbacks = [] }
         let run: Run = cacheIfDue(earlier)
         if let permitted {
@@ -454,7 +454,9 @@ package struct ProgramState<Values: ProgramValues> {
     }
 
     private mutating func cacheIfDue(_ earlier: Run) -> Run {
-        guard isProven, !earlier.isCached, hasPassed(timeToCache(earlier)) else { return earlier }
+        guard hasStayedReady, !earlier.isCached, hasPassed(timeToCache(earlier)) else {
+            return earlier
+        }
         var run: Run = earlier
         run.isCached = true
         enter(.running(run), .cache(current.values))
@@ -496,8 +498,8 @@ package struct ProgramState<Values: ProgramValues> {
 
     private mutating func prove() {
         target.forgetFailures(until: .nextResult)
-        guard !isProven else { return }
-        isProven = true
+        guard !hasStayedReady else { return }
+        hasStayedReady = true
         guard !isBehind else { return }
         target.forgetFailures()
         if isChange { lastFailure = nil }
@@ -516,7 +518,8 @@ package struct ProgramState<Values: ProgramValues> {
         let program = RollingState<Values>.Program(
             current: current, good: good, target: target,
             wanted: health == .healthy ? due?.values : nil,
-            isReady: run.isReady && endSignal == nil, isProven: isProven, isOnTrial: isOnTrial,
+            isReady: run.isReady && endSignal == nil, hasStayedReady: hasStayedReady,
+            isOnTrial: isOnTrial,
             health: health, lastFailure: lastFailure, registers: policy.registers)
         effects += rolling?.coordinate(program) ?? []
     }

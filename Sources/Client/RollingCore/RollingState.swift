@@ -32,7 +32,7 @@ package struct RollingState<Values: ProgramValues> {
         let wanted: Values?
         let isReady: Bool
         /// Whether it has been ready for the minimum uptime with `current`.
-        let isProven: Bool
+        let hasStayedReady: Bool
         let isOnTrial: Bool
         let health: ProgramHealth
         let lastFailure: String?
@@ -376,7 +376,7 @@ package struct RollingState<Values: ProgramValues> {
         if program.isBehind, failure(of: program.target) != nil { return .stopped }
         if program.health == .sick { return .unready }
         if program.isBehind { return .waiting }
-        if !program.isProven { return .starting }
+        if !program.hasStayedReady { return .starting }
         return isAvailable(program) ? .ready : .unready
     }
 
