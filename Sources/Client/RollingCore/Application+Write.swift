@@ -2,9 +2,10 @@ extension Application {
     /// One transaction of an instance. It requires that the failure and the records that it
     /// replaces are still as in `basis`, so a delayed copy cannot undo a later one.
     package struct Write: Sendable {
-        /// Of each kind of key. Keeps a transaction below the limit on its operations.
+        /// The most turns, and the most proven records, that one step of a write changes. This
+        /// keeps the transaction below the limit on its operations.
         private static let maxChanges: Int = 32
-        /// Records of prefixes without a reader stay for its return, but not without bound.
+        /// The record of a prefix without a reader is kept in case one returns, up to this number.
         private static let maxUnreadPrefixes: Int = 64
 
         package let id: String
@@ -65,7 +66,8 @@ extension Application {
             for prefix in status.prefixes ?? [] where proven.count < Self.maxChanges {
                 let stored: Proven? = basis.proven[prefix]?.record
                 let readers: [Instance] = all.filter { $0.isHealthy && $0.reads(prefix) }
-                // Otherwise it would keep opening what the healthy readers have proven.
+                // An unhealthy instance may lag behind. It must not reopen a record each time that
+                // the healthy readers have closed it.
                 let mayOpen: Bool = status.isHealthy || readers.isEmpty
                 let record: Proven? =
                     changed.contains(prefix) && mayOpen

@@ -132,7 +132,8 @@ package struct Application: Sendable {
         {
             return Proven(revision: failure.goodRevision, isOpen: true)
         }
-        // A running reader may not have heard of a change yet. Without one, none can be open.
+        // A closed record still applies while a reader runs, because that reader may not have seen
+        // the latest change yet. Without a reader, a new instance takes the newest values.
         let isRead: Bool = instances.values.contains {
             $0.status.state != .starting && $0.status.prefixes?.contains(prefix) == true
         }
@@ -166,8 +167,8 @@ package struct Application: Sendable {
         return lost.count >= Self.lostTurnLimit ? lost.min() : nil
     }
 
-    /// Whether the latest change has cost a turn and is still open, as when a prefix has lost its
-    /// only reader.
+    /// Whether an instance was lost in its turn for a change that no remaining instance runs, and
+    /// that change is still open. This happens when a prefix loses its only reader.
     package var hasAbandonedChange: Bool {
         let latest: Int64 = instances.values.map(\.status.revision).max() ?? 0
         return !lostTurns(since: latest).isEmpty
@@ -214,7 +215,7 @@ package struct Application: Sendable {
 
     /// The outcome of the changes before a probe; nil while it is open.
     package func outcome(ofProbe written: Int64) -> Outcome? {
-        // A restore has taken the probe back, and perhaps the change.
+        // A restore from a backup has removed the probe, and perhaps the change.
         guard probe >= written else { return .aborted }
         let answers: [Instance] = statuses.filter { $0.probe >= written }
         let held: [Instance] = answers.filter { $0.reason != nil }

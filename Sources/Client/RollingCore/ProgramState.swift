@@ -1,6 +1,16 @@
 /// Decides how `kvctl run` keeps a program running with the latest values that work. It is pure:
 /// `ProgramRunner` supplies the events and the time, and executes the effects.
 ///
+/// New values first pass `--check`, so that invalid ones never stop a working program. The program
+/// is then reloaded, or drained and restarted. The values are on trial until it has been ready for
+/// the minimum uptime. If it fails before that, it restarts with its previous values, and the
+/// failed ones are set aside so that it does not take them again at once. Values reach the cache
+/// file only after that uptime, so a start without the store does not use untested ones.
+///
+/// With `--app`, `RollingState` decides when a healthy program may take a change. Only a failure in
+/// such a turn stops the change for the others, because an unready program may fail with any
+/// values.
+///
 /// Invariants:
 /// - A program that runs a change has values to fall back to.
 /// - A ready program is healthy, and a healthy one leaves values that work only in its turn.
@@ -69,6 +79,7 @@ package struct ProgramState<Values: ProgramValues> {
     }
 
     private let policy: ProgramPolicy
+    /// Nil without `--app`: the program then takes each change without a turn.
     package private(set) var rolling: RollingState<Values>?
     /// Whether the program has a change and is not ready with it, so that leaving loses the turn.
     package private(set) var losesTurn: Bool = false
@@ -294,7 +305,7 @@ package struct ProgramState<Values: ProgramValues> {
             guard case .running(var run) = phase else { preconditionFailure("no program runs") }
             run.startingSince = nil
             enter(.running(run), .note(reason))
-            // These values are no better than those that failed before.
+            // The current values fail too, so the values that were set aside may be tried again.
             target.forgetFailures(until: .nextResult)
         }
     }
@@ -319,7 +330,8 @@ package struct ProgramState<Values: ProgramValues> {
     private mutating func recordFailure(_ reason: String, hasExited: Bool) {
         // A program that was asked to exit fails its checks for that reason.
         guard hasExited || endSignal == nil else { return }
-        // A canary rollout also fails for a late crash, and has no other judge without turns.
+        // Two failures outside a turn also count against a canary rollout: the crash of a healthy
+        // program after its trial, and any failure without `--app`, where there are no turns.
         let isLateCrash: Bool = isSettled && hasExited && health == .healthy
         let failsCanary: Bool = !isBehind && (isLateCrash || rolling == nil)
         guard origin == .turn || failsCanary else {
@@ -417,7 +429,8 @@ package struct ProgramState<Values: ProgramValues> {
 
     private mutating func fallBack() { select(fallbacks.removeFirst(), as: .known) }
 
-    /// A trial falls back to the proven version first, and an attempt of that version ends (rule 6).
+    /// Handles a proven version that has advanced during a trial (rule 6). It becomes the first
+    /// fallback. If the program is already trying that version without a turn, the trial ends.
     private mutating func followProvenVersion() {
         guard isOnTrial, let proven = rolling?.provenVersion(replacing: good) else { return }
         if proven.values != current.values {
@@ -465,7 +478,8 @@ package struct ProgramState<Values: ProgramValues> {
 
     /// Takes the next step: the check, the drain, and then the reload or the restart.
     private mutating func apply(_ version: Version, to run: Run) {
-        // The next checks show whether it is sick, and so must not be blamed on the change.
+        // The program has begun to fail its checks. Wait until it recovers or is sick, so that this
+        // failure is not blamed on the change.
         if run.isReady, !run.passesChecks, !isOnTrial { return }
         guard target.validated == version.values else {
             return enter(.validating(run, version), .validate(version.values))

@@ -24,7 +24,8 @@ struct ProgramTarget<Values: ProgramValues> {
     /// - Parameter first: the version that the program starts with.
     init(_ newest: ProgramVersion<Values>, after first: ProgramVersion<Values>) {
         version = newest
-        // No key dates a deletion, but it follows the proven version. Staged values can precede it.
+        // A deleted key has no revision, so assume that the change came after the first version.
+        // That does not hold for staged values, which can be older.
         guard newest.values != first.values, newest.values.stagedRevisions.isEmpty else { return }
         version.changedAt = max(newest.changedAt, min(first.revision + 1, newest.revision))
     }

@@ -1,8 +1,21 @@
 /// Decides when an instance may apply a change, when it is registered, and what it writes to its
 /// application's keys.
 ///
+/// The participants are the `kvctl run` processes with the same `--app`. There is no coordinator:
+/// each watches the application's keys, and publishes its status on a lease. A healthy instance
+/// that sees new values joins a queue, claims a turn, withdraws its registration, and restarts or
+/// reloads its program. The turn ends when the program is available with values that have worked.
+///
+/// A claim commits only if no key of the application was written since the instance read them, so
+/// two instances cannot both take the last free turn. The first instance of a change goes alone, so
+/// bad values take only that one out of service. If it fails, it stores a failure that stops the
+/// others. That record has no lease, because the change would otherwise resume when the instance
+/// exits. Values can also kill an instance before it reports. Each turn therefore has a permanent
+/// key, and two such keys whose instances are gone stop the change too.
+///
 /// Invariants:
-/// - At most one write is in flight, and it is based on a state that the last one was not.
+/// - At most one write is in flight. Unless its outcome is unknown, the next write waits until the
+///   watch delivers another state, because its conditions would fail on the old one.
 /// - A ready program gets a turn only through a committed claim.
 /// - A program that has a turn for new values is not registered.
 package struct RollingState<Values: ProgramValues> {
@@ -22,7 +35,7 @@ package struct RollingState<Values: ProgramValues> {
         case outdatedVariables([String])
     }
 
-    /// What `ProgramState` shows of itself.
+    /// The facts about the program that `ProgramState` passes to `coordinate`.
     struct Program {
         let current: Version
         /// `current`, or while that is on trial, its fallback.
@@ -49,21 +62,24 @@ package struct RollingState<Values: ProgramValues> {
     private enum Turn: Equatable {
         case none
         case waiting(since: Int64)
-        /// Newer values need a new claim, so that one instance tries them alone.
+        /// The instance may apply exactly these values. Newer ones need a new claim, so that one
+        /// instance tries them alone.
         case granted(Values)
-        /// Until the program is available with values that have worked.
+        /// The instance still counts against the limit, until its program is available with values
+        /// that have worked. It may not apply other values.
         case held
     }
 
     private enum Writer {
-        /// The next write waits for a state other than the last one's.
+        /// `basis` is the application's revision on which the last write was based. The next write
+        /// waits for a different one.
         case idle(basis: Int64)
         case busy(basis: Int64, claimed: Values?)
     }
 
     private struct Registration {
         var isWanted: Bool = false
-        /// When the store came to agree; nil until it does.
+        /// When the store confirmed the wanted state; nil until it does.
         var confirmedAt: Duration? = .zero
 
         var isInStore: Bool { isWanted && confirmedAt != nil }
@@ -130,7 +146,8 @@ package struct RollingState<Values: ProgramValues> {
         guard case .busy(let basis, let claimed) = writer else {
             preconditionFailure("a write has ended that never began")
         }
-        // After an unknown outcome, no new state may ever come.
+        // A write with an unknown outcome may have changed nothing. The watch would then deliver no
+        // new state, so the next write must not wait for one.
         writer = .idle(basis: isCommitted == nil ? 0 : basis)
         if isCommitted == true, let claimed { turn = .granted(claimed) }
     }
@@ -152,13 +169,15 @@ package struct RollingState<Values: ProgramValues> {
             isCatchUp: isCatchUp(from: good, to: bad.values) ? true : nil)
     }
 
-    /// Whether nothing that the other instances know speaks against these values.
+    /// Whether the application's state is known, and neither a stored failure nor lost turns stop
+    /// these values.
     func allows(_ target: Target) -> Bool {
         isInformed && failure(of: target) == nil
             && application.lossOfTurns(since: target.version.changedAt) == nil
     }
 
-    /// The same for values that are the proven version, which no other change's failure holds back.
+    /// Like `allows`, for values that are the proven version. A stored failure stops them only if
+    /// it also occurred during a catch-up.
     func allowsCatchUp(to target: Target) -> Bool {
         if allows(target) { return true }
         guard let failure = failure(of: target) else { return false }
@@ -176,7 +195,8 @@ package struct RollingState<Values: ProgramValues> {
     func failure(of target: Target) -> Application.Failure? {
         guard isInformed, let failure = application.failure, target.differedAt < failure.revision
         else { return nil }
-        // Revisions alone cannot tell: a deleted key has none, and a write may change no result.
+        // Values that were read after the failure may still be the failed ones. Compare them if
+        // possible, because a deleted key has no revision, and a write may leave the values equal.
         guard target.version.revision > failure.revision else { return failure }
         if let failed = recollection?.failed { return failed == target.values ? failure : nil }
         let hasChanged: Bool =
@@ -234,15 +254,17 @@ package struct RollingState<Values: ProgramValues> {
 
     func hasTurn(for values: Values) -> Bool { turn == .granted(values) }
 
-    /// Whether a starting program may leave its values, because only the newest ones may be able
-    /// to end an outage. After a lost turn, those are the more likely cause.
+    /// Whether a starting program may take the newest values without a turn. If no reader is
+    /// healthy, they may be the fix for the outage. If a turn was lost since they were written,
+    /// they are more likely its cause.
     func mayBeFix(_ target: Target, since good: Version) -> Bool {
         !hasHealthyReader(of: target, since: good)
             && application.lostTurns(since: target.version.changedAt).isEmpty
     }
 
     /// Whether another instance has taken these values in its turn, and is not available with them.
-    /// If they hang, a short outage of a database would otherwise spread them to all instances.
+    /// A sick instance waits for that result. Otherwise a short outage of a database, which makes
+    /// every instance sick, would spread untested values to all of them.
     func isAwaitingVerdict(on target: Target) -> Bool {
         others.contains {
             $0.hasTurn && !$0.available && $0.revision >= target.changeWindow.lowerBound
@@ -255,7 +277,8 @@ package struct RollingState<Values: ProgramValues> {
         return others.contains { $0.isHealthy && changed.contains(where: $0.reads) }
     }
 
-    /// Any prefix may be the invalid one.
+    /// The prefixes that the change affects. If the newest values cannot be read, these are all
+    /// prefixes, because the invalid one is not known.
     private func changedPrefixes(_ target: Target, since good: Version) -> [Application.Prefix] {
         guard target.readFailure == nil else { return prefixes }
         return target.values.changedPrefixes(since: good.values)
@@ -303,7 +326,7 @@ package struct RollingState<Values: ProgramValues> {
 
     private func placeInQueue(_ program: Program) -> Int64? {
         switch turn {
-        // The instances before it may be stalled.
+        // A catch-up goes first, because the instances ahead of it may wait for a stalled change.
         case .waiting(let since): isCatchingUp(program) ? 0 : since
         // A holder goes first, because it may be stuck with the older change.
         case .held: program.wanted == nil ? nil : 0
@@ -423,7 +446,8 @@ package struct RollingState<Values: ProgramValues> {
         } else if isChangeFinished {
             write.failure = nil
             write.forgetUnreadPrefixes()
-            // Later ones may belong to a canary that has not selected this instance.
+            // Turns that were lost later stay on record. They may belong to a canary rollout that
+            // has not selected this instance.
             write.forgetLostTurns(before: status.revision)
         }
         guard write.isNeeded else { return [] }
