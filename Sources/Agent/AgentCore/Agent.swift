@@ -130,7 +130,8 @@ package actor Agent {
             while true {
                 let files = await templates.status
                 let isComplete = await sources.templateFiles.all?.count == files.count
-                if isComplete && files.allSatisfy(\.isUpToDate) || .now >= deadline { return files }
+                let isDone: Bool = isComplete && files.allSatisfy(\.isUpToDate)
+                if isDone || .now >= deadline { return files }
                 try? await Task.sleep(for: Self.pollInterval)
             }
         }

@@ -39,7 +39,8 @@ final class ChangeSignal: Sendable {
                 let isWaiting = state.withLock { state in
                     guard !state.hasFired, !Task.isCancelled else { return false }
                     state.waiters[id] = Waiter(continuation: continuation, deadline: deadline)
-                    if deadline < state.timer?.deadline ?? .distantFuture { arm(&state, deadline) }
+                    let nextWakeup: NIODeadline = state.timer?.deadline ?? .distantFuture
+                    if deadline < nextWakeup { arm(&state, deadline) }
                     return true
                 }
                 if !isWaiting { continuation.resume() }

@@ -5,7 +5,8 @@ enum PathName {
     /// Removes repeated and trailing slashes and `.` segments. `..` stays, because of symlinks.
     static func clean(_ path: String) -> String {
         let segments = path.split(separator: "/").filter { $0 != "." }.joined(separator: "/")
-        return path.hasPrefix("/") ? "/" + segments : segments.isEmpty ? "." : segments
+        if path.hasPrefix("/") { return "/" + segments }
+        return segments.isEmpty ? "." : segments
     }
 
     /// The directory of a file with a trailing slash; empty for a bare name.

@@ -49,7 +49,8 @@ package struct Profile {
         var status = stat()
         if stat(path, &status) != 0 {
             let reason = errno
-            guard name != nil || reason != ENOENT && reason != ENOTDIR else { return nil }
+            let isMissing: Bool = reason == ENOENT || reason == ENOTDIR
+            if name == nil, isMissing { return nil }
             throw invalidSetting(
                 "cannot read the profile \(path): \(String(cString: strerror(reason)))",
                 remedy(for: folder, besides: path))

@@ -48,7 +48,7 @@ package struct ChangeLog {
             while page.first != nil, page.first?.kv.modRevision == revision {
                 changes.append(page.removeFirst())
             }
-            guard page.isEmpty, var next = request, revision ?? next.revision == next.revision
+            guard page.isEmpty, var next = request, revision == nil || revision == next.revision
             else {
                 return changes.isEmpty ? nil : changes
             }

@@ -128,8 +128,9 @@ final class Login: Sendable {
     /// certificate's user, so it lacks permissions instead of a login.
     func mayHelp(after denial: KVClientError, with token: Token, at endpoint: Int) -> Bool {
         let user: KVClientUser? = pool.credentials.reload(for: endpoint).user
-        return user != token.user
-            || user != nil && (denial.requiresLogin || token.text == nil || user != accepted)
+        if user != token.user { return true }
+        guard user != nil else { return false }
+        return denial.requiresLogin || token.text == nil || user != accepted
     }
 
     /// A member that is behind refuses logins, but accepts another's token for its status.

@@ -126,7 +126,8 @@ public actor Watch {
             return nil
         }
         let hasUser: Bool = client.pool.credentials.current.user != nil
-        guard error.isRetryable || hasUser && error.requiresLogin else {
+        let mayLogInAgain: Bool = hasUser && error.requiresLogin
+        guard error.isRetryable || mayLogInAgain else {
             throw client.explain(error, needs: RequiredPermissions.describe("read", options.range))
         }
         client.pool.avoid(endpointIndex)

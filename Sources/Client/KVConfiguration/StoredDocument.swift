@@ -26,9 +26,8 @@ indirect enum StoredDocument: Equatable, Sendable {
     static func read(_ value: [UInt8], replacesMap: Bool = false) throws(Fault) -> StoredDocument? {
         let start = value.first { $0 != 0x20 && $0 != 0x0a && $0 != 0x0d && $0 != 0x09 }
         let mayBeList = start == UInt8(ascii: "[") || start == UInt8(ascii: "-")
-        guard
-            mayBeList || replacesMap && start == UInt8(ascii: "{")
-                || value.contains(UInt8(ascii: ":"))
+        let mayBeMap: Bool = replacesMap && start == UInt8(ascii: "{")
+        guard mayBeList || mayBeMap || value.contains(UInt8(ascii: ":"))
         else { return nil }
         if start == UInt8(ascii: "{") || start == UInt8(ascii: "[") {
             // libyaml does not accept all JSON: it rejects the surrogate pairs that escape

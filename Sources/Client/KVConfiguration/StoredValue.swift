@@ -56,9 +56,9 @@ struct StoredValue: Equatable, Sendable {
             ?? false
         // Without its secrets, a document can be `{}`, which would otherwise be text.
         let isEmptied: Bool = pair.isRedacted && pair.value.elementsEqual("{}".utf8)
-        let mustHoldSettings =
-            isEmptied
-            || former?.reading.holdsSettings == true && pair.value != former?.valueBeforeSettings
+        let replacesSettings: Bool =
+            former?.reading.holdsSettings == true && pair.value != former?.valueBeforeSettings
+        let mustHoldSettings = isEmptied || replacesSettings
         do throws(StoredDocument.Fault) {
             reading = try parse(fileName, expansion?.encoding, mustHoldSettings: mustHoldSettings)
             if reading != .plain {

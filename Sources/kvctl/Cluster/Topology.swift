@@ -11,7 +11,7 @@ struct Topology {
     /// The member that leads the latest term.
     var leader: MemberState? {
         cluster.members.filter(\.isLeader)
-            .max { $0.response?.status.raftTerm ?? 0 < $1.response?.status.raftTerm ?? 0 }
+            .max { ($0.response?.status.raftTerm ?? 0) < ($1.response?.status.raftTerm ?? 0) }
     }
 
     /// A member that is down has the zone that it last announced to its peers.

@@ -17,7 +17,8 @@ enum EnvironmentFile {
             }
         }
         let variable: [UInt8] = letters.map { byte in
-            !isAlphanumeric(byte) ? underscore : byte >= 0x61 ? byte - 0x20 : byte
+            guard isAlphanumeric(byte) else { return underscore }
+            return byte >= 0x61 ? byte - 0x20 : byte
         }
         // Digits precede the letters and the underscore.
         return (variable.first ?? 0) <= 0x39 ? [underscore] + variable : variable
@@ -61,9 +62,8 @@ enum EnvironmentFile {
 
     /// Docker does not interpret quotes, so they are added only when needed.
     private static func quoted(_ value: [UInt8]) -> (spelling: [UInt8], isPortable: Bool) {
-        // The second range is `+,-./`, the digits and `:`.
         let isPlain: Bool = value.allSatisfy {
-            isAlphanumeric($0) || $0 >= 0x2b && $0 <= 0x3a || "_@%=".utf8.contains($0)
+            isAlphanumeric($0) || "+,-./:_@%=".utf8.contains($0)
         }
         guard !isPlain else { return (value, true) }
         // Dotenv libraries convert line endings, and some expand `${NAME}` in single quotes too.
@@ -85,6 +85,8 @@ enum EnvironmentFile {
     }
 
     private static func isAlphanumeric(_ byte: UInt8) -> Bool {
-        byte >= 0x30 && byte <= 0x39 || byte | 0x20 >= 0x61 && byte | 0x20 <= 0x7a
+        let isDigit: Bool = (0x30...0x39).contains(byte)
+        let isLetter: Bool = (0x61...0x7a).contains(byte | 0x20)
+        return isDigit || isLetter
     }
 }

@@ -121,7 +121,8 @@ struct ExpandedSettings {
         let replacesFallback: Bool = other.fallback != nil && entry.fallback == nil
         let isSameSetting = other.path == entry.path || other.format == .env || entry.format == .env
         let isCompatible: Bool = entry.format == nil || entry.value == other.value
-        guard replacesFallback || isSameSetting && other.format != nil && isCompatible else {
+        let replacesFileSetting: Bool = isSameSetting && other.format != nil && isCompatible
+        guard replacesFallback || replacesFileSetting else {
             throw CommandFailure(
                 "\(other.origin) and \(entry.origin) both set \(String(rawBytes: entry.name)); "
                     + "rename or remove one of them"

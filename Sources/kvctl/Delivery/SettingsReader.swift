@@ -143,8 +143,13 @@ struct SettingsReader {
                 }
                 // A file that the user has named applies, whatever its profile.
                 let path: String =
-                    key == prefix.watchedKey
-                    ? "" : DocumentFormat(fileName: key) == nil ? name + "/" : name
+                    if key == prefix.watchedKey {
+                        ""
+                    } else if DocumentFormat(fileName: key) == nil {
+                        name + "/"
+                    } else {
+                        name
+                    }
                 documents[DocumentFile(prefix: index, path: path)] = key
             }
         }

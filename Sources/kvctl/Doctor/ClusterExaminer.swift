@@ -189,7 +189,8 @@ struct ClusterExaminer: Sendable {
             guard let reported = response.report.wallClockMicroseconds else { break }
             let reading = ClockReading(
                 memberTime: reported, requestTime: requestTime, latency: took)
-            if reading.errorMicroseconds < response.clock?.errorMicroseconds ?? .max {
+            let smallestError = response.clock?.errorMicroseconds ?? .max
+            if reading.errorMicroseconds < smallestError {
                 response.clock = reading
             }
         }

@@ -136,9 +136,10 @@ extension Diagnosis {
         ]
         // A commit waits for the leader's disk and the fastest follower's.
         let successor = responding.first { other, response in
-            other.member.id != member.member.id && !other.member.isLearner
-                && response.readFailure == nil && !response.report.isDiskStalled
-                && response.report.syncMicroseconds ?? 0 < Self.slowSyncMicroseconds
+            let isOtherVoter: Bool = other.member.id != member.member.id && !other.member.isLearner
+            let isWorking: Bool = response.readFailure == nil && !response.report.isDiskStalled
+            let syncTime = response.report.syncMicroseconds ?? 0
+            return isOtherVoter && isWorking && syncTime < Self.slowSyncMicroseconds
         }
         if member.isLeader, let successor {
             let id = String(successor.state.member.id, radix: 16)

@@ -38,8 +38,8 @@ extension Diagnosis {
             return Self.remedies(for: .starting, control(member))
         }
         let isLikeSilence: Bool = obstacle <= .silence
-        return Self.remedies(
-            for: isLikeSilence ? (isRunning ? .silence : .noConnection) : obstacle, control(member))
+        guard isLikeSilence else { return Self.remedies(for: obstacle, control(member)) }
+        return Self.remedies(for: isRunning ? .silence : .noConnection, control(member))
     }
 
     private static func remedies(for obstacle: ClosedPort.Obstacle, _ control: MemberControl)

@@ -44,10 +44,11 @@ struct Diagnosis {
         let needed = voters.count / 2 + 1
         let present = voters.filter { $0.response != nil }
         let heard: Int = voters.count { $0.leaderContact?.isVoter == true }
+        let verb: String = heard == 1 ? "is" : "are"
         let count: String =
             "\(present.count) of \(voters.count) voters respond"
             + (heard > 0
-                ? ", and \(heard) more \(heard == 1 ? "is" : "are") in contact with the leader"
+                ? ", and \(heard) more \(verb) in contact with the leader"
                 : "")
         // A stalled member still confirms reads.
         let storing: Int = heard + present.count { $0.response?.report.isDiskStalled != true }
@@ -64,11 +65,11 @@ struct Diagnosis {
                 $0.response?.readFailure == nil && $0.response?.status.isLearner == false
             }
             let spare = max(healthy + heard - needed, 0)
+            let number: String = spare == 0 ? "no" : "\(spare)"
+            let noun: String = spare == 1 ? "failure" : "failures"
             return Finding(
                 check: .quorum, verdict: .ok,
-                text:
-                    "\(count)\(leader); tolerates \(spare == 0 ? "no" : "\(spare)") more \(spare == 1 ? "failure" : "failures")"
-            )
+                text: "\(count)\(leader); tolerates \(number) more \(noun)")
         }
         guard present.count >= needed else {
             return Finding(

@@ -120,7 +120,7 @@ struct RollbackPlan {
         guard !response.succeeded else { return response.header.revision }
         let now: [Data: Etcd.KeyValue]? = try? await writer.client.pairs(of: writes.map(\.key))
         let conflict: KeyWrite? = now.flatMap { now in
-            writes.first { now[$0.key]?.modRevision ?? 0 != $0.expectedRevision }
+            writes.first { (now[$0.key]?.modRevision ?? 0) != $0.expectedRevision }
         }
         let changed: String = conflict.map { text($0.key) } ?? "a key"
         throw CommandFailure(

@@ -67,8 +67,9 @@ struct FileTree {
         var path: [UInt8] = []
         return components.contains { name in
             path = Self.join(path, name)
-            return skipped.contains(path) || isExcluded(path)
-                || !includesVersionControl && Self.versionControlNames.contains(name)
+            let isSkippedByName: Bool =
+                !includesVersionControl && Self.versionControlNames.contains(name)
+            return skipped.contains(path) || isExcluded(path) || isSkippedByName
         }
     }
 

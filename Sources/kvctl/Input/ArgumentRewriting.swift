@@ -26,8 +26,8 @@ enum ArgumentRewriting {
         while position < own.count {
             let argument = own[position]
             let name = String(argument.prefix { $0 != "=" })
-            if globalFlags.contains(argument) || globalsWithValue.contains(name) && name != argument
-            {
+            let hasAttachedValue: Bool = globalsWithValue.contains(name) && name != argument
+            if globalFlags.contains(argument) || hasAttachedValue {
                 moved.append(argument)
                 position += 1
             } else if globalsWithValue.contains(argument), position + 1 < own.count {

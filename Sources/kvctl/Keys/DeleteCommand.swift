@@ -73,7 +73,14 @@ struct DeleteCommand: AsyncParsableCommand {
     }
 
     private var checkCommand: String {
-        let flags = range.prefix ? " --prefix" : range.fromKey ? " --from-key" : ""
+        let flags =
+            if range.prefix {
+                " --prefix"
+            } else if range.fromKey {
+                " --from-key"
+            } else {
+                ""
+            }
         let end = range.rangeEnd.map { " " + $0.shellQuoted } ?? ""
         return "kvctl get \(range.key.shellQuoted)\(end)\(flags) --count-only"
     }

@@ -119,7 +119,8 @@ struct EditCommand: AsyncParsableCommand {
     /// old value had none.
     static func edited(_ text: [UInt8], from old: [UInt8], isNew: Bool) -> [UInt8]? {
         let trimmed: [UInt8] = Array(text[...].withoutLineEnd)
-        let keepsLineEnd: Bool = old.last == UInt8(ascii: "\n") || isNew && trimmed.isEmpty
+        let isNewAndBlank: Bool = isNew && trimmed.isEmpty
+        let keepsLineEnd: Bool = old.last == UInt8(ascii: "\n") || isNewAndBlank
         let value: [UInt8] = keepsLineEnd ? text : trimmed
         return value == old ? nil : value
     }

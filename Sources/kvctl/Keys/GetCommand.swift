@@ -145,7 +145,8 @@ struct GetCommand: AsyncParsableCommand {
     }
 
     private var content: KeyContent {
-        keysOnly ? .keys : printValueOnly ? .values : .keysAndValues
+        if keysOnly { return .keys }
+        return printValueOnly ? .values : .keysAndValues
     }
 
     /// Whether the output is the whole range in key order, without a header or a count.

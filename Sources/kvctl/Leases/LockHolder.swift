@@ -84,7 +84,7 @@ struct LockHolder {
     /// A leading slash makes it another lock, which excludes nobody who holds this one.
     static func noteTwin(of name: String, _ client: KVClient) async {
         guard let twin = SlashHint.twin(of: name.rawBytes),
-            (try? await client.leader(of: twin))?.lease ?? 0 != 0
+            let holder = try? await client.leader(of: twin), holder.lease != 0
         else { return }
         SlashHint.note(
             "\(String(rawBytes: twin).shellQuoted) is held, and is not the same as "

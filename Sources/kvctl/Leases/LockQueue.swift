@@ -38,7 +38,8 @@ struct LockQueue {
                 if isQueued { queues[own, default: []].append(pair) }
                 for lock in locks {
                     oldest[lock] = min(oldest[lock] ?? .max, pair.createRevision)
-                    if !isQueued, pair.createRevision < oldestData[lock]?.createRevision ?? .max {
+                    let oldestDataRevision: Int64 = oldestData[lock]?.createRevision ?? .max
+                    if !isQueued, pair.createRevision < oldestDataRevision {
                         oldestData[lock] = pair
                     }
                 }

@@ -70,7 +70,12 @@ struct Fields {
             } else if scalar == " " || !unprintable.contains(scalar.properties.generalCategory) {
                 text.unicodeScalars.append(scalar)
             } else {
-                let (letter, digits) = length == 1 ? ("x", 2) : length < 4 ? ("u", 4) : ("U", 8)
+                let (letter, digits) =
+                    switch length {
+                    case 1: ("x", 2)
+                    case ..<4: ("u", 4)
+                    default: ("U", 8)
+                    }
                 escape(letter, scalar.value, digits: digits)
             }
         }

@@ -42,7 +42,13 @@ struct Table {
         for (cell, width) in zip(cells, widths) {
             let space = width - cell.count
             let left =
-                isCentred ? space / 2 : Double(cell) != nil && !cell.isEmpty ? space : 0
+                if isCentred {
+                    space / 2
+                } else if Double(cell) != nil && !cell.isEmpty {
+                    space
+                } else {
+                    0
+                }
             line += " " + String(repeating: " ", count: left) + cell
             line += String(repeating: " ", count: space - left) + " |"
         }

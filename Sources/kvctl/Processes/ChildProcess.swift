@@ -134,9 +134,8 @@ final class ChildProcess: Sendable {
         while true {
             let count: Int = read(channel, &value, MemoryLayout<Int32>.size)
             // A guard that exits with unread requests causes one reset before its last report.
-            if count >= 0 || errno != EINTR && errno != ECONNRESET {
-                return count > 0 ? value : nil
-            }
+            let isTransient: Bool = count < 0 && (errno == EINTR || errno == ECONNRESET)
+            if !isTransient { return count > 0 ? value : nil }
         }
     }
 

@@ -92,7 +92,8 @@ struct ApplicationKeys: ExpressibleByArgument, Sendable {
             state.failure = try? JSONDecoder().decode(Application.Failure.self, from: pair.value)
             state.failureWritten = written
             // A revision from before the cluster was rebuilt would also stop every fix.
-            if state.failure?.revision ?? 0 > written { state.failure?.revision = written }
+            let failedRevision: Int64 = state.failure?.revision ?? 0
+            if failedRevision > written { state.failure?.revision = written }
         case probe: state.probe = written
         case retry: state.retry = written
         case skip: state.skip = written

@@ -67,7 +67,14 @@ extension Printer {
             prefix = entry.rollout.prefix
             target = "\(entry.rollout.target)"
             reason = entry.rollout.reason
-            phase = entry.rollout.isDraft ? "draft" : entry.isStopped ? "stopped" : "running"
+            phase =
+                if entry.rollout.isDraft {
+                    "draft"
+                } else if entry.isStopped {
+                    "stopped"
+                } else {
+                    "running"
+                }
             staged = entry.values.count
             failed = entry.failures.count
             selected = progress.selectedCount

@@ -59,7 +59,8 @@ extension RolloutCommand {
             guard from != nil || files.exclude.isEmpty else {
                 throw ValidationError("--exclude requires --from")
             }
-            guard from != nil || !prefix.isEmpty && !prefix.hasSuffix("/") else {
+            let namesKey: Bool = !prefix.isEmpty && !prefix.hasSuffix("/")
+            guard from != nil || namesKey else {
                 throw ValidationError(
                     "a value needs a key; for the keys under a prefix, use --from DIRECTORY")
             }

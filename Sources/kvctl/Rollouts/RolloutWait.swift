@@ -29,8 +29,8 @@ struct RolloutWait {
         let options: WaitOptions = options
         return try await options.poll {
             let ending: RolloutOutcome? = try await refresh()
-            let outcome: RolloutOutcome? =
-                !entry.failures.isEmpty ? .failed : progress.isComplete ? .applied : nil
+            let success: RolloutOutcome? = progress.isComplete ? .applied : nil
+            let outcome: RolloutOutcome? = entry.failures.isEmpty ? success : .failed
             return (ending ?? outcome, progress.summary)
         }
     }

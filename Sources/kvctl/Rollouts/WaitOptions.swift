@@ -39,7 +39,8 @@ struct WaitOptions: ParsableArguments {
         while true {
             do {
                 let (outcome, progress) = try await look()
-                if progress != shown, outcome ?? .applied == .applied {
+                let showsProgress: Bool = outcome == nil || outcome == .applied
+                if progress != shown, showsProgress {
                     Output.note("kvctl: \(progress)")
                 }
                 shown = progress

@@ -155,7 +155,8 @@ struct RunCommand: AsyncParsableCommand {
 
     var policy: ProgramPolicy {
         let isRolling: Bool = rolling.app != nil
-        let isReported: Bool = isRolling || delivery.subscriber != nil && !once
+        let isSubscribed: Bool = delivery.subscriber != nil && !once
+        let isReported: Bool = isRolling || isSubscribed
         return ProgramPolicy(
             name: command[0], reloadSignal: signal?.number,
             minimumUptime: minUptime?.duration ?? (isReported ? Subscriber.settlingTime : .zero),

@@ -38,7 +38,7 @@ struct TopCommand: AsyncParsableCommand {
     private static let shortestInterval: Duration = .milliseconds(100)
 
     func validate() throws {
-        guard limit ?? 1 > 0 else { throw ValidationError("--limit must be at least 1") }
+        if let limit, limit < 1 { throw ValidationError("--limit must be at least 1") }
         guard interval.duration >= Self.shortestInterval else {
             throw ValidationError("--interval must be at least 100ms")
         }

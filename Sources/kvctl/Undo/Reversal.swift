@@ -79,8 +79,9 @@ struct Reversal {
                 "the previous value of \(name) is not retained, so nothing was changed; kvctl "
                     + "history \(name) shows the known values")
         }
-        let isPermanent: Bool = now?.lease ?? 0 == 0 && record.prevKv.lease == 0
-        guard isPermanent || hasLapsed || isManualPut(record) && now?.lease == record.kv.lease
+        let isPermanent: Bool = (now?.lease ?? 0) == 0 && record.prevKv.lease == 0
+        let isManualOnSameLease: Bool = isManualPut(record) && now?.lease == record.kv.lease
+        guard isPermanent || hasLapsed || isManualOnSameLease
         else {
             leasedCount += 1
             return

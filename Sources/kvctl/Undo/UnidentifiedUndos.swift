@@ -21,15 +21,16 @@ struct UnidentifiedUndos {
         let previous: Int64 = records[0].previousRevision
         let isLatest: Bool = records[0].kv.modRevision == latest.revisions.upperBound
         let isLikely: Bool = isLatest || UnidentifiedChanges.mayBeBatch(records)
-        let isCandidate: Bool = isExhaustive || isLikely && predecessors.count < Self.maxCandidates
+        let isWithinLimit: Bool = predecessors.count < Self.maxCandidates
+        let isCandidate: Bool = isExhaustive || (isLikely && isWithinLimit)
         guard isCandidate, previous > 0, predecessors.insert(previous).inserted,
             try await reader.client.changeNote(at: previous) != nil,
             let earlier = try await reader.knownChange(containing: previous)
         else { return nil }
         let marker = UndoMarker(of: earlier, reader.client)
         let isMarked: Bool = try await marker.isSet()
-        guard isMarked || isLatest && UnidentifiedChanges.isReversal(latest, of: earlier) else {
-            return nil
+        if !isMarked {
+            guard isLatest, UnidentifiedChanges.isReversal(latest, of: earlier) else { return nil }
         }
         let undo = try await UnfinishedUndo(
             of: earlier, marker: marker.lease, isMarked ? .marker : .resemblance, latest: latest,

@@ -65,7 +65,8 @@ struct ChangeFeed: Sendable {
                 let batch = ChangeBatch(events: events, revision: revision)
                 await offer(batch, subscriber == nil ? .history : .difference)
             case .interrupted(let error):
-                guard error.isRetryable || keepsState && hasInitialState else { throw error }
+                let hasStateToKeep: Bool = keepsState && hasInitialState
+                guard error.isRetryable || hasStateToKeep else { throw error }
                 isInterrupted = true
                 Output.printError("\(error); retrying")
             case .resumed:

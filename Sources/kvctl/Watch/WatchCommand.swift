@@ -80,7 +80,8 @@ struct WatchCommand: AsyncParsableCommand {
         if delivery.expand, delivery.env == nil, delivery.json == nil {
             throw ValidationError("--expand requires --env or --json")
         }
-        if delivery.dir != nil, range.key.isEmpty || !range.prefix && !range.isSingleKey {
+        let isInterval: Bool = !range.prefix && !range.isSingleKey
+        if delivery.dir != nil, range.key.isEmpty || isInterval {
             throw ValidationError("--dir requires a prefix, such as config/")
         }
         if command.isEmpty,

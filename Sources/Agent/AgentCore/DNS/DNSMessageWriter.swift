@@ -28,7 +28,9 @@ struct DNSMessageWriter {
         self.maxBytes = maxBytes - (question.hasEDNS ? Self.optionBytes : 0)
         let isAuthoritative: Bool = code == .ok || code == .noSuchName
         append(question.id)
-        bytes.append(0x80 | (isAuthoritative ? 0x04 : 0) | (question.wantsRecursion ? 0x01 : 0))
+        let authoritativeBit: UInt8 = isAuthoritative ? 0x04 : 0
+        let recursionBit: UInt8 = question.wantsRecursion ? 0x01 : 0
+        bytes.append(0x80 | authoritativeBit | recursionBit)
         bytes.append((question.disablesChecking ? 0x10 : 0) | code.rawValue & 0x0f)
         bytes += [0, 1, 0, 0, 0, 0, 0, 0]
         append(wireName: question.name, isCompressed: false)

@@ -32,6 +32,7 @@ package struct DefinitionError: Error, Hashable, Sendable, CustomStringConvertib
     /// The error as `FILE:LINE: CAUSE; REMEDY`.
     package var description: String {
         let place = file + (line.map { ":\($0)" } ?? "")
-        return (place.isEmpty ? "" : "\(place): ") + cause + (remedy.isEmpty ? "" : "; \(remedy)")
+        let problem: String = place.isEmpty ? cause : "\(place): \(cause)"
+        return remedy.isEmpty ? problem : "\(problem); \(remedy)"
     }
 }

@@ -125,7 +125,13 @@ package actor DefinitionLoader<Item: Definition> {
             warnings = Set(content.warnings)
         }
         let coverage: LoadProgress =
-            !unread.isEmpty ? .partial : definitions.isComplete ? .complete : .readable
+            if !unread.isEmpty {
+                .partial
+            } else if definitions.isComplete {
+                .complete
+            } else {
+                .readable
+            }
         guard content.items != items || content.fragments != fragments || coverage != self.coverage
         else { return }
         items = content.items

@@ -49,7 +49,8 @@ struct CheckURL {
     /// The value of the `Host` header.
     var authority: String {
         let name: String = host.contains(":") ? String(host.prefix { $0 != "%" }) : host
-        return Authority.text(host: name, port: port == (isSecure ? 443 : 80) ? nil : port)
+        let isDefaultPort: Bool = port == (isSecure ? 443 : 80)
+        return Authority.text(host: name, port: isDefaultPort ? nil : port)
     }
 
     func hasSameOrigin(as other: CheckURL) -> Bool {

@@ -49,8 +49,8 @@ enum HTTPProbe {
             response.isComplete
             ? response.body.count : response.body.lastIndex { " \t\r\n\"',;<>".utf8.contains($0) }
         let text = request.redact(String(decoding: response.body.prefix(end ?? 0), as: UTF8.self))
-        return CheckResult(
-            status.code == 429 ? .warning : .critical, text.isEmpty ? title : "\(title): \(text)")
+        let output: String = text.isEmpty ? title : "\(title): \(text)"
+        return CheckResult(status.code == 429 ? .warning : .critical, output)
     }
 
     private static func send(

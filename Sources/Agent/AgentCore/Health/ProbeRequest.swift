@@ -67,7 +67,8 @@ struct ProbeRequest {
                 cause: "header has an invalid name",
                 remedy: "use letters, digits and hyphens, and write the value separately")
         }
-        guard field.value.utf8.allSatisfy({ $0 == 0x09 || $0 >= 0x20 && $0 != 0x7f }) else {
+        let isPrintable: (UInt8) -> Bool = { $0 >= 0x20 && $0 != 0x7f }
+        guard field.value.utf8.allSatisfy({ $0 == 0x09 || isPrintable($0) }) else {
             throw DefinitionError(
                 cause: "the header \(field.name) contains a line break or control character",
                 remedy: "remove it; a token read from a file often ends with a newline")

@@ -17,7 +17,8 @@ final class RequestAggregation: ChannelInboundHandler {
     func handlerAdded(context: ChannelHandlerContext) { replaceAggregator(context) }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        if unwrapInboundIn(data).body?.capacity ?? 0 > Self.maxRetainedBytes {
+        let bodyCapacity: Int = unwrapInboundIn(data).body?.capacity ?? 0
+        if bodyCapacity > Self.maxRetainedBytes {
             replaceAggregator(context)
         }
         context.fireChannelRead(data)

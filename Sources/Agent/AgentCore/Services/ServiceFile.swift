@@ -62,10 +62,9 @@ package struct ServiceFile {
         let names = Set(members.map { FileObject.normalized($0.name) })
         if names.contains("serviceid") { return addCheck(root) }
         // The check of a service that lacks its name must not become a check of the node.
-        let isService =
-            names.contains("name")
-            || names.isDisjoint(with: ["service", "services"])
-                && !names.isDisjoint(with: ["id", "port", "address", "tags"])
+        let hasServiceSection: Bool = !names.isDisjoint(with: ["service", "services"])
+        let hasServiceFields: Bool = !names.isDisjoint(with: ["id", "port", "address", "tags"])
+        let isService: Bool = names.contains("name") || (hasServiceFields && !hasServiceSection)
         guard !isService,
             !names.isDisjoint(
                 with: Self.sections + ConsulAgentSettings.names.map(FileObject.normalized))

@@ -45,7 +45,8 @@ extension TemplateDefaults.Wait {
             let minimum = try wait.duration("min") ?? .zero
             let maximum = try wait.duration("max")
             try wait.finish()
-            times = !isEnabled ? [.zero] : maximum == nil ? [minimum] : [minimum, maximum]
+            let bounds: [Duration?] = maximum == nil ? [minimum] : [minimum, maximum]
+            times = isEnabled ? bounds : [.zero]
         }
         guard let first = times.first ?? nil, times.count <= 2, let last = times.last ?? nil else {
             throw DefinitionError(

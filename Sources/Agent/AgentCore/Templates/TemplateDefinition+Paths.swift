@@ -34,7 +34,9 @@ extension TemplateDefinition.Action {
                 rest = rest.dropFirst()
             } else if character == "$", rest.first == "(" {
                 closers.append(")")
-            } else if "`\"".contains(character) || character == "'" && closers.last != "\"" {
+            } else if "`\"".contains(character) {
+                closers.append(character)
+            } else if character == "'", closers.last != "\"" {
                 closers.append(character)
             }
         }

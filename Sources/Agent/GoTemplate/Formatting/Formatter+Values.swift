@@ -36,7 +36,11 @@ extension Formatter {
         case .null:
             out.append(flags.sharpV ? "interface {}(nil)" : "<nil>")
         case .bool(let isTrue):
-            verb == "t" || verb == "v" ? pad(isTrue ? "true" : "false") : writeBadVerb(value, verb)
+            if verb == "t" || verb == "v" {
+                pad(isTrue ? "true" : "false")
+            } else {
+                writeBadVerb(value, verb)
+            }
         case .integer(let number, _):
             writeInteger(number.magnitude, isNegative: number < 0, value, verb)
         case .unsigned(let number, _):
@@ -216,7 +220,16 @@ extension Formatter {
             }
         }
         if verb == "O" { text = "0o" + text }
-        let sign = isNegative ? "-" : flags.plus ? "+" : flags.space ? " " : ""
+        let sign: String =
+            if isNegative {
+                "-"
+            } else if flags.plus {
+                "+"
+            } else if flags.space {
+                " "
+            } else {
+                ""
+            }
         padWithSpaces((sign + text).utf8)
     }
 

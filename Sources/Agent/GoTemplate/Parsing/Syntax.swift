@@ -84,7 +84,8 @@ final class Pipeline: Node {
 
     var text: [UInt8] {
         let names = variables.joined(separator: ", ")
-        let start = variables.isEmpty ? "" : names + (isAssignment ? " = " : " := ")
+        let symbol: String = isAssignment ? " = " : " := "
+        let start = variables.isEmpty ? "" : names + symbol
         return Array(start.utf8) + commands.map(\.text).joined(separator: Array(" | ".utf8))
     }
 }

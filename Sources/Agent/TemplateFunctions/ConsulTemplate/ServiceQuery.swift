@@ -39,8 +39,8 @@ struct ServiceQuery {
 
     private static func isWord(_ text: String, with others: String) -> Bool {
         text.unicodeScalars.allSatisfy { scalar in
-            scalar.isASCII && (scalar.isLetter || scalar.isDigit)
-                || others.unicodeScalars.contains(scalar)
+            let isAlphanumeric: Bool = scalar.isASCII && (scalar.isLetter || scalar.isDigit)
+            return isAlphanumeric || others.unicodeScalars.contains(scalar)
         }
     }
 

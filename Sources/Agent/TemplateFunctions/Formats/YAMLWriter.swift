@@ -64,7 +64,8 @@ struct YAMLWriter {
         case .integer(let number, _): try write(plain: String(number))
         case .unsigned(let number, _): try write(plain: String(number))
         case .float(let number):
-            let special = number.isNaN ? ".nan" : number < 0 ? "-.inf" : ".inf"
+            let infinity: String = number < 0 ? "-.inf" : ".inf"
+            let special = number.isNaN ? ".nan" : infinity
             try write(plain: number.isFinite ? FloatText.text(number) : special)
         case .text(let text): try write(text)
         case .list(let list):
@@ -104,10 +105,13 @@ struct YAMLWriter {
                 YAML_PLAIN_SCALAR_STYLE)
         }
         let style =
-            text.contains(0x0a)
-            ? YAML_LITERAL_SCALAR_STYLE
-            : YAMLScalar.needsQuotes(string)
-                ? YAML_DOUBLE_QUOTED_SCALAR_STYLE : YAML_PLAIN_SCALAR_STYLE
+            if text.contains(0x0a) {
+                YAML_LITERAL_SCALAR_STYLE
+            } else if YAMLScalar.needsQuotes(string) {
+                YAML_DOUBLE_QUOTED_SCALAR_STYLE
+            } else {
+                YAML_PLAIN_SCALAR_STYLE
+            }
         try write(scalar: string, tag: nil, style)
     }
 

@@ -61,7 +61,7 @@ enum SprigNumbers {
     ) throws(Failure) -> [Value] {
         var numbers: [Value] = []
         var number = start
-        while step > 0 && number < end || step < 0 && number > end {
+        while (step > 0 && number < end) || (step < 0 && number > end) {
             try meter.spend(1)
             numbers.append(.integer(number))
             let (next, isOver) = number.addingReportingOverflow(step)

@@ -210,8 +210,8 @@ struct DeclaredKeys {
 
     mutating func next(at now: ContinuousClock.Instant) -> Step? {
         if repair.map({ $0.after <= now }) ?? true {
-            for (key, revision) in suspects where revision > slots[key]?.knownAt ?? .max {
-                unread.insert(key)
+            for (key, revision) in suspects {
+                if let knownAt = slots[key]?.knownAt, revision > knownAt { unread.insert(key) }
             }
             suspects = [:]
         }

@@ -148,7 +148,8 @@ package final class KeyReconciler: Sendable {
         let failureCount: Int = status.failureCount
         guard
             let status = await firstStatus(where: {
-                $0.isSettled || $0.failure != nil && $0.failureCount > failureCount
+                let hasNewFailure: Bool = $0.failure != nil && $0.failureCount > failureCount
+                return $0.isSettled || hasNewFailure
             })
         else { throw .cancelledByCaller }
         if let error = status.isSettled ? status.rejections.first?.value : status.failure {

@@ -103,10 +103,10 @@ struct CatalogEntry: Sendable {
     var serviceChecks: [ServiceInstance.Check] {
         var checks = instance.checks.filter { !isOfNode($0) }
         let isInMaintenance = instance.checks.contains { $0.kind == "maintenance" }
+        let worstCheck = instance.checks.map(\.status).max() ?? .passing
         if instance.status == .maintenance, !isInMaintenance {
             checks.append(.serviceMaintenance(id, reason: ""))
-        } else if min(instance.status, .critical) > instance.checks.map(\.status).max() ?? .passing
-        {
+        } else if min(instance.status, .critical) > worstCheck {
             checks.append(ServiceInstance.Check(name: "", status: instance.status))
         }
         for index in checks.indices {

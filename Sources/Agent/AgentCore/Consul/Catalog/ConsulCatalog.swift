@@ -96,7 +96,8 @@ actor ConsulCatalog {
             guard view.known.index >= earlier else { return 0 }
         }
         let matchesStore = view.known.lastContact == nil && !view.known.hasRetained
-        let includesIndex = options.index <= view.known.index || isInStore && matchesStore
+        let isConfirmedByStore: Bool = isInStore && matchesStore
+        let includesIndex = options.index <= view.known.index || isConfirmedByStore
         return includesIndex ? options.index : 0
     }
 
@@ -105,10 +106,8 @@ actor ConsulCatalog {
     private func body(for query: CatalogQuery) throws(ConsulError) -> ByteBuffer {
         let known = view.known
         let body = encoded(query)
-        guard
-            known.isComplete
-                || known.source != .nothing
-                    && !query.findsNothing(in: view, body: body.readableBytesView)
+        if known.isComplete { return body }
+        guard known.source != .nothing, !query.findsNothing(in: view, body: body.readableBytesView)
         else { throw ConsulError(.internalServerError, known.incompleteReason) }
         return body
     }
@@ -147,7 +146,7 @@ actor ConsulCatalog {
     private func isCurrent(_ known: KnownInstances, at target: Etcd.ResponseHeader)
         async throws(ConsulError) -> Bool
     {
-        guard known.clusterID ?? target.clusterID == target.clusterID else { return false }
+        if let clusterID = known.clusterID, clusterID != target.clusterID { return false }
         var verified: Int64 = known.revision
         if let unchanged, (unchanged.cluster, unchanged.after) == (target.clusterID, verified) {
             verified = unchanged.through

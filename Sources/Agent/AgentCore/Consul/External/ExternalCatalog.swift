@@ -62,8 +62,8 @@ struct ExternalCatalog: Sendable {
         let before: [ServiceInstance] = view.catalog.instances(onNode: name)
             .flatMap { view.known.directory.records(of: $0.service, id: $0.id) }
             .filter { $0.node.exact == name.exact }.map(\.withoutOverride)
-        guard name != view.ownNode.name,
-            record?.external != nil || pair == nil && before.isEmpty
+        let isNewNode: Bool = pair == nil && before.isEmpty
+        guard name != view.ownNode.name, record?.external != nil || isNewNode
         else {
             throw ConsulError(
                 .conflict,

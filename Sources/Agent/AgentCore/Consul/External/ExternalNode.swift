@@ -110,7 +110,8 @@ struct ExternalNode {
                 .tooManyRequests,
                 "a node can have at most \(Self.maxServices) services; deregister some")
         }
-        guard record?.bytes.count ?? 0 <= Self.maxRecordBytes else {
+        let recordBytes: Int = record?.bytes.count ?? 0
+        guard recordBytes <= Self.maxRecordBytes else {
             throw ConsulError(
                 .payloadTooLarge,
                 "the node's metadata and check definitions exceed \(Self.maxRecordBytes) bytes; "

@@ -73,8 +73,8 @@ struct ExposedKeys: Sendable {
                 start = KeyRange.prefixEnd(hole)
             }
             let end = KeyRange.prefixEnd(root)
-            return intervals
-                + (start == end ? [] : [Interval(start: start, end: end == [0] ? nil : end)])
+            guard start != end else { return intervals }
+            return intervals + [Interval(start: start, end: end == [0] ? nil : end)]
         }
     }
 }

@@ -53,7 +53,7 @@ struct KVCommit {
         writes.append(.put(key, Array(new.pair.value)))
         if new.flags != 0 {
             writes.append(.put(ConsulKeys.flags + key, Array(String(new.flags).utf8)))
-        } else if old?.flags ?? 0 != 0 {
+        } else if let old, old.flags != 0 {
             writes.append(.delete(.key(ConsulKeys.flags + key)))
         }
         // A plain write is not guarded against a change of the holder, so it leaves the record.

@@ -78,7 +78,8 @@ struct KVEvaluation {
         switch operation.verb {
         case .set: set(operation, heldBy: current?.lock.holder)
         case .cas:
-            guard operation.index == current?.pair.modRevision ?? 0 else {
+            let currentIndex: Int64 = current?.pair.modRevision ?? 0
+            guard operation.index == currentIndex else {
                 throw KVFailure(message: "failed to set key \(name), index is stale")
             }
             set(operation, heldBy: current?.lock.holder)

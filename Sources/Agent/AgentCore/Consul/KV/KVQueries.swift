@@ -124,9 +124,9 @@ actor KVQueries {
             keys: store.intervals(of: selection),
             reserved: isDependent ? Self.livenessIntervals : [], after: snapshot.revision
         ) { await self.take($0) }
+        let mayHaveLostHolder: Bool = isDependent && lastEndRevision > snapshot.revision
         // A member without a leader can lag behind the watches for good.
-        let mayHaveMissed: Bool =
-            membership.hasGap || isDependent && lastEndRevision > snapshot.revision
+        let mayHaveMissed: Bool = membership.hasGap || mayHaveLostHolder
         if mayHaveMissed, reading.staleness == nil { signals.fire(selection) }
         await waitAsSubscriber(after: reading, selection, options)
         await watches.leave(membership)
@@ -139,11 +139,11 @@ actor KVQueries {
         let wait: @Sendable () async -> Void = {
             await reading.nextChange.wait(until: options.deadline)
         }
+        guard let subscriptions else { return await wait() }
         // An operator would wait in vain for a client to apply a staged key that is hidden from it.
-        guard let subscriptions,
-            selection.kind == .key
-                || selection.kind == .tree && store.exposed.containsAll(under: selection.key)
-        else { return await wait() }
+        let isExposedTree: Bool =
+            selection.kind == .tree && store.exposed.containsAll(under: selection.key)
+        guard selection.kind == .key || isExposedTree else { return await wait() }
         await subscriptions.whileWaiting(
             on: selection, having: reading.snapshot, index: reading.index, wait)
     }

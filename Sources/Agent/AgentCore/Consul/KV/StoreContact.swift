@@ -20,7 +20,8 @@ struct StoreContact {
     init(start: NIODeadline = .now()) { self.start = start }
 
     mutating func confirm(sent: NIODeadline, revision: Int64) {
-        guard sent > latest?.sent ?? .distantPast else { return }
+        let lastSent: NIODeadline = latest?.sent ?? .distantPast
+        guard sent > lastSent else { return }
         latest = (sent, revision)
         guard history.last.map({ sent - $0.sent >= Self.historyInterval }) ?? true else { return }
         history = history.suffix(Self.maxHistoryCount - 1) + [(sent, revision)]

@@ -236,7 +236,8 @@ struct RegistrationBody {
         // Go encodes a duration as a number of nanoseconds. A small number is a missing unit.
         for name in Self.durations {
             guard let text = try takeText(name) else { continue }
-            set(name, UInt64(text) ?? 0 < 1_000_000 ? text : text + "ns")
+            let isNanoseconds: Bool = (UInt64(text) ?? 0) >= 1_000_000
+            set(name, isNanoseconds ? text + "ns" : text)
         }
         set("ID", id)
         var definition = try decode("check") {

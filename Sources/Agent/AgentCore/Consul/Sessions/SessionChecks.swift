@@ -174,7 +174,7 @@ actor SessionChecks {
         guard let current = await statuses else { return }
         for (id, checks) in found where failed[id] == nil {
             failed[id] = checks.filter {
-                early.contains($0) || current[$0] ?? .critical == .critical
+                early.contains($0) || current[$0, default: .critical] == .critical
             }.min()
         }
     }

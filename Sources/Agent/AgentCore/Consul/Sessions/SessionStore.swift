@@ -159,7 +159,8 @@ final class SessionStore: Sendable {
         let isCovered: Bool = (session.prefixes.isEmpty ? [""] : session.prefixes).allSatisfy {
             keys.exposed.allowed.contains(where: $0.utf8.starts)
         }
-        guard isCovered || session.prefixes.isEmpty && isOwn(node: session.node) else {
+        let isOwnUnscopedSession: Bool = session.prefixes.isEmpty && isOwn(node: session.node)
+        guard isCovered || isOwnUnscopedSession else {
             throw ConsulError(
                 .forbidden,
                 "Permission denied: the session can hold keys outside of this agent's "
