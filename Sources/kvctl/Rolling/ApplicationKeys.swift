@@ -2,6 +2,7 @@ import ArgumentParser
 import EtcdWire
 import FoundationEssentials
 import KVClient
+import MartletClientCommand
 import MartletRollingCore
 import MartletTextDecoding
 
@@ -29,6 +30,15 @@ struct ApplicationKeys: ExpressibleByArgument, Sendable {
     func read(_ client: KVClient) async throws(KVClientError) -> Application {
         let (pairs, revision) = try await client.state(of: all)
         return application(pairs, revision)
+    }
+
+    /// Like `read`, but fails if the application has neither an instance nor a failure.
+    func readExisting(_ client: KVClient) async throws -> Application {
+        let state: Application = try await read(client)
+        guard state.instances.isEmpty, state.failure == nil else { return state }
+        throw CommandFailure(
+            "no instance of \(name.shellQuoted) is running; check the name, or start one with "
+                + "kvctl run --app \(name.shellQuoted)")
     }
 
     /// All applications that the caller may read, by name.

@@ -97,7 +97,10 @@ struct RolloutCommand: AsyncParsableCommand {
         }
 
         func run() async throws {
-            if let app { return try await app.showStatus(waiting, globals) }
+            if let app {
+                return try await ApplicationStatus(app: app, waiting: waiting, globals: globals)
+                    .run()
+            }
             let rollouts = Rollouts(try globals.makeClient())
             let text: String = prefix ?? ""
             guard waiting.wait else {
