@@ -49,11 +49,11 @@ struct ConsulOptions: ParsableArguments {
     var servesRollouts: Bool = false
 
     /// Why the agent must have no credentials; nil if it may.
-    var objectionToCredentials: String? {
-        objection("lends the agent's credentials to its callers")
+    var noCredentialsReason: String? {
+        missingProtection("lends the agent's credentials to its callers")
     }
 
-    private func objection(_ risk: String) -> String? {
+    private func missingProtection(_ risk: String) -> String? {
         guard isEnabled, tokenFile == nil || keyPrefixes.isEmpty else { return nil }
         return "the Consul API \(risk); add --consul-token-file FILE and --consul-kv-prefix PREFIX "
             + "(or --consul-kv-prefix none)"
@@ -75,8 +75,8 @@ struct ConsulOptions: ParsableArguments {
             throw .usage("--consul-api needs an HTTP address, such as --http 127.0.0.1:8500")
         }
         let hasCredentials = client.user != nil || client.tls.certificateFile != nil
-        if hasCredentials, let objectionToCredentials { throw .usage(objectionToCredentials) }
-        if !Self.isLoopback(host), let text = objection("is reachable at \(host)") {
+        if hasCredentials, let noCredentialsReason { throw .usage(noCredentialsReason) }
+        if !Self.isLoopback(host), let text = missingProtection("is reachable at \(host)") {
             throw .usage(text)
         }
         guard keyPrefixes.count <= Self.maxPrefixes else {

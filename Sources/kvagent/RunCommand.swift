@@ -117,7 +117,7 @@ struct RunCommand: AsyncParsableCommand {
         }
         defer { hangupWatch.cancel() }
         let client = try connection.makeClient(
-            program: "kvagent", objection: consul.objectionToCredentials
+            program: "kvagent", noCredentialsReason: consul.noCredentialsReason
         ) { log.error("\($0)") }
         var settings: AgentSettings = try settings(client, log)
         if once.isRequested {

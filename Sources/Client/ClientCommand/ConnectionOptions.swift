@@ -59,11 +59,11 @@ package struct ConnectionOptions: ParsableArguments, Sendable {
     /// - Parameters:
     ///   - program: the user agent.
     ///   - reason: the reason recorded with its writes; see `KVClientConfiguration.reason`.
-    ///   - objection: why the client must not gain a user or a certificate while it runs.
+    ///   - noCredentialsReason: why the client must not gain a user or a certificate while it runs.
     ///   - warn: learns why a changed profile is ignored, and of a choice between two clusters.
     package func makeClient(
         endpoints: [Endpoint]? = nil, program: String, reason: String? = nil,
-        objection: String? = nil, warn: @escaping @Sendable (String) -> Void = { _ in }
+        noCredentialsReason: String? = nil, warn: @escaping @Sendable (String) -> Void = { _ in }
     ) throws(KVClientError) -> KVClient {
         let servers = if let endpoints { endpoints } else { try endpointList() }
         var configuration = KVClientConfiguration(
@@ -71,7 +71,8 @@ package struct ConnectionOptions: ParsableArguments, Sendable {
             commandTimeout: commandTimeout.duration, userAgent: program, tls: try tls(),
             user: try user(), reason: reason)
         let listed: [Endpoint] = endpoints == nil ? servers : (try? endpointList()) ?? []
-        let reloader = ProfileReloader(self, endpoints: listed, objection: objection, warn: warn)
+        let reloader = ProfileReloader(
+            self, endpoints: listed, noCredentialsReason: noCredentialsReason, warn: warn)
         configuration.reloadCredentials = { try reloader.reload() }
         configuration.profileEndpoints = listed
         configuration.warn = warn

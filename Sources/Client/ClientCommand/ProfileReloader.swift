@@ -6,17 +6,17 @@ final class ProfileReloader: Sendable {
     private let options: ConnectionOptions
     private let beganWithDefaultEndpoints: Bool
     private let servers: Mutex<Set<String>>
-    private let objection: String?
+    private let noCredentialsReason: String?
     private let warn: @Sendable (String) -> Void
     private let reported: Mutex<String?> = Mutex(nil)
 
-    /// - Parameter objection: why the program must stay without a user and a certificate.
+    /// - Parameter noCredentialsReason: why the program must stay without a user and a certificate.
     init(
-        _ options: ConnectionOptions, endpoints: [Endpoint], objection: String?,
+        _ options: ConnectionOptions, endpoints: [Endpoint], noCredentialsReason: String?,
         warn: @escaping @Sendable (String) -> Void
     ) {
         self.options = options
-        self.objection = objection
+        self.noCredentialsReason = noCredentialsReason
         self.warn = warn
         servers = Mutex(Set(endpoints.map(\.authority)))
         beganWithDefaultEndpoints =
@@ -56,8 +56,8 @@ final class ProfileReloader: Sendable {
         let tls: KVClientTLS = try options.tls(defaults)
         let hasEndpoints: Bool = !options.endpoints.isEmpty || defaults["endpoints"] != nil
         guard hasEndpoints || beganWithDefaultEndpoints else { return nil }
-        if let objection, user != nil || tls.certificateFile != nil {
-            throw Self.refusal(objection)
+        if let noCredentialsReason, user != nil || tls.certificateFile != nil {
+            throw Self.refusal(noCredentialsReason)
         }
         var credentials = KVClientCredentials(user: user, tls: tls)
         credentials.endpoints = try options.endpointList(defaults)

@@ -154,19 +154,20 @@ extension KVClient {
     /// Calls the closure with the current leader, and again whenever the leader or its value
     /// changes. Nil means that there is no leader. Runs until the task is cancelled.
     nonisolated(nonsending) public func followLeader(
-        of election: [UInt8], _ tell: nonisolated(nonsending) (Etcd.KeyValue?) async throws -> Void
+        of election: [UInt8],
+        _ onChange: nonisolated(nonsending) (Etcd.KeyValue?) async throws -> Void
     ) async throws {
-        try await followLeader(of: election, onInterruption: { _ in }, tell)
+        try await followLeader(of: election, onInterruption: { _ in }, onChange)
     }
 
     nonisolated(nonsending) package func followLeader(
         of election: [UInt8], onInterruption: (KVClientError) -> Void,
-        _ tell: nonisolated(nonsending) (Etcd.KeyValue?) async throws -> Void
+        _ onChange: nonisolated(nonsending) (Etcd.KeyValue?) async throws -> Void
     ) async throws {
         var changes = leaderChanges(of: election).makeAsyncIterator()
         while true {
             let leader = try await changes.nextChange(onInterruption: onInterruption)
-            try await callIsolated(tell, with: leader)
+            try await callIsolated(onChange, with: leader)
         }
     }
 

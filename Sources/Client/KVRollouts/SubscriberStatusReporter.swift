@@ -63,7 +63,7 @@ public actor SubscriberStatusReporter {
     ///   applied these values.
     func recordDelivery(_ revision: Int64, rollouts: Set<DeliveredRollout>, hasChanges: Bool) async
     {
-        let isElsewhere = deliveries.last.map { $0.rollouts != rollouts } ?? false
+        let haveRolloutsChanged = deliveries.last.map { $0.rollouts != rollouts } ?? false
         if hasChanges || deliveries.isEmpty {
             deliveries.append(Delivery(revision: revision, rollouts: rollouts))
             if deliveries.count > Self.maximumDeliveries { deliveries.removeFirst() }
@@ -71,7 +71,7 @@ public actor SubscriberStatusReporter {
             deliveries[deliveries.count - 1].rollouts = rollouts
         }
         // The subscriber may still be applying the previous delivery.
-        guard !hasChanges, isElsewhere, deliveries.count == 1,
+        guard !hasChanges, haveRolloutsChanged, deliveries.count == 1,
             report.revision >= deliveries[0].revision,
             report.failureReason.isEmpty
         else { return }

@@ -84,10 +84,10 @@ struct SnapshotSource {
                 continue
             }
             if let notice = status.fenceNotice { fences[status.header.clusterID] = notice }
-            if let objection = await objection(at: index, status, fences) {
+            if let exclusionReason = await exclusionReason(at: index, status, fences) {
                 if !options.allowFenced {
-                    fail(rejection(index, objection))
-                } else if let value = try await attempt(index, warning: objection) {
+                    fail(rejection(index, exclusionReason))
+                } else if let value = try await attempt(index, warning: exclusionReason) {
                     return value
                 }
             } else if status.leader != 0, try await confirm(index) {
@@ -123,7 +123,9 @@ struct SnapshotSource {
     }
 
     /// Explains why this member's data is not the data that clients are served; nil if it is.
-    private func objection(at index: Int, _ status: Etcd.StatusResponse, _ fences: [UInt64: String])
+    private func exclusionReason(
+        at index: Int, _ status: Etcd.StatusResponse, _ fences: [UInt64: String]
+    )
         async -> String?
     {
         if let notice = fences[status.header.clusterID] { return notice }

@@ -189,15 +189,15 @@ extension MemberCommand {
             async throws
         {
             let deadline: ContinuousClock.Instant = .now + Self.failureDetectionTime
-            var lastDoubt: ContinuousClock.Instant = .now
+            var silentSince: ContinuousClock.Instant = .now
             while true {
                 let contact = await LeaderContact(of: clusterID, asking: client)
                 if contact.isKnown, !contact.isRunning(old.id) {
-                    if contact.isFirstHand || .now >= lastDoubt + Self.failureDetectionTime {
+                    if contact.isFirstHand || .now >= silentSince + Self.failureDetectionTime {
                         return
                     }
                 } else if .now < deadline {
-                    lastDoubt = .now
+                    silentSince = .now
                 } else {
                     throw CommandFailure(
                         contact.isKnown

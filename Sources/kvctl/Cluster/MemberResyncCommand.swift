@@ -42,9 +42,9 @@ extension MemberCommand {
             let endpoints = member.clientUrls.compactMap { try? Endpoint($0) }
             while try await isInProgress(member, client) {
                 let itself = try globals.makeClient(endpoints: endpoints)
-                let responses = endpoints.isEmpty ? false : (try? await itself.status(at: 0)) != nil
+                let responds = endpoints.isEmpty ? false : (try? await itself.status(at: 0)) != nil
                 progress.show(
-                    responses
+                    responds
                         ? "\(name) is waiting for the leader's state"
                         : "\(name) does not respond; it is repaired when it starts")
                 try await Task.sleep(for: Self.pause)

@@ -274,14 +274,16 @@ struct SettingsReader {
                 let names = final[
                     ProfileChoice.list(named: String(untrusted: setting.identity))]
             else { continue }
-            let told: [String] = ProfileChoice.names(in: String(rawBytes: setting.value))
-            guard told.allSatisfy(activeProfiles.contains) else {
+            let declared: [String] = ProfileChoice.names(in: String(rawBytes: setting.value))
+            guard declared.allSatisfy(activeProfiles.contains) else {
                 throw CommandFailure(
-                    "\(setting.origin) activates \(told.joined(separator: ",")), which contradicts "
+                    "\(setting.origin) activates \(declared.joined(separator: ",")), which contradicts "
                         + "the active profiles (\(activeProfiles.joined(separator: ","))); remove "
                         + "it, or change --config-profile")
             }
-            if told != names { list.settings[index].value = names.joined(separator: ",").rawBytes }
+            if declared != names {
+                list.settings[index].value = names.joined(separator: ",").rawBytes
+            }
         }
     }
 

@@ -37,7 +37,7 @@ struct SyncedDirectory {
             for (key, value) in prefix.values {
                 let parts = KeyPathMapping.path(ofKey: Array(key[prefix.prefix.count...]))
                 let path = Array(parts.joined(separator: [slash]))
-                if let reason = obstacle(for: parts, pathBytes: path.count) {
+                if let reason = omissionReason(for: parts, pathBytes: path.count) {
                     warnings.append("\(String(rawBytes: key)) gets no file, because \(reason)")
                 } else {
                     files[path] = value
@@ -52,7 +52,7 @@ struct SyncedDirectory {
         return files
     }
 
-    private static func obstacle(for parts: [[UInt8]], pathBytes: Int) -> String? {
+    private static func omissionReason(for parts: [[UInt8]], pathBytes: Int) -> String? {
         if pathBytes > maxPathBytes { return "its path exceeds \(maxPathBytes) bytes" }
         if parts[0] == currentLink || parts[0].starts(with: versionPrefix) {
             return "kvctl uses that name itself"

@@ -262,7 +262,7 @@ struct ClusterExaminer: Sendable {
     /// The responses by cluster, in the order of the endpoints.
     private static func clusters(_ answers: Responses) -> [ObservedCluster] {
         var seen: Set<[UInt64]> = []
-        let responses: [(endpoint: Endpoint, said: EndpointReport)] = answers.compactMap {
+        let responses: [(endpoint: Endpoint, report: EndpointReport)] = answers.compactMap {
             endpoint, result in
             guard case .success(let report) = result,
                 seen.insert([report.clusterID, report.response.status.header.memberID]).inserted
@@ -270,9 +270,9 @@ struct ClusterExaminer: Sendable {
             return (endpoint, report)
         }
         var ids: Set<UInt64> = []
-        return responses.map(\.said.clusterID).filter { ids.insert($0).inserted }.map { id in
-            let own = responses.filter { $0.said.clusterID == id }
-            let newest: EndpointReport? = own.map(\.said).filter { !$0.members.isEmpty }
+        return responses.map(\.report.clusterID).filter { ids.insert($0).inserted }.map { id in
+            let own = responses.filter { $0.report.clusterID == id }
+            let newest: EndpointReport? = own.map(\.report).filter { !$0.members.isEmpty }
                 .max { $0.response.status.raftAppliedIndex < $1.response.status.raftAppliedIndex }
             // Without a member list, identify the responding members by ID and endpoint.
             let members: [Etcd.Member] =
@@ -284,7 +284,7 @@ struct ClusterExaminer: Sendable {
                     return member
                 }
             return ObservedCluster(
-                id: id, members: members, responders: own.map { ($0.endpoint, $0.said.response) })
+                id: id, members: members, responders: own.map { ($0.endpoint, $0.report.response) })
         }
     }
 

@@ -114,7 +114,7 @@ struct RollbackCommand: AsyncParsableCommand {
             }
             if !dryRun { globals.writeIfJSON(Self.json(revision: reader.revision, changed: 0)) }
             guard !target.isReconstructed else {
-                return Output.note("kvctl: nothing was changed, but \(Self.doubt(about: target))")
+                return Output.note("kvctl: nothing was changed, but \(Self.caveat(about: target))")
             }
             return Output.note(
                 "kvctl: nothing \(whole.unknown.isEmpty && leased.isEmpty ? "" : "else ")differs from revision "
@@ -136,12 +136,12 @@ struct RollbackCommand: AsyncParsableCommand {
             globals.printer.awaitingConfirmation(of: writer).result(
                 "rolled back \(Words.count(difference.items.count, "key")) to revision \(target.revision)",
                 Self.json(revision: revision, changed: difference.items.count)))
-        if target.isReconstructed { Output.note("kvctl: \(Self.doubt(about: target))") }
+        if target.isReconstructed { Output.note("kvctl: \(Self.caveat(about: target))") }
         writer.printConfirmationHint(globals)
     }
 
     /// What a rollback to a compacted revision cannot know.
-    private static func doubt(about target: PastState) -> String {
+    private static func caveat(about target: PastState) -> String {
         let values: String =
             target.unknown.isEmpty
             ? "" : ", nor the old state of \(Words.count(target.unknown.count, "skipped key"))"

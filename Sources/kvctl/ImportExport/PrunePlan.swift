@@ -63,18 +63,18 @@ struct PrunePlan {
     func checkPlausible(directory: String) throws(CommandFailure) {
         guard !stale.isEmpty else { return }
         let name: String = String(rawBytes: prefix.bytes).shellQuoted
-        let doubt: String
+        let risk: String
         if prefix.directoryKey == nil {
-            doubt = "the prefix \(name) names no directory, so it can match unrelated keys"
+            risk = "the prefix \(name) names no directory, so it can match unrelated keys"
         } else if matchedCount == 0 {
-            doubt = "no key under \(name) has a file in \(directory)"
+            risk = "no key under \(name) has a file in \(directory)"
         } else if stale.count > max(matchedCount, Self.ordinaryDeletions) {
-            doubt = "most keys under \(name) have no file in \(directory)"
+            risk = "most keys under \(name) have no file in \(directory)"
         } else {
             return
         }
         throw CommandFailure(
-            "\(doubt). Nothing was written; check the directory and --prefix, or add --force to "
+            "\(risk). Nothing was written; check the directory and --prefix, or add --force to "
                 + "delete \(Words.count(stale.count, "key"))")
     }
 }

@@ -12,7 +12,7 @@ final class ChildProcess: Sendable {
         let pid: pid_t
         let channel: Int32
         /// kvctl's other children at the start, which are not part of the tree.
-        let strangers: [pid_t]
+        let unrelatedChildren: [pid_t]
         let stopSignal: Int32
     }
 
@@ -109,7 +109,7 @@ final class ChildProcess: Sendable {
             grace_milliseconds: Int64(grace / .milliseconds(1)), stop_signal: stopSignal,
             death_signal: purpose == .program ? SIGTERM : SIGKILL, is_quiet: purpose == .check)
         let descriptors: [Int32] = purpose == .check ? [] : Inheritance.atStart.descriptors
-        let strangers: [pid_t] = Children.adopted()
+        let unrelatedChildren: [pid_t] = Children.adopted()
         var channel: Int32 = -1
         let guardID: pid_t = Children.start {
             martlet_start_guarded(
@@ -119,7 +119,8 @@ final class ChildProcess: Sendable {
         let child = ChildProcess(
             pid: report(from: channel) ?? -ECHILD,
             treeGuard: Guard(
-                pid: guardID, channel: channel, strangers: strangers, stopSignal: stopSignal),
+                pid: guardID, channel: channel, unrelatedChildren: unrelatedChildren,
+                stopSignal: stopSignal),
             relay: relay)
         guard child.pid > 0 else {
             Children.wait(for: guardID)
@@ -171,7 +172,8 @@ final class ChildProcess: Sendable {
         martlet_guard_request(treeGuard.channel, .release, 0)
         await blocking {
             guard Children.wait(for: treeGuard.pid) != 0 else { return }
-            while case let rest = Children.adopted(except: treeGuard.strangers, signal: SIGKILL),
+            while case let rest = Children.adopted(
+                except: treeGuard.unrelatedChildren, signal: SIGKILL),
                 !rest.isEmpty
             {
                 for pid in rest { Children.wait(for: pid) }

@@ -210,14 +210,14 @@ struct RolloutCommand: AsyncParsableCommand {
                 "\($0.instance) failed to apply the staged values (\($0.reason))"
             }
             guard failure != nil || !wait.progress.isComplete else { return }
-            let doubt: String = failure ?? wait.progress.summary
+            let problem: String = failure ?? wait.progress.summary
             guard !requireApplied else {
                 throw CommandFailure(
-                    "cannot promote: \(doubt). See kvctl rollout status "
+                    "cannot promote: \(problem). See kvctl rollout status "
                         + "\(prefix.shellQuoted) --wait")
             }
             Output.note(
-                "kvctl: warning: \(doubt). Promoting anyway; --wait or --require-applied "
+                "kvctl: warning: \(problem). Promoting anyway; --wait or --require-applied "
                     + "prevents this")
         }
 

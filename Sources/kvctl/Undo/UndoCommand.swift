@@ -189,8 +189,8 @@ struct UndoCommand: AsyncParsableCommand {
             Output.note(
                 "kvctl: warning: this undo is partial: the change also has \(Words.list(others)). "
                     + "To revert all of it: \(command)")
-        } else if let doubt = whole.doubt {
-            Output.note("kvctl: warning: this undo may be partial: it leaves any \(doubt)")
+        } else if let unknownKeys = whole.unknownKeys {
+            Output.note("kvctl: warning: this undo may be partial: it leaves any \(unknownKeys)")
         }
     }
 

@@ -7,8 +7,8 @@ import MartletSettings
 struct WholeChange {
     /// One for each key that an undo would consider, sorted by key.
     let effects: [Etcd.ChangeRecord]
-    /// Why the change may have further keys; nil if it has none.
-    let doubt: String?
+    /// Describes the further keys that the change may have; nil if it has none.
+    let unknownKeys: String?
 
     init(containing revision: Int64, _ client: KVClient) async throws {
         let reader = ChangeReader(client: client, subtree: Subtree(text: ""), acceptsRemains: false)
@@ -17,9 +17,9 @@ struct WholeChange {
             !$0.keptValue && !$0.kv.key.starts(with: ReservedKeys.rollouts)
         }
         if try await !reader.mayReadSubtree() {
-            doubt = "keys that you may not read"
+            unknownKeys = "keys that you may not read"
         } else {
-            doubt = change == nil ? "keys that the history no longer shows" : nil
+            unknownKeys = change == nil ? "keys that the history no longer shows" : nil
         }
     }
 

@@ -30,7 +30,7 @@ struct LocalInstances {
     var isComplete: Bool?
     /// A resumed lease whose keys did not show that it is this machine's. Either the address has
     /// changed, or this is a clone with the original's node name.
-    var doubtfulLease: Int64?
+    var possiblySharedLease: Int64?
     /// A resumed lease whose keys move to one with another TTL.
     var replacedLease: Int64?
     private(set) var records: [QualifiedID: Record] = [:]

@@ -68,7 +68,7 @@ final class Registrar: Sendable {
             } else if status.lease == savedLease,
                 previous.isEmpty || previous.contains(where: hasOtherAddress)
             {
-                local.withLock { $0.doubtfulLease = savedLease }
+                local.withLock { $0.possiblySharedLease = savedLease }
             }
             if let savedLease, status.lease == savedLease { await applyTTL(to: savedLease) }
             await recalled(local.withLock { local in previous.map { local.inherit($0) } })
@@ -85,7 +85,7 @@ final class Registrar: Sendable {
         guard let previous, previous != ttlSeconds else { return }
         log.notice("--ttl has changed from \(previous)s, so the agent takes a new lease")
         // The original of a clone may still use it.
-        guard local.withLock({ $0.doubtfulLease }) != lease else {
+        guard local.withLock({ $0.possiblySharedLease }) != lease else {
             return reconciler.abandon(lease: lease)
         }
         local.withLock { $0.replacedLease = lease }
@@ -188,7 +188,8 @@ final class Registrar: Sendable {
     /// Takes an update of the instances prefix. A clone learns from it that the original is alive.
     func observe(_ update: RangeUpdate) {
         let lease: Int64 = status.lease
-        if case .changes(let events, _) = update, local.withLock({ $0.doubtfulLease }) == lease,
+        if case .changes(let events, _) = update,
+            local.withLock({ $0.possiblySharedLease }) == lease,
             events.lazy.filter({ $0.kv.lease == lease }).compactMap({ self.instance($0.kv) })
                 .contains(where: hasOtherAddress)
         {
@@ -221,7 +222,7 @@ final class Registrar: Sendable {
     {
         let place = QualifiedID(service: record.instance.service, id: record.instance.id)
         let qualified: String = OverrideOwner.qualified(record.storedID, node: machine.node)
-        let original: Int64? = local.withLock { $0.doubtfulLease }
+        let original: Int64? = local.withLock { $0.possiblySharedLease }
         var isTaken: Bool =
             rivals.contains { $0.lease == original }
             || rivals.compactMap(instance).contains {

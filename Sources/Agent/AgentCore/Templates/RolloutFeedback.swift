@@ -27,7 +27,7 @@ struct RolloutFeedback {
     /// values with older revisions.
     private(set) var updateCount = 0
     /// The update with which each file was last tried, and the result, by path.
-    private var tried: [String: (news: Int, trouble: Failure?)] = [:]
+    private var tried: [String: (update: Int, failure: Failure?)] = [:]
     /// The update that was reported as applied; nil if a file has failed since.
     private var accepted: Int?
 
@@ -40,10 +40,10 @@ struct RolloutFeedback {
     /// the failure: it existed before them, or began after they had worked.
     func report(_ files: [String: FileState]) -> Report? {
         for (path, state) in files.sorted(by: { $0.key < $1.key }) {
-            guard case .failed(let trouble) = state else { continue }
+            guard case .failed(let failure) = state else { continue }
             let last = tried[path]
-            if last?.news != updateCount, last?.trouble != trouble {
-                return .failed("\(path): \(trouble.text)", at: revision)
+            if last?.update != updateCount, last?.failure != failure {
+                return .failed("\(path): \(failure.text)", at: revision)
             }
         }
         guard accepted != updateCount, files.values.allSatisfy({ $0 == .upToDate }) else {
@@ -54,18 +54,18 @@ struct RolloutFeedback {
 
     /// Records that these states have been reported.
     ///
-    /// - Parameter news: the update count at that time.
-    mutating func settle(_ files: [String: FileState], _ news: Int) {
+    /// - Parameter update: the update count at that time.
+    mutating func settle(_ files: [String: FileState], _ update: Int) {
         tried = tried.filter { files[$0.key] != nil }
         for (path, state) in files {
             switch state {
-            case .upToDate: tried[path] = (news, nil)
-            case .failed(let trouble): tried[path] = (news, trouble)
+            case .upToDate: tried[path] = (update, nil)
+            case .failed(let failure): tried[path] = (update, failure)
             case .missingData: continue
             }
         }
         if files.values.allSatisfy({ $0 == .upToDate }) {
-            accepted = news
+            accepted = update
         } else if files.values.contains(where: { $0 != .upToDate && $0 != .missingData }) {
             accepted = nil
         }

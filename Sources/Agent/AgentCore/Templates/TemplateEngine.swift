@@ -486,7 +486,7 @@ package actor TemplateEngine {
     }
 
     /// Why an installed file may differ from the store; nil if it does not.
-    private func doubt(about watched: Watched, unconfirmed: [TemplateDependency]) -> String? {
+    private func caveat(about watched: Watched, unconfirmed: [TemplateDependency]) -> String? {
         guard watched.retained.isEmpty else { return Self.retentionText(watched.retained) }
         guard watched.dependencies.isDisjoint(with: unconfirmed) else {
             return "may be stale: the store was restored, and instances are registering again"
@@ -510,15 +510,15 @@ package actor TemplateEngine {
                 let isDeployed: Bool = watched.hasRendered && pass.definitions[path] == nil
                 let file: FileDeployer.Status? = isDeployed ? await deployer?.status(of: path) : nil
                 let condition: PlannedFile.Condition = file?.condition ?? .waiting
-                var doubt: String? = doubt(about: watched, unconfirmed: unconfirmed)
+                var caveat: String? = caveat(about: watched, unconfirmed: unconfirmed)
                 let isOverwritten =
                     isOneShot ? false : await deployer?.detectOverwrite(of: path) == true
-                if isOverwritten { doubt = FileDeployer.overwrittenText }
+                if isOverwritten { caveat = FileDeployer.overwrittenText }
                 let text: String
                 switch condition {
                 case .waiting: text = "not rendered yet"
                 case .due: text = "installing a new file"
-                case .upToDate: text = doubt ?? "up to date"
+                case .upToDate: text = caveat ?? "up to date"
                 case .installed: text = "installed; waiting for the reload command"
                 case .failed(let reason) where isOverwritten:
                     text = "\(reason); \(FileDeployer.overwrittenText)"
@@ -526,7 +526,7 @@ package actor TemplateEngine {
                     text = "\(reason); correct the value, or send the agent SIGHUP to try again"
                 case .failed(let reason): text = reason
                 }
-                let isUpToDate: Bool = condition == .upToDate && doubt == nil
+                let isUpToDate: Bool = condition == .upToDate && caveat == nil
                 status.append(Status(path: path, isUpToDate: isUpToDate, text: text))
             }
             return status
