@@ -109,8 +109,8 @@ extension KVClient {
         }
     }
 
-    /// `onInterruption` learns that no member lets it wait. `onRenewal` receives each renewal's
-    /// error, or nil for a success.
+    /// `onInterruption` receives the errors after which the campaign is retried. `onRenewal`
+    /// receives each renewal's error, or nil for a success.
     package func withLock<Value: Sendable>(
         _ name: [UInt8], value: [UInt8], ttlSeconds: Int64, timeout: Duration?,
         onRenewal: @escaping @Sendable (KVClientError?) -> Void = { _ in },
@@ -241,7 +241,8 @@ extension KVClient {
                     leaseID: lease)
             } catch {
                 if error.kind == .refused(.permissionDenied) {
-                    // Only a waiter that has had the permission has a key.
+                    // A lease without a key means that the campaign was denied from the start,
+                    // which is final. A waiter that is already queued keeps its place, and retries.
                     let own = try? await leaseTimeToLive(lease, keys: true)
                     guard own?.keys.isEmpty != true else { throw error }
                 } else if error.kind != .unreachable, !error.isLoginFailure {

@@ -6,6 +6,11 @@ import Synchronization
 ///
 /// The job is cancelled if the leadership is lost or the service stops. Whenever the job has
 /// returned or thrown, the service resigns and, after a pause, campaigns again.
+///
+/// Candidates queue as for `KVClient.withLock`, each with its own lease, and the oldest one leads.
+/// A leader that cannot renew its lease within the TTL cancels its job, because the cluster may
+/// then elect the next one. A paused process notices that too late, so the job should guard its
+/// writes with `LockHandle.isHeld` or the fencing token.
 public final class Leadership: Service {
     private struct State {
         var isLeader: Bool = false
@@ -56,8 +61,9 @@ public final class Leadership: Service {
         }
     }
 
-    /// A waiting campaign gets no response, so it cannot show that the start has succeeded. A server
-    /// checks the permissions of both branches of a transaction, and this one runs the empty one.
+    /// Checks the permission to campaign, without writing. The campaign itself gets no response
+    /// until it wins. A server checks the permissions for both branches of a transaction, so the
+    /// put is in the branch that does not run.
     private func checkAccess() async throws(KVClientError) {
         let key = KVClient.candidates(election).start
         do throws(KVClientError) {

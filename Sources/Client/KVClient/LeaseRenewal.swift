@@ -2,6 +2,10 @@ import EtcdMessages
 
 /// The renewal loop of sessions, locks, the reconciler and `kvctl lease keep-alive`. It does not
 /// need the cooperative thread pool, and its closures must not block.
+///
+/// It renews three times per TTL, and retries sooner after an error, so that one lost request does
+/// not cost the lease. Each interval starts when a request is sent, so a slow response does not
+/// postpone the next renewal.
 package struct LeaseRenewal: Sendable {
     package enum Attempt: Sendable {
         /// A TTL of 0 means that the lease has ended.

@@ -2,7 +2,18 @@ import EtcdMessages
 import Synchronization
 
 /// Renews the lease of a lock's waiter or holder, and cancels its work if the lock may be lost.
-/// Neither depends on the caller's task or on the cooperative thread pool.
+///
+/// Each contender has a key under the lock's name, attached to its own lease, and the oldest key
+/// holds the lock. If the holder crashes, its lease expires and the next contender follows. A
+/// holder that is only cut off must stop by itself. The keeper therefore counts the TTL from the
+/// time at which it sent the last successful renewal, which is before the server received it, and
+/// cancels the work when that time is up. It also watches the key, because renewals still succeed
+/// after another client has deleted it.
+///
+/// The lease is revoked only after the work has returned, so that a successor does not overlap with
+/// its cleanup. Renewals and the deadline run on dedicated threads, so that work that blocks the
+/// cooperative thread pool cannot delay them. None of this stops a process that was paused as a
+/// whole; the protected resource must check `LockHandle.fencingToken` for that.
 final class LockKeeper: Sendable {
     private struct State {
         /// The client's TTL starts before the server's, so the work is cancelled before the server
@@ -12,7 +23,7 @@ final class LockKeeper: Sendable {
         var lock: LockHandle?
     }
 
-    /// Most locks are released sooner, and need no watch.
+    /// How long a lock is held before its key is watched. Most locks are released sooner.
     private static let watchDelay: Duration = .milliseconds(100)
 
     private let client: KVClient
@@ -43,8 +54,8 @@ final class LockKeeper: Sendable {
         acquire: @escaping @Sendable (_ lease: Int64) async throws -> LockHandle,
         body: @escaping @Sendable (LockHandle) async throws -> Value
     ) async throws -> Value {
-        // As child tasks, both would be cancelled with the caller, and only the caller's task
-        // could cancel the work, for which it may get no thread.
+        // These are not child tasks. The renewals must continue after the caller is cancelled, and
+        // a loss must cancel the work even if the caller's task gets no thread.
         let work = Task {
             let lock = try await acquire(lease.id)
             guard !Task.isCancelled else { throw KVClientError.cancelledByCaller }
@@ -103,8 +114,9 @@ final class LockKeeper: Sendable {
     private func renewUntilLost() async -> LockLostError? {
         var renewal = LeaseRenewal(client, lease: lease.id, ttlSeconds: lease.ttl)
         renewal.grantedAt = requestedAt
-        // A request keeps time for the other endpoints by itself. Behind a single address, only the
-        // next attempt gets a new connection, and so another member.
+        // With several endpoints, a request fails over within its timeout, so it gets all the
+        // remaining time. With one, such as a load balancer, only a new attempt can reach another
+        // member, so each attempt is limited to one interval.
         renewal.timeout = { interval in
             self.client.pool.order.count > 1 ? self.remaining : min(self.remaining, interval)
         }

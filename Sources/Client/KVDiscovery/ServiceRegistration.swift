@@ -136,7 +136,8 @@ public final class ServiceRegistration: Service {
         }
     }
 
-    /// Waits for the first registration. An outage is no rejection: a service can start during one.
+    /// Waits for the first registration, and returns the error if the cluster rejects it. Retryable
+    /// errors are ignored, so that a service can start during an outage.
     private func firstRejection(_ keys: KeyReconciler) async -> KVClientError? {
         let status = await keys.firstStatus { $0.isSettled || $0.failure?.isRetryable == false }
         guard let failure = status.flatMap(Self.failure), !failure.isRetryable else { return nil }

@@ -4,6 +4,12 @@ import MartletJSONCoding
 import MartletTextDecoding
 
 /// A canary rollout of staged values for the keys under a prefix.
+///
+/// An operator stores this record and the staged values under reserved keys, so other readers keep
+/// the stable values. Each subscriber watches those keys, decides by itself whether the target
+/// includes it, and reports whether it could apply the values. By default, one failure report
+/// returns all subscribers to the stable values, without any action by the operator. The rollout
+/// ends when the operator promotes the values or aborts it.
 public struct Rollout: Equatable, Sendable {
     /// The common prefix of the keys.
     public var prefix: [UInt8]

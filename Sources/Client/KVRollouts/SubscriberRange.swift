@@ -2,6 +2,11 @@ import EtcdWire
 import KVClient
 
 /// Like `FollowedRange`, but with the staged values of the rollouts that target a subscriber.
+///
+/// It combines one watch of the stable values with one of the rollouts, and either can be ahead.
+/// The first state waits for both, so a targeted subscriber does not start with the wrong values.
+/// When a rollout ends, the stable values are read again before the next update. Otherwise a
+/// promotion could briefly return the subscriber to the old values.
 public struct SubscriberRange: AsyncSequence, Sendable {
     let client: KVClient
     let range: KeyRange
@@ -37,7 +42,8 @@ public struct SubscriberRange: AsyncSequence, Sendable {
         /// The next update; nil if the task is cancelled.
         public mutating func next() async throws(KVClientError) -> RangeUpdate? {
             while !Task.isCancelled {
-                // The consumer has the changes of a new state before it hears that it is current.
+                // `resumed` means that the consumer is up to date, so it follows the changes that
+                // were missed during the interruption.
                 if isInterrupted, interrupted.isEmpty, hasDeliveredState, !needsReading {
                     isInterrupted = false
                     return .resumed
@@ -88,7 +94,7 @@ public struct SubscriberRange: AsyncSequence, Sendable {
         /// Returns the changes to the subscriber's view, if there are any.
         private mutating func nextViewUpdate() async -> RangeUpdate? {
             guard hasDeliveredState else {
-                // A state tells the consumer that it is current.
+                // The consumer treats a state as up to date, so both watches must be running.
                 guard interrupted.isEmpty else { return nil }
                 hasDeliveredState = true
                 isInterrupted = false

@@ -1,6 +1,12 @@
 import KVClient
 
 /// Publishes a subscriber's status under a lease, so that it expires soon after the process stops.
+///
+/// Operators wait for these statuses before they promote a rollout. The subscriber reports on a
+/// revision some time after receiving it, so the reporter remembers which rollouts contributed to
+/// each delivery. Otherwise a late report could approve or stop a rollout that the subscriber has
+/// not tried. A failure is also written to a key without a lease, so that the rollout stays stopped
+/// if the subscriber then exits.
 public actor SubscriberStatusReporter {
     /// The TTL of the lease.
     private static let ttlSeconds: Int64 = 15

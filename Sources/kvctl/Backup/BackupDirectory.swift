@@ -5,6 +5,10 @@ import MartletSettings
 
 /// A directory of dated backups. Several processes and machines may use it at once, without a lock:
 /// each stages its download under a unique name, and removes only backups older than its own.
+///
+/// A download gets its final name only after it is synced and verified, so a partial file never
+/// counts as a backup. Retention considers only the backups of the same cluster, so those of a new,
+/// empty cluster cannot displace the ones that are needed to restore its predecessor.
 struct BackupDirectory {
     private static let stagingPrefix: String = ".martlet-backup-"
     private static let stagingSuffix: String = ".part"

@@ -9,6 +9,14 @@ import MartletReplica
 import MartletSettings
 
 extension SnapshotCommand {
+    /// `kvctl snapshot restore`.
+    ///
+    /// It contacts no server, and writes what the members need to coordinate into the new data
+    /// directory. The result is a new cluster, so surviving members of the old one cannot mix their
+    /// log into it. The directory identifies the source, so that members can detect that they were
+    /// restored from different data. The revision is raised, because clients may have seen later
+    /// revisions than the backup has. With `--fence`, the directory also lists the old members,
+    /// which the new cluster tells to stop serving; otherwise both clusters could accept writes.
     struct Restore: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Create a data directory from a snapshot or a surviving member.",
@@ -100,7 +108,8 @@ extension SnapshotCommand {
                     restore: record)
             }
             progress.show("writing \(path)")
-            // An unset variable makes the list empty.
+            // An empty list counts as omitted, because it usually comes from an unset shell
+            // variable.
             let isListOmitted: Bool = SettingText.list(initialCluster ?? "").isEmpty
             try NewDirectory.create(
                 path, members.identity, content.state, record,

@@ -3,7 +3,7 @@
 /// The new revision depends on the time alone, so a later restore has a higher one whichever backup
 /// it uses. A fixed margin above the source would break that for the backup of a recent restore.
 enum RevisionBump {
-    /// Covers the writes that clients saw after the source was taken, where the time cannot.
+    /// The bump if the clock is wrong. It covers the writes that clients saw after the backup.
     private static let margin: UInt64 = 1_000_000_000
     /// A cluster that averages fewer than 40,000 writes a second stays below the next restore.
     private static let perMillisecond: UInt64 = 40

@@ -3,6 +3,12 @@ import KVClient
 import MartletClientCommand
 
 /// Chooses the member that a snapshot is downloaded from.
+///
+/// A member that is cut off, or whose cluster was replaced by a restore, still serves a valid
+/// snapshot of outdated data. A member that a quorum confirms is therefore preferred. An
+/// unconfirmed one is used only if no member is confirmed, and with a warning, because a backup
+/// must remain possible after the quorum is lost. Once a member reports a fence, the remaining
+/// members of its cluster count as fenced too, since the fence may not have reached them.
 struct SnapshotSource {
     struct Options: ParsableArguments {
         @Flag(

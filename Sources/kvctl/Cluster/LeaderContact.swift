@@ -1,8 +1,8 @@
 import EtcdWire
 import KVClient
 
-/// The members that the leader hears. A probe from this machine cannot tell: behind a balancer or a
-/// forwarded port, it reaches none of them.
+/// The members that are in contact with the leader. A probe from this machine cannot replace this
+/// view: behind a load balancer or a forwarded port, it cannot reach their own addresses.
 struct LeaderContact {
     /// The status of the leader, or else of a follower, which repeats what the leader has told it.
     private var status: Etcd.StatusResponse?

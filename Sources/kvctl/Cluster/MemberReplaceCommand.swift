@@ -5,6 +5,13 @@ import MartletClientCommand
 import MartletSettings
 
 extension MemberCommand {
+    /// `kvctl member replace`.
+    ///
+    /// It first makes sure that the old member is gone, because removing a live one by mistake
+    /// could cost the quorum. It asks both the member and the leader, since this machine may be
+    /// unable to reach a member that the cluster does reach. It then removes the old member, which
+    /// frees its peer URLs, adds the new one, and waits while the operator starts it. The command
+    /// keeps no state: a repeated run finds out from the member list which steps are done.
     struct Replace: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Replace a member whose disk or machine is lost.",

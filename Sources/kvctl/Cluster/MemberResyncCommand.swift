@@ -4,6 +4,12 @@ import MartletClientCommand
 import MartletJSONCoding
 
 extension MemberCommand {
+    /// `kvctl member resync`.
+    ///
+    /// It asks the cluster to replace the member's state with the leader's, and polls until the
+    /// CORRUPT alarm is gone. It requires that alarm, so that a wrong name does not discard the
+    /// state of a healthy member. The cluster does the work, so an interruption of kvctl does not
+    /// stop the repair.
     struct Resync: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Repair a member whose data has diverged.",

@@ -29,6 +29,11 @@ extension StateDifference {
 }
 
 /// Restores a past state, in one transaction if it fits.
+///
+/// Each write requires that its key is as it was when the difference was computed, so it cannot
+/// overwrite a concurrent change. Batches share one identity in the change history, so a later undo
+/// treats them as one change. The last batch of an undo is marked as finished, which distinguishes
+/// a complete undo from an interrupted one.
 struct RollbackPlan {
     private var changeset: Changeset<KeyWrite>
     /// The number of keys that batches are known to have written.

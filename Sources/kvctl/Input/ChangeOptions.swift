@@ -55,6 +55,11 @@ struct ChangeOptions: ParsableArguments {
 }
 
 /// Writes a command's changes, either permanently or as a confirmed commit.
+///
+/// For a confirmed commit, it grants a lease that nobody renews, and sends each write with it. The
+/// cluster keeps the previous values, and restores them when the lease ends, unless `kvctl confirm`
+/// has cancelled that. The revert does not need kvctl, so it also happens if the change cuts the
+/// operator off. All batches of a command share the lease, so one confirmation covers them all.
 struct ChangeWriter: Sendable {
     let client: KVClient
     /// The lease whose expiry reverts the changes; nil for permanent ones.

@@ -19,6 +19,11 @@ struct RegistrationOptions: ParsableArguments {
 }
 
 /// Keeps the keys of `--put` registered, and reports on standard error.
+///
+/// Proxies and other clients find the program through these keys. They are attached to a lease, so
+/// they expire if kvctl is killed, and a `KeyReconciler` writes them again after an outage. A drain
+/// is timed from the store's confirmation of the withdrawal. If it were timed from the request, a
+/// slow store could leave clients sending requests to a program that has stopped.
 actor KeyRegistration {
     private let client: KVClient
     private let options: RegistrationOptions
@@ -49,7 +54,7 @@ actor KeyRegistration {
         try await keys.settle()
     }
 
-    /// Keeps the keys registered in the background, or withdraws them. Both outlast any error.
+    /// Keeps the keys registered in the background, or withdraws them. Errors are retried.
     ///
     /// - Parameter observe: called once the store agrees, and whenever the registration is lost or
     ///   back afterwards.

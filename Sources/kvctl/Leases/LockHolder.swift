@@ -24,6 +24,12 @@ struct LockOptions: ParsableArguments {
 
 /// Holds a lock or leadership for `kvctl lock` and `kvctl elect`, while a command runs or until a
 /// signal arrives.
+///
+/// `KVClient.withLock` queues for the lock and renews its lease. The command starts once the lock
+/// is held, and the lock is released after the command has exited. If the lock is lost, the command
+/// gets TERM, and KILL after the grace period. It runs under a guard process, which also stops it
+/// if kvctl is killed. The next holder may start during that grace period, so the command receives
+/// the fencing token in `ETCD_LOCK_REV`.
 struct LockHolder {
     let globals: GlobalOptions
     let options: LockOptions
@@ -81,7 +87,8 @@ struct LockHolder {
         Output.printError("\(interruption); retrying")
     }
 
-    /// A leading slash makes it another lock, which excludes nobody who holds this one.
+    /// Prints a hint if a lock is held whose name differs only by a leading slash. The two locks do
+    /// not exclude each other.
     static func noteTwin(of name: String, _ client: KVClient) async {
         guard let twin = SlashHint.twin(of: name.rawBytes),
             let holder = try? await client.leader(of: twin), holder.lease != 0

@@ -6,6 +6,11 @@ import MartletServiceProcess
 import MartletSettings
 
 /// A command that kvctl has started.
+///
+/// A killed kvctl cannot stop its command, which would then run without its lock or registration.
+/// `startGuarded` therefore puts a guard process between the two. The guard adopts the command's
+/// orphans, takes kvctl's requests over a channel, and stops the whole tree if that channel closes.
+/// If the guard is killed instead, `finish` kills the processes that it has left.
 final class ChildProcess: Sendable {
     /// The process between kvctl and a command whose whole tree it manages; see `CGuard`.
     private struct Guard {

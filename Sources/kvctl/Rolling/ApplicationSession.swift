@@ -4,6 +4,12 @@ import MartletRollingCore
 import MartletSettings
 
 /// One instance's lease and writes under its application's keys.
+///
+/// `RollingState` describes the protocol. The instance's status is attached to the lease, so a
+/// killed instance does not block the others for ever. The key of its turn is not, so they can see
+/// that the turn was lost. An orderly exit deletes that key, unless the turn is lost, and stores
+/// any unreported failure. Only then does it revoke the lease, because the next instance could
+/// otherwise take the failed values.
 actor ApplicationSession {
     private static let retryPause: Duration = .milliseconds(500)
 
@@ -23,7 +29,8 @@ actor ApplicationSession {
         lease = KeyReconciler(client, ttlSeconds: registration.ttl.seconds, isManaged: nil)
     }
 
-    /// The server also checks the permissions for the branch of a transaction that does not run.
+    /// Checks the permissions without writing. The operations are in the branch of a transaction
+    /// that does not run, for which the server checks permissions too.
     func checkPermissions() async throws(CommandFailure) {
         let puts: [KVTransaction.Operation] = Set(registration.put.map(\.key)).map {
             .delete(.key($0))

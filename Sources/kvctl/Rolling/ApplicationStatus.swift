@@ -40,7 +40,9 @@ struct ApplicationStatus {
         }
     }
 
-    /// Without the probe, an instance that has not heard of a change would look up to date.
+    /// Writes the probe key, and polls until the change has an outcome. Each instance reads its
+    /// values again, and then copies the probe's revision into its status. Without the probe, an
+    /// instance that has not seen the change yet would look up to date.
     private func wait(_ state: inout Application, _ client: KVClient) async throws -> RolloutOutcome
     {
         let previous: Int64 = state.probe

@@ -1,8 +1,9 @@
 import KVClient
 import MartletRollingCore
 
-/// After the cluster has reverted an unconfirmed change, all instances run the stored values, but
-/// not those that a pipeline waits for.
+/// Detects that the change that `rollout status --wait` waits for was reverted because nobody
+/// confirmed it. All instances then run the stored values, so the wait would otherwise report
+/// success for values that are gone.
 struct RevertCheck {
     private let client: KVClient
     private let ranges: [KeyRange]
@@ -12,7 +13,7 @@ struct RevertCheck {
         ranges = Set(state.statuses.flatMap { $0.prefixes ?? [] }).map { .prefix([UInt8]($0)) }
     }
 
-    /// A wait is for the last change before its probe. False if the caller may not read it.
+    /// Whether the last change before the probe was reverted. False if the caller may not read it.
     ///
     /// - Parameter previous: the probe of the previous wait, which has reported older reverts.
     func isLatestChangeReverted(before probe: Int64, since previous: Int64) async throws -> Bool {
@@ -36,7 +37,7 @@ struct RevertCheck {
         }
     }
 
-    /// Those since the last other record before the probe.
+    /// The reverts in each range, back to its last ordinary change before the probe.
     private func reverts(around probe: Int64, _ outcomes: ConfirmationOutcomes)
         async throws(KVClientError) -> [Etcd.ChangeRecord]
     {

@@ -5,6 +5,11 @@ import MartletClientCommand
 import MartletSettings
 
 /// A wait for the outcome of a rollout.
+///
+/// It polls the subscribers' statuses until one reports a failure, or all selected ones have
+/// applied the values. It needs at least one, because a rollout that reaches nobody tests nothing.
+/// A pending subscriber whose status disappears stays pending, because the values may have crashed
+/// it. If another operator ends the rollout, the stable values show whether it was promoted.
 struct RolloutWait {
     private let rollouts: Rollouts
     private let options: WaitOptions

@@ -6,6 +6,12 @@ import MartletClientCommand
 import MartletSettings
 
 /// Promotion, which makes the staged values the stable ones.
+///
+/// One transaction writes the values and deletes the rollout. It fails if a stable value has
+/// changed, or if a subscriber has stopped the rollout, since they were read. A promotion that is
+/// too large for that first widens the rollout to all subscribers, and then writes batches. The
+/// staged values hide the half-written stable ones from subscribers until the last batch ends the
+/// rollout, so an interrupted promotion can be repeated.
 extension Rollouts {
     /// One key's change from its stable value to the staged one.
     private struct Promotion {

@@ -6,6 +6,15 @@ import MartletClientCommand
 import MartletSettings
 
 /// The operator's side of rollouts: reading, starting, widening and ending them.
+///
+/// Several operators may act at once, and any of them may be interrupted. A start first writes the
+/// record as a draft, which subscribers ignore, so that none receives half of the values. It then
+/// checks for overlapping rollouts: of two concurrent starts, at least one sees the other's draft
+/// and gives up. Finally, it stages the values and publishes the record.
+///
+/// Every later write requires that the record still has the revision that was read, so it cannot
+/// revive a rollout that another operator has ended. Failure reports name that revision too, so an
+/// old report does not stop a rollout that was widened or retried since.
 struct Rollouts {
     /// A stored rollout, with its staged values and failure reports.
     struct Entry {

@@ -6,6 +6,13 @@ import MartletServiceProcess
 import MartletSettings
 
 /// Executes the effects of `ProgramState`, and turns their results into its events.
+///
+/// It connects the program, the store and, with `--app`, the other instances. Background tasks send
+/// events into one stream, and one loop handles them, so decisions never race. Each readiness
+/// result carries the number of its start or reload, so a late result for earlier values cannot
+/// approve the current ones. On exit, the runner withdraws the registration and waits for its last
+/// status write before it leaves the application. That write could otherwise recreate the key of
+/// its turn.
 struct ProgramRunner {
     typealias Values = ProgramDelivery.Values
     typealias State = ProgramState<Values>

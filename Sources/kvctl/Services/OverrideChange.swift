@@ -5,6 +5,12 @@ import MartletClientCommand
 import MartletTextDecoding
 
 /// Sets or removes an override of the instance that a command line names.
+///
+/// An override is a drain or a weight. kvctl writes it to a key of its own, and agents and readers
+/// apply it to the instance. An edit of the registration itself would be lost when its owner writes
+/// it again. The key has no lease, so a drained instance stays drained across a restart. If the ID
+/// does not name a node, the same transaction records the node, so that the override does not pass
+/// to another node that registers this ID later.
 struct OverrideChange {
     private let client: KVClient
     private let options: ServiceCommand.Options
@@ -102,7 +108,8 @@ struct OverrideChange {
         do {
             header = try await commit(operations + owners)
         } catch let error as KVClientError where error.isRejectionOfKey && !owners.isEmpty {
-            // The permission for overrides suffices, because a running agent records itself.
+            // The user may be allowed to write only overrides. Omit the owner's key, which a
+            // running agent writes by itself.
             header = try await commit(operations)
             if value != nil {
                 Output.note(

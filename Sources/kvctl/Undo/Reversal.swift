@@ -9,7 +9,7 @@ struct Reversal {
     /// What to do about a key that has neither its old nor its new value.
     enum LaterChanges {
         case refuse
-        /// For an undo that has begun: its other keys must not stay behind.
+        /// Skips the key, so that an undo that has begun can still revert the other keys.
         case keep
     }
 
@@ -17,7 +17,7 @@ struct Reversal {
     /// The leases of old and new values that have ended since, and would have deleted them.
     private var endedLeases: Set<Int64> = []
     private var items: [StateDifference.Item] = []
-    /// Such keys belong to a running process.
+    /// The number of keys that are skipped because their lease belongs to a running process.
     private(set) var leasedCount: Int = 0
     private(set) var keptCount: Int = 0
 
@@ -46,7 +46,8 @@ struct Reversal {
         }
     }
 
-    /// Such as `put --ttl`, or an import over it. Other leased keys belong to a process.
+    /// Whether an operator wrote the value, as with `put --ttl` or an import over such a key. These
+    /// writes can be reverted even though a lease is involved.
     private func isManualPut(_ record: Etcd.ChangeRecord) -> Bool {
         isManual && record.newValue != nil
     }
@@ -56,7 +57,8 @@ struct Reversal {
         _ laterChanges: LaterChanges
     ) throws(CommandFailure) {
         var name: String { String(rawBytes: record.kv.key).shellQuoted }
-        // The expiry belongs to a `put --ttl`, unless someone has deleted the key or made it permanent.
+        // The expiry of a `put --ttl` is part of that change, and does not prevent its undo. That
+        // does not hold if someone has deleted the key or made it permanent since.
         let hasLapsed: Bool =
             now == nil && endedLeases.contains(record.kv.lease) && rewrite?.lease != 0
         if record.keptValue, !hasLapsed { return }

@@ -8,6 +8,15 @@ import MartletJSONCoding
 import MartletSettings
 
 /// `kvctl undo`.
+///
+/// It selects a change from the history, computes its `Reversal`, and writes that as a
+/// `RollbackPlan`. If another client has changed one of the keys since, it refuses, because that
+/// client's write would be lost.
+///
+/// An undo is itself a change, so repeating an interrupted command could revert the undo instead of
+/// finishing it. To prevent that, it sets an `UndoMarker` before the first write, and clears it
+/// after printing the result. `UndoChoice` decides what a later command does about an unfinished
+/// undo. A resumed undo skips the keys that others have changed, and reverts the rest.
 struct UndoCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "undo", abstract: "Revert one change; by default, the latest manual one.",
@@ -195,7 +204,7 @@ struct UndoCommand: AsyncParsableCommand {
     }
 
     private func warnOfBusyKeys(_ change: StoredChange, _ reader: ChangeReader) async throws {
-        // Other changes come from the revision history.
+        // Only manual changes are read from the change history, which this warning is about.
         guard change.isManual else { return }
         let keys: [String] = try await reader.busyKeys(since: change).map(printer.cell)
         guard !keys.isEmpty else { return }

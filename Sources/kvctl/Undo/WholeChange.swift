@@ -3,7 +3,8 @@ import FoundationEssentials
 import KVClient
 import MartletSettings
 
-/// A change under all prefixes. A part of it can be a state that nobody has ever run.
+/// All keys of a change, under any prefix. Reverting only some of them can produce a configuration
+/// that no program has ever run with.
 struct WholeChange {
     /// One for each key that an undo would consider, sorted by key.
     let effects: [Etcd.ChangeRecord]

@@ -5,6 +5,12 @@ import MartletSettings
 
 /// Writes files and runs a command for every change of a range. Runs never overlap, and no revision
 /// is skipped.
+///
+/// One task follows the range and queues the changes, so a slow command does not stall the watch.
+/// Another takes them from the queue, writes the files, and then runs the command. A subscriber
+/// reports a revision as applied only after that has succeeded, so an operator does not promote
+/// values that the service has rejected. Invalid values leave the files as they are. The events of
+/// a failed run return to the queue, so that the next run receives them too.
 struct WatchRunner {
     /// The values of `--on-error`.
     enum FailurePolicy: String, CaseIterable, Sendable {
@@ -77,7 +83,8 @@ struct WatchRunner {
         // Without a command, merge pending changes, because only a file's latest content matters.
         let debounce = command.isEmpty ? debounce ?? .zero : debounce
         var retry: Retry?
-        // While the newest values are invalid, their failure and their events must stay.
+        // False while the newest values are invalid. A retry that succeeds with the older files
+        // must then neither report success nor drop the failed events.
         var areFilesCurrent: Bool = true
         while true {
             let batch: ChangeBatch
@@ -117,7 +124,8 @@ struct WatchRunner {
             }
             let failure = "\(command[0]) failed with exit code \(status)"
             Output.printError("\(failure) at revision \(batch.revision)")
-            // A second report could blame a rollout that the first has cleared.
+            // Report only the first failure of a batch. The reporter may since have moved on to
+            // another rollout, which a second report would wrongly stop.
             if !isRepeated {
                 await subscriber?.reportFailure(why.isEmpty ? failure : why, at: batch.revision)
                 await queue.putBack(batch)

@@ -8,6 +8,15 @@ import Synchronization
 
 /// Declares the keys of this node and its instances to a `KeyReconciler`, and settles conflicts
 /// with other nodes over instance IDs.
+///
+/// Each agent registers its instances on one lease, so they expire if the machine is lost. A
+/// restarted agent resumes the saved lease, and keeps the previous keys until all definitions are
+/// loaded, so clients see no gap. If another node already has an instance's ID, the agent registers
+/// it as `ID@NODE` instead of overwriting that node's record.
+///
+/// A cloned machine has a copy of the saved lease ID. Two agents on one lease would delete each
+/// other's keys, so an agent that finds another machine using its lease takes a new one, and leaves
+/// the old one unrevoked.
 final class Registrar: Sendable {
     typealias QualifiedID = ServiceDefinition.QualifiedID
 
@@ -61,7 +70,8 @@ final class Registrar: Sendable {
         reconciler.declare([])
         await reconciler.run { pairs in
             var previous: [ServiceInstance] = pairs.compactMap(instance)
-            // The lease files of earlier releases name no node.
+            // A lease file of an earlier release names no node, so only the lease's keys show
+            // whether it was copied from another machine.
             if previous.contains(where: { !["", machine.node].contains($0.node) }) {
                 leaveSharedLease(status.lease)
                 previous = []
@@ -84,7 +94,7 @@ final class Registrar: Sendable {
         if previous == nil { previous = try? await client.leaseKeepAlive(lease).ttl }
         guard let previous, previous != ttlSeconds else { return }
         log.notice("--ttl has changed from \(previous)s, so the agent takes a new lease")
-        // The original of a clone may still use it.
+        // If this machine is a clone, the original may still use the lease, so do not revoke it.
         guard local.withLock({ $0.possiblySharedLease }) != lease else {
             return reconciler.abandon(lease: lease)
         }

@@ -1,8 +1,9 @@
 /// The keys that a process wants, what it has read of them, and the next request that brings the
 /// two together. Performs no I/O.
 ///
-/// Only responses are knowledge. A watch event merely causes a read, so it may be late or repeated.
-/// The caller runs one step at a time, and calls `compareAll` after any error but a rejection.
+/// Only the responses to its own requests update what it knows of a key. A watch event merely
+/// causes a read, so a late or repeated event does no harm. The caller runs one step at a time, and
+/// calls `compareAll` after any error but a rejection.
 struct DeclaredKeys {
     typealias Key = [UInt8]
 
@@ -44,7 +45,7 @@ struct DeclaredKeys {
     /// How this process knows what the store has.
     private enum Evidence {
         case reads
-        /// It may not read the key.
+        /// The process cannot read the key, and knows only what it has written.
         case ownWritesOnly
     }
 
@@ -72,7 +73,8 @@ struct DeclaredKeys {
     private let isManaged: @Sendable (Key) -> Bool
     /// The lease for writes; 0 while there is none.
     private(set) var lease: Int64 = 0
-    /// Includes those that have ended, because a restore can bring them back.
+    /// The leases that this process has used. Ended ones stay, because a restore can bring them
+    /// back.
     private var leases: [Int64] = []
     private var slots: [Key: Slot] = [:]
     private var unread: Set<Key> = []
@@ -152,7 +154,7 @@ struct DeclaredKeys {
         if slots[key]?.standing == .inherited { slots[key]?.standing = .ordinary }
     }
 
-    // MARK: - Doubts
+    // MARK: - Invalidation
 
     mutating func use(lease id: Int64) {
         lease = id

@@ -5,6 +5,13 @@ import Synchronization
 /// It compares all keys, including those that are no longer wanted, whenever it may have missed an
 /// event: with a new lease, a new cluster, a reloaded watch, or after any error. Otherwise it writes
 /// only what has changed. No error is final.
+///
+/// Operators and other copies of the process may write the same keys. Each write therefore requires
+/// that the key is still as it was read, so a delayed request cannot undo a later one. A deleted
+/// key is written again. A key that another client has overwritten is left to that client, unless
+/// the declaration has a claim; otherwise two copies would overwrite each other endlessly. An
+/// unwanted key is deleted only if it is on one of this process's leases, so an old copy does not
+/// remove its successor's key. A process that does not read its keys writes them unconditionally.
 package final class KeyReconciler: Sendable {
     /// What the process should log. A repeated error is reported once.
     package enum Event: Equatable, Sendable {
@@ -84,7 +91,8 @@ package final class KeyReconciler: Sendable {
     /// Deletes the previous run's keys that have not been declared.
     package func dropInheritedKeys() { updateAndWake { $0.keys.dropInherited() } }
 
-    /// Ends all declarations and revokes the lease, which also defeats a write that is in flight.
+    /// Ends all declarations and revokes the lease, so that the store also rejects a delayed put
+    /// with that lease.
     package func release() { updateAndWake { $0.release() } }
 
     /// Replaces a lease that a request of the caller has found to be gone.
@@ -110,7 +118,8 @@ package final class KeyReconciler: Sendable {
             }
             if relevant > 0 { wakeups.continuation.yield() }
         case .interrupted(let error):
-            // Renewals need not reveal a lost permission: a lease without keys needs none.
+            // The permission for the keys may be gone. Renewals do not always show that, because a
+            // lease without keys can be renewed without any permission.
             if !error.isRetryable { updateAndWake { $0.compareAll() } }
         case .resumed: break
         }

@@ -6,6 +6,12 @@ import MartletConsulRecords
 import NIOCore
 
 /// Serves reads of keys and sessions from the store, and holds their blocking queries.
+///
+/// A blocking query reads, waits for a watch event, and reads again. It takes its wake-up signal
+/// before the read, so a change in between is not missed. Lock holders learn of a loss through
+/// these queries, so a query also wakes when a holder's session or agent ends, which does not write
+/// the locked key. Without `?stale`, it fails once the agent has lost contact with the leader. A
+/// silent store would otherwise look like a lock that is still held.
 actor KVQueries {
     struct Reading: Sendable {
         let snapshot: KVSnapshot
@@ -125,7 +131,8 @@ actor KVQueries {
             reserved: isDependent ? Self.livenessIntervals : [], after: snapshot.revision
         ) { await self.take($0) }
         let mayHaveLostHolder: Bool = isDependent && lastEndRevision > snapshot.revision
-        // A member without a leader can lag behind the watches for good.
+        // Read again if an event may have been missed. A stale read is not repeated: a member
+        // without a leader may never catch up with the watches, so the query would spin.
         let mayHaveMissed: Bool = membership.hasGap || mayHaveLostHolder
         if mayHaveMissed, reading.staleness == nil { signals.fire(selection) }
         await waitAsSubscriber(after: reading, selection, options)
@@ -290,7 +297,8 @@ actor KVQueries {
         case .lost: signals.fireAll()
         case .moved(let isNewCluster):
             if isNewCluster { await forgetCluster() }
-            // A probe vouches only for the watches on its own member.
+            // The probe now reaches another member. Restart the watches, because it would not
+            // notice if their member were cut off.
             await watches.cancelAll()
             signals.fireAll()
         case .succeeded:

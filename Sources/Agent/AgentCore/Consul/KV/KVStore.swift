@@ -39,8 +39,10 @@ struct KVSnapshot: Sendable {
     /// Tells the clients on a node that their sessions have ended with its agent. They would
     /// otherwise see themselves as holders until the moment at which their successors start.
     ///
-    /// A single key can lose its holder, because its delay protects it. In a tree, that would free
-    /// a semaphore's slot, so the holders' queries fail instead. Contenders omit `?consistent`.
+    /// A single key is shown without its holder, which is safe because the lock delay still
+    /// excludes others. In a tree, a missing holder would free a semaphore's slot. The holders'
+    /// queries, which use `?consistent`, therefore fail instead, while contenders still see the
+    /// slot as taken.
     mutating func revealEnds(on node: String, kind: KVSelection.Kind, isConsistent: Bool)
         throws(ConsulError)
     {
@@ -74,8 +76,8 @@ struct KVSnapshot: Sendable {
 
 /// Reads and writes Consul's keys in the store.
 ///
-/// Releases without locks needed no permission for them, so requests that use no session are
-/// repeated without the locks if they are denied.
+/// An agent's user may lack permission for the lock records, which early releases did not have. A
+/// denied request that uses no session is therefore repeated without them.
 struct KVStore: Sendable {
     /// Where and when a series of requests reads.
     private struct Cursor {

@@ -5,13 +5,17 @@ import MartletConsulRecords
 
 /// Ends the sessions that name a check of this node, when it turns critical or is deregistered.
 ///
-/// Such a session also ends with this agent, so it cannot outlast the only one who can judge it.
+/// Only this agent runs those checks, so such a session also ends with the agent's lease. A session
+/// is watched before it is created, so a failure during the creation is not missed. A failure is
+/// remembered until the store confirms the session's end, even if the check recovers during an
+/// outage. After a restart or a restore, the agent reads its sessions from the store again, because
+/// nobody would watch them otherwise.
 actor SessionChecks {
     private static let interval: Duration = .milliseconds(250)
     /// Sessions that have ended otherwise are forgotten at this interval.
     private static let reloadInterval: Duration = .seconds(300)
     private static let retryInterval: Duration = .seconds(2)
-    /// How long a failure stays unpublished while the store does not confirm its sessions' end.
+    /// The longest time that the report of a failed check waits for its sessions to end.
     private static let endWait: Duration = .seconds(2)
     private static let maxConcurrentEnds: Int = 32
 
@@ -96,7 +100,8 @@ actor SessionChecks {
         while (try? await Task.sleep(for: pause)) != nil {
             await endFailed()
             pause = failed.isEmpty ? Self.interval : Self.retryInterval
-            // A restore revives sessions.
+            // The count rises after a restore, among other causes, and a restore can revive
+            // sessions.
             let count: Int = registrar.status.comparisonCount
             if count != comparisonCount {
                 comparisonCount = count

@@ -4,7 +4,18 @@ import MartletConsulRecords
 import NIOCore
 import Synchronization
 
-/// Creates, renews and destroys sessions. All their state is in the store, so any agent can.
+/// Creates, renews and destroys Consul sessions. All their state is in the store, so a client can
+/// use a session through another agent than the one that created it.
+///
+/// A session is a key, which has its own lease if the session has a TTL. A session with checks also
+/// names a key on the lease of its node's agent, and is alive only while both keys exist. It thus
+/// ends when its client stops renewing it or its agent is lost, without any agent having to act.
+///
+/// A lock is a `LockRecord` that names the session. The record outlives the session until an agent
+/// *settles* it: one transaction releases or deletes the key and starts the lock delay, so no
+/// successor can acquire it in between. If the session ended with its agent, the key first keeps
+/// its holder for a grace period, because the client may still be working and needs time to notice
+/// the loss. See `ConsulTransaction`, `KVCommit` and `StoreContact`.
 final class SessionStore: Sendable {
     /// In the whole cluster. Concurrent requests can exceed it by a few.
     private static let maxSessions: Int64 = 100_000
@@ -29,7 +40,8 @@ final class SessionStore: Sendable {
 
     private var client: KVClient { keys.client }
 
-    /// A new lease gives the agent a new name, so its key never comes back.
+    /// The agent's name in session records. It changes with the lease, so an agent that returns
+    /// after its lease has expired does not revive the sessions that ended with it.
     static func agentName(lease: Int64) -> String { String(lease, radix: 16) }
 
     /// This agent's lease; nil until it has one.
@@ -153,8 +165,10 @@ final class SessionStore: Sendable {
         try await keys.settle(held)
     }
 
-    /// The end of a session must not release or delete keys that this agent cannot reach. Its user
-    /// may be unable to read their locks, so the prefixes decide. Earlier releases recorded none.
+    /// Ending a session releases or deletes its keys, so this agent must expose all that it can
+    /// hold. The agent may be unable to read their locks, so it compares the session's recorded
+    /// prefixes. A session of an earlier release has none; it needs its own node's agent, or one
+    /// that exposes all keys.
     private func checkScope(of session: SessionRecord) throws(ConsulError) {
         let isCovered: Bool = (session.prefixes.isEmpty ? [""] : session.prefixes).allSatisfy {
             keys.exposed.allowed.contains(where: $0.utf8.starts)

@@ -4,7 +4,9 @@ import MartletConsulRecords
 
 /// Settles the locks that no client reads, and deletes the sessions of agents that have ended.
 ///
-/// Safety does not depend on it. Of the agents that expose the same keys, only one sweeps.
+/// Safety does not depend on it, because a transaction settles the locks that it touches. Agents
+/// that expose the same keys elect one sweeper, so that the cost does not grow with their number.
+/// The first to create a key on its lease wins, and another takes over when that lease ends.
 struct SessionSweeper: Sendable {
     private static let minInterval: Duration = .seconds(5)
     /// The pause after a sweep, as a multiple of its duration.
@@ -80,7 +82,8 @@ struct SessionSweeper: Sendable {
         }.map(\.0)
         try await sessions.keys.settle(
             ended.map { Array($0.key.dropFirst(ConsulKeys.locks.count)) })
-        // A record that is still unchanged has lost its key to an etcd client.
+        // If settling has left a record unchanged, an etcd client has deleted the locked key. Only
+        // the record remains to be deleted.
         let deletions: [KVTransaction.Operation] = ended.map { record in
             .transaction(
                 KVTransaction(if: [.unchanged(record)], then: [.delete(.key(Array(record.key)))]))
