@@ -11,7 +11,7 @@ from .tables import CannotRun
 from .verdict import Margin, Run
 from .workspace import ROOT, Workspace
 
-DRILLS: str = "docs/guides/drills.md"
+DRILLS: str = "Scripts/drill/README.md"
 METHODS: str = "Benchmarks/README.md"
 PERFORMANCE: str = "docs/reference/performance.md"
 #: The drills and crowd.sh exit with 1 if they miss a goal of their own. Their results are still complete.
@@ -152,7 +152,7 @@ PARTS: list[Part] = [
     # An expiry is a write, and may take as long as the crowds' goal allows a put.
     Part(
         "leases", "the latest lease expiry beside each crowd", Margin("ms", added=250),
-        lambda: manual(PERFORMANCE, "Latest expiry, ms"), measure_expiry),
+        lambda: manual(METHODS, "Latest expiry, ms"), measure_expiry),
     Part(
         "etcd", "the lead over etcd in throughput and latency", Margin("×", factor=0.65, is_minimum=True),
         advertised_leads, measure_leads),
