@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Where the processor's time for one put goes, by step and member, as samples of `perf` tell.
-#   Benchmarks/budget.sh                  64 connections × 16 streams
+# Profiles a put with `perf`, and prints its CPU time by step and by member.
+#   Benchmarks/budget.sh                  use 64 connections with 16 streams each
 #   Benchmarks/budget.sh --connections 8 --streams 16 --requests 100000
-#   Benchmarks/budget.sh --kvserver FILE  another build of the member
+#   Benchmarks/budget.sh --kvserver FILE  use this kvserver instead of making a release build
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 

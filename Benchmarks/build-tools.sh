@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Builds what the benchmarks run: a member, as it is given to others, and the load generator.
-#   Benchmarks/build-tools.sh --load-only    the load generator, for a member built by somebody else
-# A benchmark passes its own arguments: --kvserver among them means the same.
+# Builds what the benchmarks need: the release build of kvserver, and the load generator.
+#   Benchmarks/build-tools.sh --load-only    build only the load generator
+# Benchmarks pass their own arguments on, so --kvserver has the same effect as --load-only.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# What the load generator, the kernel's sockets and the disk allow on this machine, beside Martlet: the same load on three members and on programs
-# that do nothing but what no store can leave out (Ceiling/ceiling.c). Five minutes.
-#   Benchmarks/ceiling.sh
-#   Benchmarks/ceiling.sh --rounds 15
+# Compares Martlet with the highest throughput that this machine allows. It runs the same load on three
+# members, and on minimal servers that do only the unavoidable network and disk I/O (Ceiling/ceiling.c).
+# Takes five minutes, plus the build.
+#   Benchmarks/ceiling.sh [--rounds N] [--kvserver FILE]
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 

@@ -1,11 +1,17 @@
 #!/usr/bin/env bash
-# Martlet beside etcd: sets itself up, runs the same work on both in alternation, prints one table.
-#   Benchmarks/compare.sh                     everything; half an hour, and at least as long to build what is compared
-#   Benchmarks/compare.sh --only put-64x16    one row (repeat the flag for more); --list shows them
-#   Benchmarks/compare.sh --json FILE --svg FILE
-#   Benchmarks/compare.sh --etcd FILE         another version of etcd than 3.5.1
-#   Benchmarks/compare.sh --kvserver FILE     another build of the member
-#   Benchmarks/compare.sh --kvserver FILE --before FILE    two builds of it beside each other
+# Compares Martlet with etcd. It installs what it needs, alternates each workload between the two, and
+# prints a table. All workloads take half an hour, and the release build takes at least as long.
+#   Benchmarks/compare.sh [OPTION...]
+# --list             list the workloads
+# --only NAME        run only this workload, such as put-64x16 (repeatable)
+# --rounds N         run each workload N times
+# --kvserver FILE    use this kvserver instead of making a release build
+# --etcd FILE        use this etcd instead of 3.5.1
+# --before FILE      compare with this kvserver instead of etcd
+# --skip-etcd        measure only Martlet
+# --json FILE        save the results of all rounds
+# --svg FILE         save a chart of the throughput
+# --base-port PORT   use 200 ports, starting at PORT
 set -euo pipefail
 case " $* " in
 *" -h "* | *" --help "*) sed -n '2,/^set/s/^# \{0,1\}//p' "$0"; exit ;;

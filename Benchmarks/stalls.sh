@@ -1,4 +1,6 @@
 #!/usr/bin/env bash
-# How long operations on a large store hold a member's event loop. Two minutes, and the time to build.
-#   Benchmarks/stalls.sh [--bin DIR]     DIR has kvserver, kvctl and kvload already
+# Measures how long operations on a large store block a member's event loop.
+# Takes two minutes, plus the build.
+#   Benchmarks/stalls.sh [--bin DIR]
+# --bin DIR   use kvserver, kvctl and kvload from DIR instead of building them
 exec "$(dirname "${BASH_SOURCE[0]}")/with-programs.sh" "${BASH_SOURCE[0]}" stalls.py "kvserver kvctl kvload" "$@"

@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# Builds kvserver, kvctl and kvagent to be given to others, into .build-release: they run without Swift on the machine, and kvserver is compiled by what a
-# training run says of it. About 70 CPU-minutes, or over half an hour on 2 cores; nothing, if nothing has changed.
-#   Scripts/build-release.sh
-#   Scripts/build-release.sh --incremental [PROGRAM]   # recompile only what changed, with the last build's profile; not for a release
-#   Scripts/cluster.sh up --bin .build-release     # three nodes of it
-# Beside `swift build -c release`: up to 10 % more puts, transactions and reads.
+# Builds kvserver, kvctl and kvagent for distribution, into .build-release. They run without Swift.
+# kvserver is optimized with the profile of a training run, for up to 10 % more throughput than
+# `swift build -c release` gives. The build takes about 70 CPU-minutes, or over half an hour on two cores.
+# It is skipped if nothing has changed.
+#   Scripts/build-release.sh [--incremental [PROGRAM]]
+# --incremental   recompile only what has changed, with the last build's profile; do not use it for a release
+# To try the result: Scripts/cluster.sh up --bin .build-release
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # The build takes long: whoever asked for something else should hear of it at once.

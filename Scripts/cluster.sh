@@ -21,9 +21,9 @@ Usage: Scripts/cluster.sh COMMAND [--dir DIR] [--base-port PORT] [--bin DIR]
 
   up             build if needed, start the stopped members, and wait until all serve
   down           stop the agent and all members (SIGTERM), keep the data
-  status         one line per member: pid, role, term, revision, lag, size, URL
-  kill N...      SIGKILL members; N is a number, a name such as n2, leader or follower
-  stop N...      SIGTERM members
+  status         show each member's pid, role, term, revision, lag, size, URL
+  kill N...      send SIGKILL to members; N is a number, a name such as n2, leader or follower
+  stop N...      send SIGTERM to members
   start N...     restart stopped members
   add            add a member, up to 9
   remove N       remove a member and delete its data
@@ -34,21 +34,24 @@ Usage: Scripts/cluster.sh COMMAND [--dir DIR] [--base-port PORT] [--bin DIR]
   env            print shell settings: eval "$(Scripts/cluster.sh env)"
                  they put kvctl on PATH, set its endpoints, and enable tab completion
   clean          delete data and logs; fails while members are running
-  drill [NAME]   inject faults into a scratch cluster of its own and check its guarantees;
+  drill [NAME]   inject faults into a separate scratch cluster and check its guarantees;
                  `drill --help` lists the drills and their options
 
   --dir DIR         where data, logs and pid files are kept    (default: .martlet)
-  --base-port PORT  with the first `up`, or `restore`: clients on PORT, PORT+10, PORT+20 and so on,
-                    peers one above each, until `clean`
-                    (default: clients 2379 22379 32379 and so on, peers 2380 22380 32380)
-  --tls             with the first `up`, or `restore`: TLS for clients and between members, with a
-                    CA and certificates that openssl creates in DIR/tls
-  --agent           with `up` or `restore`: also run a kvagent with the Consul API, until `clean`.
-                    HTTP on 8500 and DNS on 8600, or PORT+7 and PORT+8; definitions in
-                    DIR/agent/config. kill, stop, start and logs take `agent` for N
-  --size N          the number of members that the first `up`, or `restore`, creates    (default: 3)
   --bin DIR         use the prebuilt programs in DIR, until the next `up`    (default: build them)
-  --without-users, --skip-hash-check    as for `kvctl snapshot restore`
+  --agent           with `up` or `restore`: also run a kvagent with the Consul API, until `clean`.
+                    It serves HTTP on 8500 and DNS on 8600 (or PORT+7 and PORT+8), and reads
+                    DIR/agent/config. kill, stop, start and logs accept `agent` for N
+
+Options for a new cluster (the first `up`, or `restore`), which apply until `clean`:
+  --size N          create N members    (default: 3)
+  --base-port PORT  serve clients on PORT, PORT+10, PORT+20 and so on; each peer port is one higher
+                    (default: clients 2379 22379 32379 and so on, peers 2380 22380 32380)
+  --tls             use TLS for clients and between members, with a CA and certificates that
+                    openssl creates in DIR/tls
+
+Options for `restore`:
+  --without-users, --skip-hash-check    see `kvctl snapshot restore --help`
 TEXT
 }
 

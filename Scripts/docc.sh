@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
 # Builds the API reference of the library products into .build/docc. A warning is an error.
 # It reads the modules that Scripts/test.sh --all has built.
+#   Scripts/docc.sh
 set -euo pipefail
+case ${1-} in -h | --help) sed -n '2,/^set/s/^# //p' "$0"; exit ;; esac
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 toolchain=$(Scripts/toolchain.sh)

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Draws the panels of monitoring/grafana-dashboard.json as a page, from what a Prometheus has scraped.
+"""Renders monitoring/grafana-dashboard.json as an HTML page, with data from a Prometheus server.
 
-For the picture in docs/, and for looking at a change to the dashboard without a Grafana:
+Use it for the screenshot in docs/, or to preview a change of the dashboard without Grafana:
 
     Scripts/draw-dashboard.py http://localhost:9090 JOB MINUTES > dashboard.html
 """

@@ -3,7 +3,7 @@
 
 It is made from Sources/Etcd/EtcdMessages/proto and Sources/Etcd/EtcdJSON/additions.proto, and committed: run this
 after a change to a .proto file.
-With --check nothing is written, and the exit status says whether the table is as it should be.
+With --check nothing is written, and the exit code says whether the table is up to date.
 """
 
 import pathlib

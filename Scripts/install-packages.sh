@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Installs what is missing of what a build needs and of what is named: as root without questions; otherwise it prints the line to run and exits with 2.
+# Installs the missing build dependencies, and each PACKAGE whose NEED is missing. As root, it does not ask.
+# For other users, it prints the command to run, and exits with 2.
 #   Scripts/install-packages.sh [--log FILE] [NEED=PACKAGE...]
-# NEED is a command, or a file with its whole path. FILE gets all that apt-get says; without it, its errors only are shown.
+# NEED is a command or an absolute path. --log writes apt-get's output to FILE; otherwise only errors are shown.
 # Needs bash and coreutils.
 set -euo pipefail
 

@@ -1,11 +1,14 @@
 #!/usr/bin/env bash
-# Tests against real programs, which it installs under the build directories: kube-apiserver on a
-# Martlet cluster, the TLS table on both etcd and Martlet, a store's round trip from etcd to Martlet
-# and back, Consul's API contract on both Consul and kvagent, Consul's clients on kvagent, and
-# programs that need Consul's locks. As root, also the Debian package, image and manifests.
+# Tests Martlet with third-party programs, which it installs under the build directories:
+#   - kube-apiserver on a Martlet cluster
+#   - the same TLS cases on etcd and Martlet, and a migration from etcd to Martlet and back
+#   - the same API cases on Consul and kvagent, and Consul's clients and users of its locks on kvagent
+#   - as root, also the Debian package, the image and the manifests
+# Usage: Scripts/test.sh --interop
 # MARTLET_TEST_PROGRAMS names a directory with kvserver, kvctl and kvagent; otherwise they are built.
 # MARTLET_TEST_PACKAGES names a directory with the output of Scripts/package.sh; otherwise that runs.
 set -euo pipefail
+case ${1-} in -h | --help) sed -n '2,/^set/s/^# //p' "$0"; exit ;; esac
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 # The settings of `cluster.sh env` would point the clients at the user's own cluster.

@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
-# Static checks, with the tools that they need: swift-format, imports, the places of planted bugs, and
-# ShellCheck, ruff, mypy and eslint for every file that Scripts/lint/exempt.txt does not list.
+# Installs and runs swift-format, ShellCheck, ruff, mypy and eslint, except on the files in Scripts/lint/exempt.txt.
+# Also checks the Swift imports, the messages that the manual quotes, and that each planted bug still applies.
+#   Scripts/lint.sh
 set -euo pipefail
+case ${1-} in -h | --help) sed -n '2,/^set/s/^# //p' "$0"; exit ;; esac
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 Scripts/test-tools.sh install linters

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds kvsim with every bug of Tests/Mutants planted, lets each loose, and prints which check caught it.
-# Arguments go to `kvsim mutants`, for instance: Scripts/mutants.sh --only 17 --seeds 200
+# Builds kvsim with the planted bugs of Tests/Mutants, enables each in turn, and prints which check caught it.
+# Arguments go to `kvsim mutants`, for example: Scripts/mutants.sh --only 17 --seeds 200
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 tree=.build-mutants/tree

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Makes a Debian package: kvserver, kvctl and kvagent with units, settings, manual pages and completions.
-# Prints its path. Beside it are martlet-dbgsym, with the debug symbols, and a CycloneDX SBOM.
+# Builds a Debian package of kvserver, kvctl and kvagent, with systemd units, settings, man pages and
+# completions, and prints its path. Also writes a package of debug symbols (martlet-dbgsym) and a CycloneDX SBOM.
 #   Scripts/package.sh [--bin DIR] [--out DIR]
-# --bin DIR   take the programs that are there instead of building them, such as those of Scripts/build-release.sh
-# --out DIR   where the package is written (default: .build-release)
-# It reuses the build of cluster.sh, whose symbols have function names but no line numbers.
+# --bin DIR   package the programs in DIR, such as those of Scripts/build-release.sh
+# --out DIR   write the files to DIR (default: .build-release)
+# Without --bin, it reuses the build of cluster.sh, whose symbols have function names but no line numbers.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 

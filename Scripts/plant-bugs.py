@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Copies the sources with every bug of Tests/Mutants planted in them; which one is live is chosen at run time.
+"""Copies the sources and plants every bug of Tests/Mutants in the copy. kvsim enables one bug at run time.
 
-Usage: plant-bugs.py TARGET    make the copy in the folder TARGET
-       plant-bugs.py --check   only look whether every bug still has its place
+Usage: plant-bugs.py TARGET    write the copy to the directory TARGET
+       plant-bugs.py --check   only check that every bug still matches the source
 
 See Tests/Mutants/README.md for the format.
 """

@@ -5,6 +5,7 @@
 # Use plain `swift build` for a debugger. Switching between the two rebuilds that configuration.
 # MARTLET_COMPILER_WRAPPERS=off runs the compilers directly, without Scripts/compilers.
 set -euo pipefail
+case ${1-} in -h | --help) sed -n '2,/^set/s/^# //p' "$0"; exit ;; esac
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 case "${1-} ${2-}" in

@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# Finds or installs the foreign programs that tests declare with `.needs(...)`.
-#   Scripts/test-tools.sh check|install [TOOL...]      without a tool: those of the ordinary suite
-# Both name each tool that is missing in the end, with the reason, and then exit with 1.
+# Finds or installs the third-party programs that tests declare with `.needs(...)`.
+#   Scripts/test-tools.sh check|install [TOOL...]      default: the tools of Scripts/test.sh --all
+# If tools are still missing, it names each with the reason, and exits with 1.
 set -euo pipefail
+case ${1-} in -h | --help) sed -n '2,/^set/s/^# //p' "$0"; exit ;; esac
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 action=${1-}

@@ -1,18 +1,18 @@
 #!/usr/bin/env bash
 # Installs what the tests need and runs them. The last lines say how many ran, and what failed.
 #   Scripts/test.sh                          unit tests of kvserver and kvctl, 50 simulations, the README's examples
-#   Scripts/test.sh --rest                   after that: what it left out, with one verdict for both
-#   Scripts/test.sh --all                    both in one run
+#   Scripts/test.sh --rest                   after the plain command: the other tests, and the result of both runs
+#   Scripts/test.sh --all                    both sets of tests in one run
 #   Scripts/test.sh --filter RaftCoreTests   all tests whose TARGET.SUITE/FUNCTION() matches a regular expression
-#   Scripts/test.sh --skip SystemTests       all other tests
-#   Scripts/test.sh --interop                real programs that are too heavy for every run
+#   Scripts/test.sh --skip SystemTests       all tests that do not match
+#   Scripts/test.sh --interop                tests with third-party programs that are too heavy for every run
 # A test whose tool or privilege is missing is skipped and listed. If CI is set, a missing tool fails.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 usage() { sed -n '2,9s/^# //p' Scripts/test.sh; }
 case "${1-}" in
---interop) exec Scripts/interop.sh ;;
+--interop) exec Scripts/interop.sh "${@:2}" ;;
 "" | --all | --rest | --filter* | --skip*) ;;
 -h | --help) usage; exit ;;
 *) usage >&2; exit 64 ;;

@@ -1,8 +1,8 @@
-"""Prints the regions of code that a coverage export of llvm-cov counts as never entered.
+"""Prints the regions of code that never ran, according to a coverage export of llvm-cov.
 
 Usage: uncovered.py EXPORT [REASONS]
 
-REASONS says which of them are meant to stay so; a line of it that fits nothing any more is reported.
+REASONS lists the regions that are expected not to run. Entries that match no region are reported.
 """
 import fnmatch
 import json

@@ -1,14 +1,16 @@
 #!/usr/bin/env bash
-# Upgrades a real cluster from each released commit to this checkout under load: two members, both
-# back, all three with the cluster version held, all back, and all three for good. If that raises the
-# cluster version, the release must be rejected from then on. Every acknowledged write must be there
-# in the end, and all members must hold the same data. While the version is held, an agent goes up,
-# back and up on one state directory. For 0.6.0, a second cluster is upgraded with a stopped change
-# and an interrupted undo.
-# Each build takes about 10 minutes the first time.
+# Tests the upgrade from each release to this checkout, on three members under load:
+#   1. Upgrade two members, and roll them back.
+#   2. Upgrade all three with the cluster version held, and roll them back. Meanwhile, upgrade an agent,
+#      roll it back and upgrade it again, on one state directory.
+#   3. Upgrade all three. If that raises the cluster version, they must reject the old release.
+# No acknowledged write may be lost, and all members must end with the same data. For 0.6.0, it also
+# upgrades a cluster that has a stopped change and an interrupted undo.
 #   Scripts/upgrade-test.sh [--bin DIR] [--base-port PORT] [COMMIT[=DIR]...]
-# COMMIT selects a release (default: all), and DIR is a directory with its prebuilt programs.
-# --bin is a directory with this checkout's prebuilt kvserver, kvctl and kvagent.
+# COMMIT[=DIR]       test this release (default: all), with its prebuilt programs in DIR
+# --bin DIR          use this checkout's prebuilt kvserver, kvctl and kvagent in DIR
+# --base-port PORT   use ports starting at PORT
+# Without prebuilt programs, each build takes about 10 minutes the first time.
 set -euo pipefail
 
 # The newest cluster version that each release supports.

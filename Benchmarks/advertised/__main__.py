@@ -38,8 +38,9 @@ def parse() -> argparse.Namespace:
             "parts:", *(f"  {part.name:10}{part.description}:\n{'':12}{part.margin}" for part in PARTS),
             "\nexit codes: 0 all met, 1 a figure or a guarantee was missed, 2 could not run, 64 invalid arguments"]))
     parser.add_argument(
-        "--only", action="append", choices=[part.name for part in PARTS], metavar="PART", help="this part (repeatable)")
-    parser.add_argument("--bin", type=Path, metavar="DIR", help="use the programs there (default: build them)")
+        "--only", action="append", choices=[part.name for part in PARTS], metavar="PART",
+        help="check only this part (repeatable)")
+    parser.add_argument("--bin", type=Path, metavar="DIR", help="use the programs in DIR (default: build them)")
     parser.add_argument("--check-arguments", action="store_true", help=argparse.SUPPRESS)
     return parser.parse_args()
 

@@ -151,7 +151,7 @@ PARTS: list[Part] = [
         lambda: manual(PERFORMANCE, "Longest read, ms"), measure_stalls),
     # An expiry is a write, and may take as long as the crowds' goal allows a put.
     Part(
-        "leases", "the latest lease expiry beside each crowd", Margin("ms", added=250),
+        "leases", "the latest lease expiry under each crowd", Margin("ms", added=250),
         lambda: manual(METHODS, "Latest expiry, ms"), measure_expiry),
     Part(
         "etcd", "the lead over etcd in throughput and latency", Margin("×", factor=0.65, is_minimum=True),

@@ -12,18 +12,18 @@ from .works import WORKS
 
 
 def arguments():
-    parser = argparse.ArgumentParser(prog="compare.sh", description="Martlet beside etcd.")
-    parser.add_argument("--only", action="append", metavar="NAME", help="this work (repeatable)")
-    parser.add_argument("--list", action="store_true", help="the names of all works")
-    parser.add_argument("--rounds", type=int, help="rounds of each work (default: its own)")
-    parser.add_argument("--skip-etcd", action="store_true", help="Martlet alone, for quick looks")
+    parser = argparse.ArgumentParser(prog="compare.sh", description="Compares Martlet with etcd.")
+    parser.add_argument("--only", action="append", metavar="NAME", help="run only this workload (repeatable)")
+    parser.add_argument("--list", action="store_true", help="list the workloads")
+    parser.add_argument("--rounds", type=int, help="rounds per workload (default: varies)")
+    parser.add_argument("--skip-etcd", action="store_true", help="measure only Martlet")
     parser.add_argument("--kvserver", metavar="FILE",
-                        help="another build of the member (default: Scripts/build-release.sh's)")
+                        help="the kvserver to measure (default: Scripts/build-release.sh's)")
     parser.add_argument("--etcd", metavar="FILE", help="another etcd (default: 3.5.1)")
     parser.add_argument("--before", metavar="FILE",
-                        help="an earlier build of the member, which takes etcd's place")
-    parser.add_argument("--json", metavar="FILE", help="all figures of all rounds")
-    parser.add_argument("--svg", metavar="FILE", help="a picture of the rates")
+                        help="compare with this kvserver instead of etcd")
+    parser.add_argument("--json", metavar="FILE", help="save the results of all rounds")
+    parser.add_argument("--svg", metavar="FILE", help="save a chart of the throughput")
     parser.add_argument("--base-port", type=int, default=23790, help="first of 200 ports")
     parser.add_argument("--root", required=True, help=argparse.SUPPRESS)
     parser.add_argument("--venv", required=True, help=argparse.SUPPRESS)

@@ -29,13 +29,13 @@ STEPS = [
 
 def arguments():
     parser = argparse.ArgumentParser(
-        prog="budget.sh", description="Where the processor's time for one put goes.")
+        prog="budget.sh", description="Prints a put's CPU time by step and by member.")
     parser.add_argument("--connections", type=int, default=64)
     parser.add_argument("--streams", type=int, default=16)
     parser.add_argument("--requests", type=int, default=300_000)
     parser.add_argument("--base-port", type=int, default=23890, help="first of 100 ports")
     parser.add_argument("--kvserver", metavar="FILE",
-                        help="another build of the member, as an absolute path")
+                        help="the kvserver to measure, as an absolute path")
     parser.add_argument("--root", required=True, help=argparse.SUPPRESS)
     return parser.parse_args()
 

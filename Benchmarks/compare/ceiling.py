@@ -14,11 +14,11 @@ WORKS = {"serializable-range": "serializable range", "range": "linearizable rang
 
 def arguments():
     parser = argparse.ArgumentParser(
-        prog="ceiling.sh", description="Martlet beside what this machine allows.")
+        prog="ceiling.sh", description="Compares Martlet with minimal servers on this machine.")
     parser.add_argument("--rounds", type=int, default=7)
     parser.add_argument("--base-port", type=int, default=23990, help="first of 100 ports")
     parser.add_argument("--kvserver", metavar="FILE",
-                        help="another build of the member, as an absolute path")
+                        help="the kvserver to measure, as an absolute path")
     parser.add_argument("--root", required=True, help=argparse.SUPPRESS)
     return parser.parse_args()
 

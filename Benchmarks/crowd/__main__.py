@@ -35,7 +35,8 @@ class _Parser(argparse.ArgumentParser):
 def parse() -> argparse.Namespace:
     parser = _Parser(
         prog="Benchmarks/crowd.sh", formatter_class=argparse.RawDescriptionHelpFormatter, allow_abbrev=False,
-        description="Measures a modest client beside each crowd, on three members of Martlet and of etcd.",
+        description="Overloads three members with a crowd of clients, and measures the effect on one modest client\n"
+        "that makes 100 puts and 100 reads per second. Runs each crowd on Martlet and on etcd.",
         epilog="\n".join([
             "crowds:", *(f"  {crowd.name:15}{crowd.description}" for crowd in CROWDS),
             "\nruns of the fleet:", *(f"  {name:15}{description}" for name, description in fleet.RUNS.items()),
@@ -44,26 +45,28 @@ def parse() -> argparse.Namespace:
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument(
         "--only", action="append", choices=[crowd.name for crowd in CROWDS], metavar="NAME",
-        help="this crowd (repeatable)")
+        help="run only this crowd (repeatable)")
     mode.add_argument(
-        "--seeds", type=seeds.parse, metavar="LIST", help="generated crowds instead, on Martlet; for example 1-20,35")
+        "--seeds", type=seeds.parse, metavar="LIST",
+        help="generate a crowd from each seed, such as 1-20,35 (Martlet only)")
     mode.add_argument(
         "--fleet", nargs="*", choices=list(fleet.RUNS), metavar="RUN",
-        help="10,000 quiet clients instead, in these runs (default: all)")
-    parser.add_argument("--leases", type=int, default=10, metavar="N", help="of each client in the fleet (default: 10)")
+        help="measure a fleet of 10,000 mostly idle clients in these runs (default: all)")
+    parser.add_argument("--leases", type=int, default=10, metavar="N", help="leases per fleet client (default: 10)")
     mode.add_argument(
         "--growth", nargs="*", choices=[*(state.name for state in growth.STATES), growth.TOGETHER], metavar="STATE",
-        help=f"the cost per request with N and 10 N of each state instead, on Martlet; `{growth.TOGETHER}` is quicker")
+        help="compare a request's cost with N and with 10 N items of each kind of state (Martlet only); "
+        f"`{growth.TOGETHER}` grows all but `pending` at once, which is quicker")
     parser.add_argument(
         "--ignore-latency", action="store_true",
         help="with --seeds, --fleet or --growth: check no times, and lengthen the election timeout and TTLs")
-    parser.add_argument("--system", choices=["martlet", "etcd"], help="only this system")
-    parser.add_argument("--scale", type=float, default=1, metavar="N", help="N times as many clients in each crowd")
+    parser.add_argument("--system", choices=["martlet", "etcd"], help="measure only this system")
+    parser.add_argument("--scale", type=float, default=1, metavar="N", help="multiply the number of clients by N")
     parser.add_argument("--seconds", type=float, default=6, metavar="N", help="the duration of a crowd (default: 6)")
     parser.add_argument(
         "--budget", type=int, default=256, metavar="MIB", help="the goal for a member's memory growth (default: 256)")
-    parser.add_argument("--bin", type=Path, metavar="DIR", help="use kvserver from there (default: build it)")
-    parser.add_argument("--etcd", type=Path, metavar="FILE", help="another etcd (default: install 3.5.1)")
+    parser.add_argument("--bin", type=Path, metavar="DIR", help="use the kvserver in DIR (default: build it)")
+    parser.add_argument("--etcd", type=Path, metavar="FILE", help="use this etcd (default: install 3.5.1)")
     parser.add_argument("--base-port", type=int, default=21_700, metavar="PORT", help="the first of 30 ports")
     parser.add_argument("--check-arguments", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()

@@ -23,9 +23,9 @@ from .rpc import Connection
 RUNS: dict[str, str] = {
     "steady": "no fault; in plaintext, and then with TLS and authentication",
     "auth": "no fault; each client logs in as one of ten users",
-    "killed": "the leader is killed, and stays down; both ways, as steady",
+    "killed": "the leader is killed, and stays down; in plaintext, and then secured",
     "frozen": "the leader is stopped for 3 s",
-    "restart": "each member is restarted in turn; both ways, as steady",
+    "restart": "each member is restarted in turn; in plaintext, and then secured",
     "surge": "for 15 s, every renewal is sent 100 times; leases may be lost",
 }
 # These runs are repeated with TLS and authentication.

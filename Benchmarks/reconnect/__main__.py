@@ -3,8 +3,8 @@
 Each client has a watch and leases with a TTL of 10 s. Within half a second of losing its member, it makes a full
 TLS 1.3 handshake with another one (X25519MLKEM768, a P-256 certificate), logs in and renews its leases. All clients
 share one user at the default bcrypt cost. The next member stops one TTL after the last client has reconnected.
-One thread runs all clients, and can be the bottleneck. The clients moved per CPU second of the two remaining
-members, which also renew all other leases, therefore show what a member takes on a core of its own.
+One thread runs all clients, and can be the bottleneck. To size a cluster, use the column "Clients per CPU second".
+It counts the CPU time of the two remaining members, which also renew all other leases.
 The exit code is 1 if a lease was lost.
 """
 
@@ -33,9 +33,9 @@ COLUMNS: list[str] = [
 
 def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="Benchmarks/reconnect.sh", description=__doc__)
-    parser.add_argument("--clients", type=int, default=10_000, metavar="N", help="default: 10,000")
-    parser.add_argument("--leases", type=int, default=10, metavar="N", help="of each client (default: 10)")
-    parser.add_argument("--bin", type=Path, metavar="DIR", help="use the programs from there (default: build them)")
+    parser.add_argument("--clients", type=int, default=10_000, metavar="N", help="number of clients (default: 10,000)")
+    parser.add_argument("--leases", type=int, default=10, metavar="N", help="leases per client (default: 10)")
+    parser.add_argument("--bin", type=Path, metavar="DIR", help="use the programs in DIR (default: build them)")
     parser.add_argument("--base-port", type=int, default=21_700, metavar="PORT", help="the first of 30 ports")
     parser.add_argument("--check-arguments", action="store_true", help=argparse.SUPPRESS)
     parser.set_defaults(system="martlet", etcd=None, ignore_latency=False)

@@ -3,7 +3,9 @@
 # and an undo, without restarting them. Each step is checked.
 # Needs kvctl, python3 and curl on PATH, and a store at $MARTLET_ENDPOINTS or 127.0.0.1:2379. It
 # uses the keys under hot-config/, and deletes them at the end.
+#   Examples/hot-config/demo.sh
 set -euo pipefail
+case ${1-} in -h | --help) sed -n '2,/^set/s/^# //p' "$0"; exit ;; esac
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 work=$(mktemp -d)
 cd "$work"

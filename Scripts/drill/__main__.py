@@ -62,9 +62,11 @@ def parse() -> argparse.Namespace:
     parser.add_argument(
         "--balancer", action="store_true",
         help="in client drills: the clients know one address, as with a Kubernetes Service, and have 6 s to react")
-    parser.add_argument("--repeat", type=int, metavar="N", help="repetitions of a measurement (default: 32, 5, 20)")
+    parser.add_argument(
+        "--repeat", type=int, metavar="N",
+        help="repetitions of a measurement (default: 32 for leadership, 5 for layouts, 20 for rolling-change)")
     parser.add_argument("--dir", type=Path, help="results go to DIR/drills (default: .martlet)")
-    parser.add_argument("--bin", type=Path, metavar="DIR", help="use the programs there (default: build them)")
+    parser.add_argument("--bin", type=Path, metavar="DIR", help="use the programs in DIR (default: build them)")
     parser.add_argument("--check-arguments", action="store_true", help=argparse.SUPPRESS)
     life_cycle.add_arguments(parser)
     options = parser.parse_intermixed_args()

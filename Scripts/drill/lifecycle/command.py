@@ -59,12 +59,12 @@ def event_lines() -> list[str]:
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     group = parser.add_argument_group(f"options of {NAME}")
-    group.add_argument("--seeds", type=_seeds, metavar="A-B", help="each seed gets a system of its own (default: 1)")
+    group.add_argument("--seeds", type=_seeds, metavar="A-B", help="run each seed on a new cluster (default: 1)")
     group.add_argument("--length", type=_count, metavar="N", help=f"events per seed (default: {DEFAULT_LENGTH})")
     group.add_argument(
         "--event", type=_rounds, action="extend", metavar="NAME",
-        help="run only this event, or NAME+NAME at once, or `each` on its own; repeatable")
-    group.add_argument("--jobs", type=_count, metavar="N", help="systems that run at once (default: 1)")
+        help="run only this event (repeatable); NAME+NAME overlaps two, and `each` runs every event separately")
+    group.add_argument("--jobs", type=_count, metavar="N", help="seeds to run in parallel (default: 1)")
 
 
 def check_arguments(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None:

@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Tests the package on real platforms, each in a new copy of an emulated guest. Needs root.
 #   Tests/Deployment/guest/run.sh PACKAGES [systemd|upgrade|power|docker|kubernetes]...
-# PACKAGES has the output of Scripts/package.sh.
-# MARTLET_TEST_GUEST keeps the disks and logs (default: .build-guest). Its path must be short, without commas.
+# PACKAGES is a directory with the output of Scripts/package.sh.
+# MARTLET_TEST_GUEST names the directory for disks and logs (default: .build-guest).
+# Its path must be short, without commas.
 # MARTLET_TEST_RELEASED names a directory with the programs of 0.5.0; otherwise they are built.
 set -euo pipefail
 usage() { sed -n '2,/^set/s/^# //p' "$0" >&2; exit 64; }
