@@ -210,7 +210,7 @@ extension KeyRange {
         switch self {
         case .key(let only): key == only
         case .prefix(let prefix): key.starts(with: prefix)
-        case .from(let first): !key.lexicographicallyPrecedes(first)
+        case .from(let first), .range(let first, [0]): !key.lexicographicallyPrecedes(first)
         case .range(let first, let end):
             !key.lexicographicallyPrecedes(first) && key.lexicographicallyPrecedes(end)
         }

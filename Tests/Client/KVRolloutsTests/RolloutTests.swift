@@ -195,8 +195,14 @@ struct InstanceViewTests {
         #expect(view.takeChanges().map(\.kv.modRevision) == [8])
     }
 
+    @Test("a range that ends with a zero byte has no end, as in a request")
+    func openRange() {
+        #expect(KeyRange.range([5], [0]).contains([9]))
+        #expect(!KeyRange.range([5], [0]).contains([4]))
+    }
+
     @Test("aborting a rollout deletes a key that existed only as a staged value")
-    func abortion() throws {
+    func abort() throws {
         var view = try view()
         view.replaceRollouts(with: [
             pair("martlet/rollouts/values/c/new", "2", 5), pair(record, rollout(.share(100)), 6),
