@@ -11,8 +11,8 @@ from . import greeter_oracle, greeters
 from .dns import SERVFAIL
 from .observer import AgentView, View
 from .record import (
-    BANNER, CONTENDERS, DISCOVERY, FAULTS, FILES, LISTEN, LOCK, LOCKS, RELEASE, REPORT_CLAIMS, REPORTS, SERVICES,
-    SHOP, WEB, WORKER, Record, Registration)
+    BANNER, CONTENDERS, DISCOVERY, FAULT, FAULTS, FILES, LISTEN, LOCK, LOCKS, RELEASE, REPORT_CLAIMS, REPORTS,
+    SERVICES, SHOP, WEB, WORKER, Record, Registration)
 from .store import Key
 from .unit import DOWN
 
@@ -217,9 +217,15 @@ def needless_losses(record: Record, first: View, view: View) -> Iterator[Finding
         yield from _compare("leases lost to routine events", len(_leases(first) - _leases(view)), 0)
 
 
-def spreading_values(view: View) -> Iterator[Finding]:
+def unread_values(view: View) -> set[str]:
+    """The bad value, if no instance is registered. By the manual, new ones then start with it, without turns."""
+    keys = view.keys or {}
+    return {keys[FAULT].value} if FAULT in keys and not _application(keys) else set()
+
+
+def spreading_values(view: View, unread: Iterable[str] = ()) -> Iterator[Finding]:
     for value, count in Counter(start.value for start in view.starts if start.value.startswith(FAULTS)).items():
-        if count > MAX_BAD_STARTS:
+        if count > MAX_BAD_STARTS and not value.startswith(tuple(unread)):
             yield Finding(f"bad value {value}", f"{count} programs started with it")
 
 

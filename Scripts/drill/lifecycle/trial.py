@@ -44,6 +44,7 @@ class Trial:
         self._has_goal = has_goal
         self._claims = Claims(self._record, has_goal)
         self._violations: dict[str, str] = {}
+        self._unread: set[str] = set()
         self._first: View | None = None
         self._last: View | None = None
         self._outcome = Outcome(actions=self._system.actions)
@@ -90,7 +91,9 @@ class Trial:
     async def _look(self, asks_srv: bool) -> View:
         self._last = view = await observe(self._system, asks_srv)
         self._claims.add(time.monotonic(), list(oracle.false_claims(self._record, view)))
-        findings = [*oracle.falling_tokens(view), *oracle.spreading_values(view), *oracle.wrong_answers(view)]
+        self._unread |= oracle.unread_values(view)
+        findings = [
+            *oracle.falling_tokens(view), *oracle.spreading_values(view, self._unread), *oracle.wrong_answers(view)]
         # A slow machine can lose a lease at any time.
         if self._first and self._has_goal:
             findings += oracle.needless_losses(self._record, self._first, view)

@@ -132,6 +132,16 @@ class Timing(unittest.TestCase):
         self.assertEqual(list(claims.failures), ["lasting"])
 
 
+class BadValues(unittest.TestCase):
+    def test_a_value_may_spread_only_without_instances(self):
+        view = right_view()
+        view.keys["/shop/fault"] = Key("crash1-")
+        view.starts.extend([Start("s", 4, "crash1-new", False)] * 3)
+        self.assertTrue(list(oracle.spreading_values(view, oracle.unread_values(view))))
+        del view.keys["martlet/apps/shop/instances/1"]
+        self.assertFalse(list(oracle.spreading_values(view, oracle.unread_values(view))))
+
+
 class Plans(unittest.TestCase):
     def test_seeds_repeat_and_cover_all_events(self):
         covered = set()
