@@ -2,7 +2,7 @@
 # Compares Martlet with the highest throughput that this machine allows. It runs the same load on three
 # members, and on minimal servers that do only the unavoidable network and disk I/O (Ceiling/ceiling.c).
 # Takes five minutes, plus the build.
-#   Benchmarks/ceiling.sh [--rounds N] [--kvserver FILE]
+#   Benchmarks/ceiling.sh [--rounds N] [--kvserver ABSOLUTE_PATH]
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
