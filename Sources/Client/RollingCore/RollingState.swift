@@ -3,8 +3,9 @@
 ///
 /// The participants are the `kvctl run` processes with the same `--app`. There is no coordinator:
 /// each watches the application's keys, and publishes its status on a lease. A healthy instance
-/// that sees new values joins a queue, claims a turn, withdraws its registration, and restarts or
-/// reloads its program. The turn ends when the program is available with values that have worked.
+/// that sees new values joins a queue, claims a turn, withdraws its registration, and restarts its
+/// program. With `--signal`, it reloads the program instead, and stays registered. The turn ends
+/// when the program is available with values that have worked.
 ///
 /// A claim commits only if no key of the application was written since the instance read them, so
 /// two instances cannot both take the last free turn. The first instance of a change goes alone, so

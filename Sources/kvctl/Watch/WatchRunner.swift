@@ -6,7 +6,7 @@ import MartletSettings
 /// Writes files and runs a command for every change of a range. Runs never overlap, and no revision
 /// is skipped.
 ///
-/// One task follows the range and queues the changes, so a slow command does not stall the watch.
+/// One task follows the range and queues the changes, and waits only while the queue is full.
 /// Another takes them from the queue, writes the files, and then runs the command. A subscriber
 /// reports a revision as applied only after that has succeeded, so an operator does not promote
 /// values that the service has rejected. Invalid values leave the files as they are. The events of
