@@ -63,7 +63,9 @@ enum EnvironmentFile {
     /// Docker does not interpret quotes, so they are added only when needed.
     private static func quoted(_ value: [UInt8]) -> (spelling: [UInt8], isPortable: Bool) {
         let isPlain: Bool = value.allSatisfy {
-            isAlphanumeric($0) || "+,-./:_@%=".utf8.contains($0)
+            // This range has `+,-./:` and the digits.
+            let isPathCharacter: Bool = $0 >= 0x2b && $0 <= 0x3a
+            return isAlphanumeric($0) || isPathCharacter || "_@%=".utf8.contains($0)
         }
         guard !isPlain else { return (value, true) }
         // Dotenv libraries convert line endings, and some expand `${NAME}` in single quotes too.
