@@ -240,12 +240,13 @@ extension KVClient {
                     name: name, key: Array(response.leader.key), fencingToken: response.leader.rev,
                     leaseID: lease)
             } catch {
+                let isOutage: Bool = error.isRetryable && error.kind != .refused(.resourceExhausted)
                 if error.kind == .refused(.permissionDenied) {
                     // A lease without a key means that the campaign was denied from the start,
                     // which is final. A waiter that is already queued keeps its place, and retries.
                     let own = try? await leaseTimeToLive(lease, keys: true)
                     guard own?.keys.isEmpty != true else { throw error }
-                } else if error.kind != .unreachable, !error.isLoginFailure {
+                } else if !isOutage, !error.isLoginFailure {
                     throw error
                 }
                 report(error)

@@ -16,6 +16,9 @@ struct CopiedClusterTests {
     @Test("a client stays with its cluster when a balancer also leads to another")
     func stagingBehindBalancer() throws { try check("staging_behind_balancer") }
 
+    @Test("a lock's waiter stays queued while its member is silent")
+    func silentMember() throws { try check("silent_member") }
+
     @Test("a watch notices a restored cluster that first rejects its token")
     func rejectedToken() throws { try check("rejected_token") }
 

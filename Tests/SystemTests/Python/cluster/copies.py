@@ -121,6 +121,24 @@ def staging_behind_balancer(martlet):
     assert "of n2" not in martlet.log("client")
 
 
+def silent_member(martlet):
+    """A waiter outlasts a silent connection, and the dials that time out after it."""
+    start_alone(martlet, "n1")
+    lock = [martlet.programs / "kvctl", "lock", f"--ttl={10 * HANG_SECONDS:.0f}", "l"]
+    holder = martlet.start("holder", [*lock, f"--endpoints={martlet.endpoint}", *KVCTL_TIMEOUTS])
+    await_log(martlet, "holder", "l/")
+    dials = []
+    balance(martlet, lambda: dials.append(True) or "n1", lambda *_: False)
+    waiter = martlet.start("waiter", [*lock, f"--endpoints={martlet.endpoint}", "--dial-timeout=4s", "--", "true"])
+    assert wait_for(lambda: len(martlet.kvctl("get", "l/", "--prefix", "--keys-only").stdout.split()) == 2)
+    dials.clear()
+    martlet.processes["n1"].send_signal(signal.SIGSTOP)
+    assert wait_for(lambda: len(dials) > 1 or waiter.poll() is not None)
+    martlet.processes["n1"].send_signal(signal.SIGCONT)
+    holder.terminate()
+    assert waiter.wait(HANG_SECONDS) == 0, martlet.log("waiter")
+
+
 def rejected_token(martlet):
     """A mock: cluster 1 creates a watch. Cluster 2 rejects its token until just after the client has moved."""
     created, canceled = b"\x18\x01", b"\x20\x01"
@@ -219,5 +237,6 @@ def unreachable_witness(martlet):
 
 
 run_scenario(
-    staging, restore_elsewhere, staging_behind_balancer, rejected_token, new_endpoints, rehearsal, unreachable_witness,
+    staging, restore_elsewhere, staging_behind_balancer, silent_member,
+    rejected_token, new_endpoints, rehearsal, unreachable_witness,
     kind=functools.partial(Martlet, members=("n1", "n2", "n3")), starts_store=False)
