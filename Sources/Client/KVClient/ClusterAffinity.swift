@@ -4,20 +4,25 @@
 ///
 /// - It stays while any endpoint serves that cluster. Otherwise a rolling restart would move it to
 ///   a staging copy at a retired member's address.
-/// - It follows another cluster at the endpoint that served it last, so that a restore needs no
-///   restart. While a member of its own still responds, it first waits for an election. It also
-///   waits before a cluster that it has left or seen beside its own, which a balancer may still list.
-/// - It follows a cluster at another endpoint only after that wait, because its own may merely be
-///   restarting, and only if that cluster reports that it is a replacement: it fences the client's,
-///   or was restored during the outage. Otherwise a long outage would move it to a staging copy.
+/// - It follows a replacement at any endpoint: a cluster that fences its own, or that was restored
+///   from its own during the outage. No outage, however long, makes an earlier copy one.
+/// - It follows a member that has taken over the endpoint that served it last, so that no restore
+///   at the same addresses needs a restart. A member that already ran while that endpoint led to the
+///   client's cluster has not taken it over: both are behind one load balancer.
+/// - It first waits for an election or a restart, unless its cluster responds nowhere, and a new one
+///   has just appeared in its place.
 struct ClusterAffinity {
     /// What one endpoint has responded in a survey.
     struct Sighting: Sendable {
         let endpoint: Int
         let cluster: UInt64
         let hasQuorum: Bool
+        /// When the member began to serve, at the latest.
+        var startedAt: ContinuousClock.Instant?
         /// When the member's directory was restored, at the earliest.
         var restoredAt: ContinuousClock.Instant?
+        /// The cluster whose data was restored.
+        var source: UInt64?
         /// The cluster that the member fences.
         var superseded: UInt64?
     }
@@ -33,6 +38,8 @@ struct ClusterAffinity {
     private static let surveyInterval: Duration = .milliseconds(250)
 
     private var own: (cluster: UInt64, endpoint: Int)?
+    /// A time at which `own.endpoint` still led to the client's cluster.
+    private var confirmedAt: ContinuousClock.Instant?
     private var failingSince: ContinuousClock.Instant?
     /// The clusters that have served beside the client's.
     private var neighbors: Set<UInt64> = []
@@ -47,13 +54,27 @@ struct ClusterAffinity {
     }
 
     /// Records a successful request.
-    mutating func served(by cluster: UInt64, at endpoint: Int, provesQuorum: Bool) {
-        guard cluster != 0, admits(cluster), provesQuorum || own == nil else { return }
-        own = (cluster, endpoint)
-        failingSince = nil
+    ///
+    /// - Parameter sentAt: a time before the request. That of the response proves nothing, because a
+    ///   paused process can read it long after its sender has gone.
+    mutating func served(
+        by cluster: UInt64, at endpoint: Int, provesQuorum: Bool, sentAt: ContinuousClock.Instant
+    ) {
+        guard cluster != 0, admits(cluster) else { return }
+        if provesQuorum || own == nil {
+            if endpoint != own?.endpoint { confirmedAt = nil }
+            own = (cluster, endpoint)
+            failingSince = nil
+        }
+        if endpoint == own?.endpoint { confirmedAt = max(confirmedAt ?? sentAt, sentAt) }
     }
 
     mutating func failed(now: ContinuousClock.Instant) { failingSince = failingSince ?? now }
+
+    /// Whether the client's cluster has failed it for longer than an election or a restart takes.
+    func hasWaited(now: ContinuousClock.Instant) -> Bool {
+        now - (failingSince ?? now) >= Self.patience
+    }
 
     /// Returns whether the caller is to survey the endpoints, and then to call `review`.
     mutating func beginSurvey(now: ContinuousClock.Instant) -> Bool {
@@ -70,18 +91,24 @@ struct ClusterAffinity {
     }
 
     /// Ends a survey. Each ignored cluster is reported once.
-    mutating func review(_ sightings: [Sighting], now: ContinuousClock.Instant) -> ReviewResult? {
+    mutating func review(
+        _ sightings: [Sighting], askedAt: ContinuousClock.Instant, now: ContinuousClock.Instant
+    ) -> ReviewResult? {
         nextSurvey = now + Self.surveyInterval
         guard let known = own?.cluster else { preconditionFailure("a survey needs a cluster") }
         let members: [Sighting] = sightings.filter { $0.cluster == known }
         let others: [Sighting] = sightings.filter { !admits($0.cluster) }
+        for member in members {
+            served(by: known, at: member.endpoint, provesQuorum: false, sentAt: askedAt)
+        }
         let serving: [Int] = members.filter(\.hasQuorum).map(\.endpoint)
         if let endpoint = serving.first(where: { $0 == own?.endpoint }) ?? serving.first {
-            served(by: known, at: endpoint, provesQuorum: true)
+            served(by: known, at: endpoint, provesQuorum: true, sentAt: askedAt)
             neighbors.formUnion(others.filter(\.hasQuorum).map(\.cluster))
         } else if let next = successor(among: others, hasRemnant: !members.isEmpty, now: now) {
             former.insert(known)
             own = (next.cluster, next.endpoint)
+            confirmedAt = askedAt
             failingSince = nil
             return .moves(from: known, to: next.cluster, at: next.endpoint)
         }
@@ -95,19 +122,35 @@ struct ClusterAffinity {
     private func successor(
         among others: [Sighting], hasRemnant: Bool, now: ContinuousClock.Instant
     ) -> Sighting? {
-        let hasWaited: Bool = now - (failingSince ?? now) >= Self.patience
-        let inPlace: Sighting? = others.first { $0.endpoint == own?.endpoint }
-        if hasWaited {
+        let inPlace: Sighting? = others.first {
+            $0.endpoint == own?.endpoint && (isReplacement($0) || !$0.ran(at: confirmedAt))
+        }
+        if hasWaited(now: now) {
             return inPlace ?? others.first { $0.hasQuorum && isReplacement($0) }
         }
         guard let inPlace, !hasRemnant else { return nil }
-        let isKnown: Bool = neighbors.contains(inPlace.cluster) || former.contains(inPlace.cluster)
-        return isKnown ? nil : inPlace
+        return isReplacement(inPlace) || isNew(inPlace, now: now) ? inPlace : nil
     }
 
     private func isReplacement(_ other: Sighting) -> Bool {
         if other.superseded == own?.cluster { return true }
-        guard let restoredAt = other.restoredAt, let failingSince else { return false }
-        return restoredAt >= failingSince
+        guard let source = other.source, let restoredAt = other.restoredAt, let failingSince else {
+            return false
+        }
+        let hasOwnData: Bool = source == own?.cluster || former.contains(source)
+        return hasOwnData && restoredAt >= failingSince && !neighbors.contains(other.cluster)
+    }
+
+    private func isNew(_ other: Sighting, now: ContinuousClock.Instant) -> Bool {
+        let isKnown: Bool = neighbors.contains(other.cluster) || former.contains(other.cluster)
+        return !isKnown && !other.ran(at: now - Self.patience)
+    }
+}
+
+extension ClusterAffinity.Sighting {
+    /// Whether the member is known to have been running at that time.
+    fileprivate func ran(at time: ContinuousClock.Instant?) -> Bool {
+        guard let startedAt, let time else { return false }
+        return startedAt < time
     }
 }

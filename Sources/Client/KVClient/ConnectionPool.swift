@@ -112,8 +112,12 @@ final class ConnectionPool: Sendable {
     }
 
     /// Records that the client's cluster has served a request.
-    func served(by cluster: UInt64, at index: Int, provesQuorum: Bool) {
-        affinity.withLock { $0.served(by: cluster, at: index, provesQuorum: provesQuorum) }
+    func served(
+        by cluster: UInt64, at index: Int, provesQuorum: Bool, sentAt: ContinuousClock.Instant
+    ) {
+        affinity.withLock {
+            $0.served(by: cluster, at: index, provesQuorum: provesQuorum, sentAt: sentAt)
+        }
         credentials.roster.withLock { $0.served(at: index) }
     }
 

@@ -30,6 +30,8 @@ extension KVClient {
                 case .refused = cause.kind, !pool.isInCluster(index)
             else { throw error }
             // Another cluster may have other passwords, and must not keep the client from its own.
+            // Behind a load balancer, that takes a new connection.
+            pool.disconnect(index)
             throw .noConnection(cause)
         }
         if effect == .reads, let refusal = refusal(of: Self.clusterID(in: response), at: index) {
@@ -63,6 +65,7 @@ extension KVClient {
     }
 
     private func survey() async {
+        let start: ContinuousClock.Instant = .now
         var sightings = await withTaskGroup(of: ClusterAffinity.Sighting?.self) { group in
             for index in pool.order { group.addTask { await self.examine(index) } }
             var found: [ClusterAffinity.Sighting] = []
@@ -75,13 +78,19 @@ extension KVClient {
             sightings.append(own)
         }
         guard !pool.shutDown.isOpen else { return }
-        switch pool.affinity.withLock({ $0.review(sightings, now: .now) }) {
+        switch pool.affinity.withLock({ $0.review(sightings, askedAt: start, now: .now) }) {
         case .stays(let own, let other, let index):
             warn("staying with \(Self.name(own)); \(endpoints[index]) serves \(Self.name(other))")
         case .moves(let old, let new, let index):
             pool.prefer(index)
             warn("moving to \(Self.name(new)) at \(endpoints[index]); \(Self.name(old)) is gone")
         case nil: break
+        }
+        guard pool.affinity.withLock({ $0.hasWaited(now: .now) }) else { return }
+        // A member that has joined a restore knows no origin, but a balancer may next choose another.
+        for sighting in sightings
+        where sighting.source == nil && !pool.isInCluster(sighting.endpoint) {
+            pool.disconnect(sighting.endpoint)
         }
     }
 
@@ -91,10 +100,9 @@ extension KVClient {
     /// Returns whether a new connection reaches the client's cluster, where the last one did not.
     private func redialsOwnCluster(at index: Int) async -> Bool {
         let limit: Duration = configuration.dialTimeout
-        let deadline: ContinuousClock.Instant = .now + limit
         // The other cluster's token spares it a login for each connection.
         let token: Login.Token? = try? await login?.token(at: index, waitLimit: limit)
-        for _ in 0..<Self.maxRedials where .now < deadline && !pool.isInCluster(index) {
+        for _ in 0..<Self.maxRedials where !pool.isInCluster(index) {
             pool.disconnect(index)
             do throws(FailedAttempt) {
                 _ = try await pool.exchange(
@@ -113,6 +121,7 @@ extension KVClient {
     private func examine(_ index: Int) async -> ClusterAffinity.Sighting? {
         guard let list = try? await inquire(.memberList, [], at: index) else {
             // A login can fail during an election, but the connection still shows who is there.
+            guard pool.isInCluster(index) else { return nil }
             return pool.cluster(at: index).map {
                 ClusterAffinity.Sighting(endpoint: index, cluster: $0, hasQuorum: false)
             }
@@ -124,21 +133,35 @@ extension KVClient {
             hasQuorum =
                 error.cause.kind == .refused(.permissionDenied) || error.cause.isMemberBehind
         }
-        var sighting = ClusterAffinity.Sighting(
+        let sighting = ClusterAffinity.Sighting(
             endpoint: index, cluster: Self.clusterID(in: list), hasQuorum: hasQuorum)
-        if hasQuorum, !pool.isInCluster(index) { await addOrigin(to: &sighting) }
-        return sighting
+        if pool.affinity.withLock({ $0.admits(sighting.cluster) }) { return sighting }
+        return await addingOrigin(to: sighting)
     }
 
-    /// Asks a member whether it was restored. etcd and releases before 0.8.0 do not say.
-    private func addOrigin(to sighting: inout ClusterAffinity.Sighting) async {
+    /// Asks a member when it started and whether it was restored. etcd and releases before 0.8.0 do
+    /// not say. Returns nil without a response, so that a copy does not pass for one of those.
+    private func addingOrigin(to member: ClusterAffinity.Sighting) async -> ClusterAffinity
+        .Sighting?
+    {
         let asked: ContinuousClock.Instant = .now
-        guard let status = try? await inquire(.status, [], at: sighting.endpoint),
-            Self.clusterID(in: status) == sighting.cluster,
+        let status: [UInt8]
+        do throws(FailedAttempt) {
+            status = try await inquire(.status, [], at: member.endpoint)
+        } catch {
+            return error.cause.isRetryable ? nil : member
+        }
+        guard Self.clusterID(in: status) == member.cluster,
             let details = try? MemberDetails(decoding: status[...])
-        else { return }
+        else { return nil }
+        var sighting: ClusterAffinity.Sighting = member
+        sighting.startedAt = details.uptimeMicroseconds.map {
+            ContinuousClock.now - Duration.microseconds($0)
+        }
         sighting.restoredAt = details.restoreAgeMicroseconds.map { asked - .microseconds($0) }
+        sighting.source = details.sourceClusterID
         sighting.superseded = details.supersededClusterID
+        return sighting
     }
 
     private func inquire(_ method: RPCMethod, _ message: [UInt8], at index: Int)

@@ -16,7 +16,8 @@ extension KVClient {
         timeout: Duration? = nil, onRetry: (KVClientError) -> Void = { _ in }
     ) async throws(KVClientError) -> Response {
         let message: [UInt8] = Self.encode(request)
-        let deadline = ContinuousClock.now + (timeout ?? configuration.commandTimeout)
+        let start: ContinuousClock.Instant = .now
+        let deadline = start + (timeout ?? configuration.commandTimeout)
         var backoff = Backoff()
         var earlierFailure: KVClientError?
         while true {
@@ -41,7 +42,7 @@ extension KVClient {
                             method, message, effect: effect, at: index, timeout: share,
                             waitLimit: waitLimit, requiresLeader: requiresLeader)
                         if position > 0 { pool.prefer(index) }
-                        recordSuccess(of: method, request, response, at: index)
+                        recordSuccess(of: method, request, response, at: index, sentAt: start)
                     } else {
                         response = try await attempt(
                             method, message, effect: effect, at: index, timeout: share,
@@ -88,12 +89,14 @@ extension KVClient {
     }
 
     private func recordSuccess(
-        of method: RPCMethod, _ request: some Message, _ response: [UInt8], at index: Int
+        of method: RPCMethod, _ request: some Message, _ response: [UInt8], at index: Int,
+        sentAt: ContinuousClock.Instant
     ) {
         // Even a fenced member responds to these.
         guard method != .memberList, method != .alarm else { return }
         let isLocal: Bool = (request as? Etcd.RangeRequest)?.serializable == true
-        pool.served(by: Self.clusterID(in: response), at: index, provesQuorum: !isLocal)
+        pool.served(
+            by: Self.clusterID(in: response), at: index, provesQuorum: !isLocal, sentAt: sentAt)
     }
 
     /// With less time left, a retry would turn a write's known failure into an unknown outcome.

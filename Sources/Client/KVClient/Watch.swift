@@ -43,6 +43,12 @@ public enum WatchUpdate: Equatable, Sendable {
 }
 
 /// A stream of changes that survives connection and server failures.
+///
+/// It records the revision after the last one that it has delivered. After a failure, it resumes
+/// there at the next endpoint, so no change is lost or repeated. It asks for a member that has a
+/// leader, and leaves a silent one, because either could otherwise withhold changes indefinitely.
+/// Revisions mean nothing in a restored or rebuilt cluster, so the watch reports one as `compacted`,
+/// and the caller reads the state again.
 public actor Watch {
     private let client: KVClient
     private var options: WatchOptions
@@ -50,6 +56,7 @@ public actor Watch {
     private var stream: GRPCClientStream?
     private var endpointIndex = 0
     private var connection: GRPCClientConnection?
+    private var openedAt: ContinuousClock.Instant = .now
     private var backoff = Backoff()
     /// True from an interruption until the watch is established again. Only the first failure is
     /// reported.
@@ -107,7 +114,8 @@ public actor Watch {
         let response = try await receive(stream)
         let cluster: UInt64 = response.header.clusterID
         if let refusal = client.refusal(of: cluster, at: endpointIndex) { throw refusal }
-        client.pool.served(by: cluster, at: endpointIndex, provesQuorum: !response.canceled)
+        client.pool.served(
+            by: cluster, at: endpointIndex, provesQuorum: !response.canceled, sentAt: openedAt)
         let newest = try await newestHeader(ifInDoubtOf: response)
         guard started == generation else { return nil }
         if response.created, isInterrupted { client.pool.prefer(endpointIndex) }
@@ -175,6 +183,7 @@ public actor Watch {
         let user = try await chooseEndpoint()
         let connection = try await client.pool.connection(endpointIndex)
         self.connection = connection
+        openedAt = .now
         var head = GRPCRequest(
             path: RPCMethod.watch.path, metadata: [("hasleader", "true")] + user)
         head.endsOnSilence = true
@@ -204,7 +213,15 @@ public actor Watch {
             guard !error.isRetryable, !client.pool.isInCluster(endpointIndex) else { throw error }
         }
         // The rejection may be another cluster's. A request fails over to the client's own.
-        _ = try await client.memberList(linearizable: false)
+        do throws(KVClientError) {
+            _ = try await client.memberList(linearizable: false)
+        } catch {
+            // The client's own cluster may merely be restarting.
+            let hasWaited: Bool = client.pool.affinity.withLock { $0.hasWaited(now: .now) }
+            guard error.isLoginFailure, !hasWaited else { throw error }
+            throw KVClientError(
+                .unreachable, endpoint: error.endpoint, cause: error.cause, remedy: error.remedy)
+        }
         endpointIndex = client.pool.preferred
         return try await client.streamMetadata(at: endpointIndex, reading: options.range.start)
     }

@@ -83,6 +83,10 @@ public struct MemberDetails: Equatable, Sendable {
     package var restoreAgeMicroseconds: UInt64?
     /// The cluster that a restore with `--fence` has replaced with this member's.
     package var supersededClusterID: UInt64?
+    /// The cluster whose data a restore has put into this member's data directory.
+    package var sourceClusterID: UInt64?
+    /// The time since this process began to serve.
+    package var uptimeMicroseconds: UInt64?
 
     /// Creates details with no field set.
     public init() {}
@@ -127,6 +131,8 @@ public struct MemberDetails: Equatable, Sendable {
         static let clients: UInt32 = 1_060
         static let restoreAge: UInt32 = 1_061
         static let supersededCluster: UInt32 = 1_062
+        static let sourceCluster: UInt32 = 1_063
+        static let uptime: UInt32 = 1_064
     }
 
     /// Appends the fields that are set. Zeros are encoded, because they differ from absent fields.
@@ -178,6 +184,8 @@ public struct MemberDetails: Equatable, Sendable {
         for client in clients { client.append(field: Field.clients, to: &message) }
         add(Field.restoreAge, restoreAgeMicroseconds)
         add(Field.supersededCluster, supersededClusterID)
+        add(Field.sourceCluster, sourceClusterID)
+        add(Field.uptime, uptimeMicroseconds)
     }
 
     /// Decodes the details from a `StatusResponse`, or from the unknown fields that another decoder
@@ -225,6 +233,8 @@ public struct MemberDetails: Equatable, Sendable {
             case Field.dialedWithTLS: isDialedWithTLS = try reader.readBool(tag)
             case Field.restoreAge: restoreAgeMicroseconds = try reader.readUInt64(tag)
             case Field.supersededCluster: supersededClusterID = try reader.readUInt64(tag)
+            case Field.sourceCluster: sourceClusterID = try reader.readUInt64(tag)
+            case Field.uptime: uptimeMicroseconds = try reader.readUInt64(tag)
             case Field.zone: zone = try Self.text(&reader, tag)
             case Field.leaderPriority: leaderPriority = try reader.readUInt64(tag)
             case Field.leaderHold: leaderHoldSeconds = try reader.readUInt64(tag)

@@ -8,16 +8,19 @@ import MartletServiceProcess
 struct RestoreOrigin {
     /// Microseconds since 1970. The restore writes its mark once, so restarts do not change this.
     private var restoredAt: UInt64?
+    private let sourceClusterID: UInt64?
     private let supersededClusterID: UInt64?
 
-    init(directory: String, plan: FencingPlan?) {
+    init(_ mark: RestoreMark, directory: String, plan: FencingPlan?) {
+        sourceClusterID = mark.sourceClusterID
         supersededClusterID = plan?.sourceClusterID
-        var mark = stat()
-        guard stat("\(directory)/\(RestoreMark.file)", &mark) == 0 else { return }
-        restoredAt = WallClock.microseconds(mark.st_mtim)
+        var file = stat()
+        guard stat("\(directory)/\(RestoreMark.file)", &file) == 0 else { return }
+        restoredAt = WallClock.microseconds(file.st_mtim)
     }
 
     func add(to details: inout MemberDetails) {
+        details.sourceClusterID = sourceClusterID
         details.supersededClusterID = supersededClusterID
         let now: UInt64 = WallClock.now
         // The age is unknown if the clock has been set back.

@@ -20,6 +20,7 @@ struct StatusDetails {
         let status: MemberStatus = replica.status
         details.clusterVersion = UInt64(status.clusterVersion)
         details.clusterVersionLimit = replica.clusterVersionLimit.map(UInt64.init)
+        details.uptimeMicroseconds = replica.now
         host.addClusterDetails(&details)
         if replica.authorizationError(of: principal, needsRoot: true) == nil {
             details.emptyPasswordUsers = emptyPasswords.users

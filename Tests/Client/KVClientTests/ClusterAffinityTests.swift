@@ -4,20 +4,41 @@ import Testing
 
 @Suite("A client's choice of a cluster")
 struct ClusterAffinityTests {
-    private static let ids: [Character: UInt64] = ["p": 1, "s": 2, "r": 3, "f": 4, "n": 5]
+    /// Times are in seconds from the start of the outage. The last request was sent at -100.
+    private struct Cluster {
+        let id: UInt64
+        var started: Int?
+        var restored: Int?
+        var source: UInt64?
+        var superseded: UInt64?
+    }
+
+    private static let clusters: [Character: Cluster] = [
+        // Production.
+        "p": Cluster(id: 1),
+        // A staging copy, and a younger one.
+        "s": Cluster(id: 2, started: -200, restored: -200, source: 1),
+        "y": Cluster(id: 3, started: -50, restored: -50, source: 1),
+        // Restored during the outage, earlier with a fence, and earlier but not started.
+        "r": Cluster(id: 4, started: 0, restored: 0, source: 1),
+        "f": Cluster(id: 5, started: -200, restored: -200, source: 1, superseded: 1),
+        "e": Cluster(id: 6, started: 0, restored: -200, source: 1),
+        // An unrelated cluster's restore, and a cluster that reports nothing.
+        "u": Cluster(id: 7, started: 0, restored: 0, source: 9, superseded: 9),
+        "n": Cluster(id: 8),
+    ]
     private let start: ContinuousClock.Instant = .now
 
-    /// One letter for each endpoint: production, an earlier copy for staging, a restore during the
-    /// outage, an earlier one with a fence, or a new cluster. A capital one has a quorum.
+    private func time(_ seconds: Int) -> ContinuousClock.Instant { start + .seconds(seconds) }
+
+    /// One letter for each endpoint; a capital one has a quorum.
     private func sightings(_ text: String) -> [ClusterAffinity.Sighting] {
-        let restores: [UInt64: Duration] = [2: .seconds(-1), 3: .zero, 4: .seconds(-1)]
-        let fences: [UInt64: UInt64] = [2: 9, 4: 1]
-        return text.enumerated().compactMap { endpoint, letter in
-            Self.ids[Character(letter.lowercased())].map { id in
-                .init(
-                    endpoint: endpoint, cluster: id, hasQuorum: letter.isUppercase,
-                    restoredAt: restores[id].map { start + $0 }, superseded: fences[id])
-            }
+        text.enumerated().compactMap { endpoint, letter in
+            guard let cluster = Self.clusters[Character(letter.lowercased())] else { return nil }
+            return ClusterAffinity.Sighting(
+                endpoint: endpoint, cluster: cluster.id, hasQuorum: letter.isUppercase,
+                startedAt: cluster.started.map(time), restoredAt: cluster.restored.map(time),
+                source: cluster.source, superseded: cluster.superseded)
         }
     }
 
@@ -29,18 +50,20 @@ struct ClusterAffinityTests {
         ["SP-", "S--", "pp"], ["SP-", "S-R", "pr"], ["-SP", "-S-", "pp"], ["RP-", "RR-", "pr"],
         ["rP-", "Rp-", "pr"], ["-R-", "-P-", "rp"], ["---", "S--", "pp"], ["---", "N--", "pp"],
         ["---", "-N-", "nn"], ["---", "S-R", "pr"], ["---", "SpF", "pf"], ["FP-", "Fp-", "pf"],
+        ["---", "-S-", "pp"], ["---", "-Y-", "py"], ["-p-", "-Y-", "pp"], ["---", "-F-", "ff"],
+        ["---", "-E-", "ee"], ["---", "E--", "pp"], ["---", "U--", "pp"], ["RP-", "R--", "pp"],
     ]
 
     @Test("it leaves its cluster only for a restore", arguments: cases)
     func choice(_ row: [String]) {
         for (outage, expected) in zip([Duration.zero, ClusterAffinity.patience], row[2]) {
             var affinity = ClusterAffinity()
-            affinity.served(by: 1, at: 1, provesQuorum: true)
-            _ = affinity.review(sightings(row[0]), now: start)
+            affinity.served(by: 1, at: 1, provesQuorum: true, sentAt: time(-100))
+            _ = affinity.review(sightings(row[0]), askedAt: start, now: start)
             affinity.failed(now: start)
-            affinity.served(by: 1, at: 2, provesQuorum: false)
-            _ = affinity.review(sightings(row[1]), now: start + outage)
-            #expect(Self.ids.filter { affinity.admits($0.value) }.map(\.key) == [expected])
+            affinity.served(by: 1, at: 2, provesQuorum: false, sentAt: start)
+            _ = affinity.review(sightings(row[1]), askedAt: start, now: start + outage)
+            #expect(Self.clusters.filter { affinity.admits($0.value.id) }.map(\.key) == [expected])
         }
     }
 

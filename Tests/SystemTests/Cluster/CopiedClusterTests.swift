@@ -16,6 +16,9 @@ struct CopiedClusterTests {
     @Test("a client stays with its cluster when a balancer also leads to another")
     func stagingBehindBalancer() throws { try check("staging_behind_balancer") }
 
+    @Test("a client returns to its cluster after a balancer has led only to others")
+    func outageBehindBalancer() throws { try check("outage_behind_balancer") }
+
     @Test("a lock's waiter stays queued while its member is silent")
     func silentMember() throws { try check("silent_member") }
 

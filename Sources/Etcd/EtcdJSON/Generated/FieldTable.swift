@@ -634,6 +634,8 @@ extension MessageShape {
             FieldShape(1060, "clients", .message(.clientUsage), .list),
             FieldShape(1061, "restoreAgeMicroseconds", .uint64),
             FieldShape(1062, "supersededClusterID", .uint64),
+            FieldShape(1063, "sourceClusterID", .uint64),
+            FieldShape(1064, "uptimeMicroseconds", .uint64),
         ]),
         MessageShape("etcdserverpb.DowngradeInfo", [
             FieldShape(1, "enabled", .bool),

@@ -7,6 +7,7 @@ import functools
 import shutil
 import signal
 from pathlib import Path
+from types import SimpleNamespace
 
 from harness import HANG_SECONDS, mock
 from harness.balancer import balance
@@ -119,6 +120,30 @@ def staging_behind_balancer(martlet):
     client.send_signal(signal.SIGCONT)
     assert wait_for(lambda: any(value in martlet.log("client") for value in ("changed", "of n2")))
     assert "of n2" not in martlet.log("client")
+
+
+def outage_behind_balancer(martlet):
+    """While production is down, the balancer chooses n2, and then n3, which has another password."""
+    for name, password in ("n3", "other"), ("n2", "secret"), ("n1", "secret"):
+        start_alone(martlet, name)
+        martlet.kvctl("put", "/app/db", name)
+        martlet.kvctl("user", "add", f"root:{password}")
+        martlet.kvctl("auth", "enable")
+    choices = ["n1"]
+    balance(martlet, lambda: choices[-1], lambda *_: False)
+    write_profile(SimpleNamespace(url=martlet.endpoint))
+    start_client(martlet)
+    await_log(martlet, "client", "runs with n1")
+    choices.append("n2")
+    martlet.kill("n1")
+    await_log(martlet, "client", "staying with cluster")
+    choices.append("n3")
+    await_log(martlet, "client", "authentication failed")
+    martlet.start_member("n1")
+    choices.append("n1")
+    assert wait_for(lambda: martlet.kvctl("--user=root:secret", "put", "/app/db", "changed", check=False).stdout)
+    await_log(martlet, "client", "runs with changed")
+    assert "runs with n2" not in martlet.log("client")
 
 
 def silent_member(martlet):
@@ -237,6 +262,6 @@ def unreachable_witness(martlet):
 
 
 run_scenario(
-    staging, restore_elsewhere, staging_behind_balancer, silent_member,
+    staging, restore_elsewhere, staging_behind_balancer, outage_behind_balancer, silent_member,
     rejected_token, new_endpoints, rehearsal, unreachable_witness,
     kind=functools.partial(Martlet, members=("n1", "n2", "n3")), starts_store=False)
