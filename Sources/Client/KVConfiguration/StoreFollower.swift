@@ -3,6 +3,14 @@ import KVRollouts
 import Logging
 
 /// Follows the store for a provider, and offers it each new snapshot.
+///
+/// The follower applies each update to its own copy, lets the provider judge changed values, and
+/// then reports to rollouts if reports are enabled. The copy keeps rejected values, because later
+/// events build on them. A judgment that fails on a request to the store is retried, since no
+/// further update may come. During an interruption, the provider keeps its configuration.
+/// Afterwards the follower reads the store's origin again, because the interruption may hide a
+/// restore. It does not do so during a rejection, which would cache old values under the new
+/// origin.
 struct StoreFollower {
     private let provider: KVConfigurationProvider
     private let logger: Logger

@@ -5,6 +5,12 @@ import ServiceLifecycle
 import Synchronization
 
 /// A client-side load balancer that retries a failed request on another instance.
+///
+/// The balancer watches the instances that are registered in the store. It keeps the last list when
+/// the watch fails, so an outage of the store does not stop requests. An early request waits a
+/// limited time for the first list, so it does not fail merely because the watch is starting. Each
+/// pass tries an instance at most once, so a dead one that is still registered cannot use up the
+/// retries. The pause between passes grows and has jitter, so callers do not retry together.
 public final class ServiceBalancer: Service {
     /// The balancer has no instance to send a request to.
     public struct NoInstanceAvailableError: Error, Sendable, CustomStringConvertible {

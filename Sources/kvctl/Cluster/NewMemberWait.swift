@@ -3,6 +3,13 @@ import KVClient
 import MartletClientCommand
 
 /// Waits until an added member has caught up and become a voter.
+///
+/// kvctl only observes, so stopping it does not stop the join. It polls the member list for the new
+/// member's client URLs, and then polls that member's status. It checks the ID in the response,
+/// because an address such as localhost can lead to another member. If a future voter does not
+/// respond, kvctl asks for the leader's view, so a member that only its peers can reach does not
+/// count as failed. The wait fails if the member is removed before it publishes its URLs, or if
+/// nothing is heard of it for `waitLimit` afterwards. Either would otherwise block kvctl forever.
 struct NewMemberWait {
     let name: String
     let member: Etcd.Member

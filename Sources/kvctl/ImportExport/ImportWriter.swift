@@ -6,6 +6,13 @@ import MartletSettings
 import Synchronization
 
 /// Writes the changes of an import, in one transaction or in concurrent batches.
+///
+/// Other clients may write during an import. Each transaction carries the destination's condition,
+/// if there is one, so nothing is written once it no longer holds. After a lost response, the
+/// writer reads the keys before it retries, so it does not repeat a write that the store already
+/// shows. It reads again if the retry's condition fails, because its own earlier attempt may be the
+/// cause. In batches, deletions start only after every file is written, so a renamed file does not
+/// lose both of its keys.
 final class ImportWriter: Sendable {
     /// A change, and its error message if it failed.
     typealias Result = (change: ImportPlan.Change, failure: String?)

@@ -3,6 +3,13 @@ import MartletClientCommand
 
 /// Runs the commands of `run`, `watch`, `lease run`, `lock` and `elect`, one at a time, and
 /// forwards signals to them.
+///
+/// Starts and signals pass through this actor, so a termination signal either prevents a start or
+/// reaches the command, and is not lost in between. A signal that the terminal has already sent to
+/// the command is not forwarded, because it would arrive twice. Otherwise, the first termination
+/// signal waits for the work set by `beforeTermination`, and a second one ends that wait, so a
+/// stuck drain cannot block the exit. The next command may start only after `finish` has waited for
+/// the previous one's process tree, so the two do not overlap.
 actor Supervisor {
     private let reloadSignals: Set<Int32>
     private var child: ChildProcess?

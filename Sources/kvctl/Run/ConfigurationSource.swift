@@ -20,6 +20,12 @@ struct ConfigurationState: Sendable {
 }
 
 /// Where `kvctl run` gets its values: the cluster or the cache file.
+///
+/// Other clients may change several prefixes in one transaction, whose parts reach separate watches
+/// at different times. With several prefixes or a probe, an event therefore only triggers a read of
+/// all prefixes at one revision, so no state holds half of a transaction. A failed read is
+/// repeated, because no further event may come. The cache file names its prefixes and is ignored if
+/// they differ, so a command does not start with values that were saved for other prefixes.
 struct ConfigurationSource: Sendable {
     enum Update: Sendable {
         case state(ConfigurationState)

@@ -7,6 +7,12 @@ import NIOPosix
 import Synchronization
 
 /// Follows the instances in the store, and keeps the local cache for a start during an outage.
+///
+/// Agents register their instances in the store. The follower starts from the cache, reads the full
+/// state, and then applies watch events. It keeps the last view while the watch is interrupted, so
+/// an outage does not empty the catalog. After a restore, it keeps the known instances for a
+/// recovery period, because other agents need time to register them again. The observer is called
+/// from one loop, so an older view never replaces a newer one.
 actor InstanceFollower {
     /// Receives the view after each change, with the topics that differ.
     typealias Observer =

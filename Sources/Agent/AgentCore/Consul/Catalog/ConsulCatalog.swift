@@ -3,6 +3,13 @@ import KVClient
 import NIOCore
 
 /// Serves the health and catalog routes from the agent's view, and holds their blocking queries.
+///
+/// A client sends the last index that it saw, possibly at another agent, and waits for a change. An
+/// index ahead of this view is compared with the store's revision. If it is ahead of that too, or
+/// the view's index goes back after a restore, the query returns at once instead of waiting for an
+/// index that may never come. With `?consistent`, a query first waits until the view includes the
+/// store's revision, so it misses no acknowledged write. An empty result from an incomplete view is
+/// an error, because clients would drop their servers.
 actor ConsulCatalog {
     /// Encoded responses are shared by all queries until their topic changes.
     private static let maxCachedBytes: Int = 24 << 20
