@@ -4,6 +4,7 @@
 # It builds nothing. The toolchain and the settings of apt and pip come from this machine. Needs root.
 #   Tests/Deployment/fresh-machine.sh
 set -euo pipefail
+case ${1-} in -h | --help) sed -n '2,/^set/s/^# //p' "$0"; exit ;; esac
 (($# == 0)) || { sed -n '2,5s/^# //p' "$0"; exit 64; }
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 [ "$(id -u)" = 0 ] || { echo "fresh-machine.sh: creating namespaces needs root; use sudo" >&2; exit 2; }

@@ -6,6 +6,7 @@
 # Its path must be short, without commas.
 # MARTLET_TEST_RELEASED names a directory with the programs of 0.5.0; otherwise they are built.
 set -euo pipefail
+case ${1-} in -h | --help) sed -n '2,/^set/s/^# //p' "$0"; exit ;; esac
 usage() { sed -n '2,/^set/s/^# //p' "$0" >&2; exit 64; }
 compgen -G "${1-}/martlet_*.deb" >/dev/null || usage
 packages=$(realpath "$1")
