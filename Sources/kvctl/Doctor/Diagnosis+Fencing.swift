@@ -96,7 +96,7 @@ extension Diagnosis {
                 if: """
                     \(condition); clients lose every write that only \(name(loser)) has acknowledged. \
                     This stops \(names.joined(separator: ", ")); to rejoin, move the data directory away \
-                    and start it with initial-cluster-state: existing
+                    and start it with initial-cluster-state: existing. Restart clients that keep failing
                     """)
         }
     }
