@@ -158,7 +158,8 @@ def silent_member(martlet):
     assert wait_for(lambda: len(martlet.kvctl("get", "l/", "--prefix", "--keys-only").stdout.split()) == 2)
     dials.clear()
     martlet.processes["n1"].send_signal(signal.SIGSTOP)
-    assert wait_for(lambda: len(dials) > 1 or waiter.poll() is not None)
+    # Two dials look for another server before the waiter gives up its connection. The third must time out.
+    assert wait_for(lambda: len(dials) > 3 or waiter.poll() is not None)
     martlet.processes["n1"].send_signal(signal.SIGCONT)
     holder.terminate()
     assert waiter.wait(HANG_SECONDS) == 0, martlet.log("waiter")
