@@ -38,7 +38,7 @@ struct ClusterAffinity {
     private static let surveyInterval: Duration = .milliseconds(250)
 
     private var own: (cluster: UInt64, endpoint: Int)?
-    /// A time at which `own.endpoint` still led to the client's cluster.
+    /// A time before any outage at which `own.endpoint` still led to the client's cluster.
     private var confirmedAt: ContinuousClock.Instant?
     private var failingSince: ContinuousClock.Instant?
     /// The clusters that have served beside the client's.
@@ -60,13 +60,20 @@ struct ClusterAffinity {
     mutating func served(
         by cluster: UInt64, at endpoint: Int, provesQuorum: Bool, sentAt: ContinuousClock.Instant
     ) {
-        guard cluster != 0, admits(cluster) else { return }
-        if provesQuorum || own == nil {
-            if endpoint != own?.endpoint { confirmedAt = nil }
-            own = (cluster, endpoint)
-            failingSince = nil
+        guard cluster != 0, admits(cluster), provesQuorum || own == nil else { return }
+        if endpoint != own?.endpoint { confirmedAt = nil }
+        own = (cluster, endpoint)
+        failingSince = nil
+        confirm(cluster, at: endpoint, time: sentAt)
+    }
+
+    /// Records that an endpoint led to a cluster. During an outage that counts for nothing: a
+    /// remnant can share a balancer with the restore.
+    mutating func confirm(_ cluster: UInt64, at endpoint: Int, time: ContinuousClock.Instant) {
+        guard cluster == own?.cluster, endpoint == own?.endpoint, failingSince == nil else {
+            return
         }
-        if endpoint == own?.endpoint { confirmedAt = max(confirmedAt ?? sentAt, sentAt) }
+        confirmedAt = max(confirmedAt ?? time, time)
     }
 
     mutating func failed(now: ContinuousClock.Instant) { failingSince = failingSince ?? now }
@@ -98,9 +105,6 @@ struct ClusterAffinity {
         guard let known = own?.cluster else { preconditionFailure("a survey needs a cluster") }
         let members: [Sighting] = sightings.filter { $0.cluster == known }
         let others: [Sighting] = sightings.filter { !admits($0.cluster) }
-        for member in members {
-            served(by: known, at: member.endpoint, provesQuorum: false, sentAt: askedAt)
-        }
         let serving: [Int] = members.filter(\.hasQuorum).map(\.endpoint)
         if let endpoint = serving.first(where: { $0 == own?.endpoint }) ?? serving.first {
             served(by: known, at: endpoint, provesQuorum: true, sentAt: askedAt)
@@ -138,7 +142,9 @@ struct ClusterAffinity {
             return false
         }
         let hasOwnData: Bool = source == own?.cluster || former.contains(source)
-        return hasOwnData && restoredAt >= failingSince && !neighbors.contains(other.cluster)
+        // A client notices an outage some seconds late.
+        let outageStart = max(confirmedAt ?? failingSince, failingSince - Self.patience)
+        return hasOwnData && restoredAt >= outageStart && !neighbors.contains(other.cluster)
     }
 
     private func isNew(_ other: Sighting, now: ContinuousClock.Instant) -> Bool {

@@ -95,9 +95,8 @@ final class ConnectionPool: Sendable {
     /// - Parameter connection: the connection that this must be.
     func cluster(at index: Int, on connection: GRPCClientConnection? = nil) -> UInt64? {
         state.withLock { state in
-            guard let open = state.connection(index), open === connection ?? open else {
-                return nil
-            }
+            guard let open = state.connection(index) else { return nil }
+            if let connection, connection !== open { return nil }
             return state.clusters[index]
         }
     }
@@ -183,6 +182,10 @@ final class ConnectionPool: Sendable {
                 endpoint, material, configuration, timeout, on: eventLoops, channels)
             await probe?.close()
             return probe != nil
+        }
+        configuration.confirmsServer = { [weak self] time in
+            guard let self, let cluster = cluster(at: index) else { return }
+            affinity.withLock { $0.confirm(cluster, at: index, time: time) }
         }
         do {
             let connection = try await Self.dial(

@@ -114,6 +114,9 @@ public actor Watch {
         let response = try await receive(stream)
         let cluster: UInt64 = response.header.clusterID
         if let refusal = client.refusal(of: cluster, at: endpointIndex) { throw refusal }
+        if response.created, cluster != 0, let connection {
+            client.pool.record(cluster: cluster, at: endpointIndex, on: connection)
+        }
         client.pool.served(
             by: cluster, at: endpointIndex, provesQuorum: !response.canceled, sentAt: openedAt)
         let newest = try await newestHeader(ifInDoubtOf: response)

@@ -1,5 +1,7 @@
 import EtcdWire
 import Glibc
+import MartletDataDirectory
+import MartletDurableLog
 import MartletReplica
 import MartletServiceProcess
 
@@ -11,8 +13,11 @@ struct RestoreOrigin {
     private let sourceClusterID: UInt64?
     private let supersededClusterID: UInt64?
 
-    init(_ mark: RestoreMark, directory: String, plan: FencingPlan?) {
-        sourceClusterID = mark.sourceClusterID
+    init(directory: String, plan: FencingPlan?) {
+        var disk = PosixDisk(directory: directory)
+        defer { disk.closeAll() }
+        // A member that has yielded keeps the mark of its own restore, with an earlier cluster ID.
+        sourceClusterID = (try? RestoreMark.read(from: &disk))?.sourceClusterID
         supersededClusterID = plan?.sourceClusterID
         var file = stat()
         guard stat("\(directory)/\(RestoreMark.file)", &file) == 0 else { return }

@@ -75,8 +75,9 @@ enum Server {
                 node.resumeFencing(fence, plan: fencingPlan, dialer: security.dialer)
                 node.detectDuplicateBootstrap(
                     mark, isUnused: isUnused, plan: fencingPlan, dialer: security.dialer)
-                node.restoreOrigin = mark.map {
-                    RestoreOrigin($0, directory: configuration.dataDirectory, plan: fencingPlan)
+                if mark != nil {
+                    node.restoreOrigin = RestoreOrigin(
+                        directory: configuration.dataDirectory, plan: fencingPlan)
                 }
                 try node.start()
                 if !listensFirst { try node.serve() }

@@ -20,7 +20,7 @@ struct ClusterAffinityTests {
         "s": Cluster(id: 2, started: -200, restored: -200, source: 1),
         "y": Cluster(id: 3, started: -50, restored: -50, source: 1),
         // Restored during the outage, earlier with a fence, and earlier but not started.
-        "r": Cluster(id: 4, started: 0, restored: 0, source: 1),
+        "r": Cluster(id: 4, started: 0, restored: -2, source: 1),
         "f": Cluster(id: 5, started: -200, restored: -200, source: 1, superseded: 1),
         "e": Cluster(id: 6, started: 0, restored: -200, source: 1),
         // An unrelated cluster's restore, and a cluster that reports nothing.
@@ -50,7 +50,7 @@ struct ClusterAffinityTests {
         ["SP-", "S--", "pp"], ["SP-", "S-R", "pr"], ["-SP", "-S-", "pp"], ["RP-", "RR-", "pr"],
         ["rP-", "Rp-", "pr"], ["-R-", "-P-", "rp"], ["---", "S--", "pp"], ["---", "N--", "pp"],
         ["---", "-N-", "nn"], ["---", "S-R", "pr"], ["---", "SpF", "pf"], ["FP-", "Fp-", "pf"],
-        ["---", "-S-", "pp"], ["---", "-Y-", "py"], ["-p-", "-Y-", "pp"], ["---", "-F-", "ff"],
+        ["---", "-S-", "pp"], ["---", "-Y-", "py"], ["---", "Y--", "pp"], ["---", "-F-", "ff"],
         ["---", "-E-", "ee"], ["---", "E--", "pp"], ["---", "U--", "pp"], ["RP-", "R--", "pp"],
     ]
 
@@ -59,12 +59,23 @@ struct ClusterAffinityTests {
         for (outage, expected) in zip([Duration.zero, ClusterAffinity.patience], row[2]) {
             var affinity = ClusterAffinity()
             affinity.served(by: 1, at: 1, provesQuorum: true, sentAt: time(-100))
-            _ = affinity.review(sightings(row[0]), askedAt: start, now: start)
+            _ = affinity.review(sightings(row[0]), askedAt: time(-100), now: start)
             affinity.failed(now: start)
             affinity.served(by: 1, at: 2, provesQuorum: false, sentAt: start)
             _ = affinity.review(sightings(row[1]), askedAt: start, now: start + outage)
             #expect(Self.clusters.filter { affinity.admits($0.value.id) }.map(\.key) == [expected])
         }
+    }
+
+    @Test("only a confirmation before the outage reveals a copy", arguments: [true, false])
+    func confirmation(isBeforeOutage: Bool) {
+        var affinity = ClusterAffinity()
+        affinity.served(by: 1, at: 1, provesQuorum: true, sentAt: time(-100))
+        if isBeforeOutage { affinity.confirm(1, at: 1, time: time(-4)) }
+        affinity.failed(now: start)
+        affinity.confirm(1, at: 1, time: time(4))
+        _ = affinity.review(sightings("-Y-"), askedAt: time(20), now: time(20))
+        #expect(affinity.admits(1) == isBeforeOutage)
     }
 
     @Test("the endpoints of an unrelated profile take over only once they have served")
