@@ -2,6 +2,7 @@
 /// later. It ends only when its task is cancelled or the client is shut down.
 ///
 /// A rejection arrives once, as an interruption whose error is not retryable. A new state ends it.
+/// One of another kind arrives too, because a failed login can hide a missing permission.
 package struct RetriedRange<Base: AsyncSequence & Sendable>: AsyncSequence, Sendable
 where Base.Element == RangeUpdate, Base.Failure == KVClientError {
     fileprivate let base: Base
@@ -13,6 +14,8 @@ where Base.Element == RangeUpdate, Base.Failure == KVClientError {
         /// Nil after a rejection.
         private var updates: Base.AsyncIterator?
         private var backoff: Backoff
+        /// The kind of the last update, if that was a rejection.
+        private var reported: KVClientError.Kind?
 
         fileprivate init(_ range: RetriedRange) {
             self.range = range
@@ -21,7 +24,6 @@ where Base.Element == RangeUpdate, Base.Failure == KVClientError {
         }
 
         package mutating func next() async -> RangeUpdate? {
-            let isReported: Bool = updates == nil
             while true {
                 if updates == nil {
                     guard (try? await DedicatedExecutor.sleep(for: backoff.next())) != nil else {
@@ -33,11 +35,13 @@ where Base.Element == RangeUpdate, Base.Failure == KVClientError {
                     let update: RangeUpdate? = try await updates?.next(isolation: nil)
                     // A range that has been readable is expected to be so again soon.
                     if case .state = update { backoff = .afterRejection }
+                    reported = nil
                     return update
                 } catch {
                     updates = nil
                     guard error.kind != .cancelled else { return nil }
-                    guard !isReported, !Task.isCancelled else { continue }
+                    guard error.kind != reported, !Task.isCancelled else { continue }
+                    reported = error.kind
                     range.onRejection(error)
                     return .interrupted(error)
                 }
