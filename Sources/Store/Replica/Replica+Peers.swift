@@ -84,9 +84,11 @@ extension Replica {
         lag.peerApplied(nil, peer)
         node.core.step(.peerConnected(peer), now: node.now)
         preference.peerConnected(peer, &node)
+        // A member that has given up on its leader may follow it again in the same term.
+        let mayHaveLostForwards: Bool = peer == node.core.leader || node.core.leader == nil
+        if mayHaveLostForwards { writes.pending.releaseWindowsOfSent() }
         guard peer == node.core.leader else { return }
         reads.pending.restart()
-        writes.pending.releaseWindowsOfSent()
         writes.sendUnsentWrites(&node)
         leases.resendPending(&node, &reads)
         announcer.announceIfNeeded(&node)

@@ -204,6 +204,23 @@ struct SchedulingTests {
         #expect(cluster.succeeded(queued) && cluster.responses[lost] == nil)
     }
 
+    @Test("a follower that reconnects after its election timeout frees the write window too")
+    func lostForwardsWithoutLeader() throws {
+        let (cluster, leader) = try started { $0.scheduling.writeWindowWork = 1 }
+        let follower = (leader + 1) % 3
+        let term = cluster.nodes[leader].status?.term
+        cluster.cut = [[follower, leader], [leader, follower]]
+        let lost = cluster.put("a", "1", on: follower)
+        cluster.run(microseconds: 2 * cluster.settings.raft.electionTimeoutMicroseconds)
+        try #require(cluster.nodes[follower].leader == nil)
+        cluster.cut = []
+        cluster.deliver(.peerConnected(MemberID(leader + 1)), to: follower)
+        let later = cluster.put("b", "2", on: follower)
+        cluster.run(microseconds: 300_000)
+        #expect(cluster.nodes[leader].status?.term == term)
+        #expect(cluster.succeeded(later) && cluster.responses[lost] == nil)
+    }
+
     @Test("unapplied bytes are bounded, and the writes beyond them wait")
     func unappliedBytes() throws {
         let (cluster, leader) = try started {
