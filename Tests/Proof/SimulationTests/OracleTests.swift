@@ -148,9 +148,9 @@ struct OracleTests {
         #expect(calledGone)
         try oracle.succeeded(renew, try renewal(10))
         // An abandoned renewal may have taken effect at any time until it was abandoned.
-        let end = oracle.leases.lastEnd(newestLeadership: 0)
+        let end = oracle.leases.lastEnd(latestStart: 0)
         oracle.ended(call(10, .keepAlive(lease: 7), at: 5_500_000), now: 7_000_000)
-        #expect(oracle.leases.lastEnd(newestLeadership: 0) == end + 2_000_000)
+        #expect(oracle.leases.lastEnd(latestStart: 0) == end + 2_000_000)
         let early = try notices { try $0.expire(7, index: 2, now: 14_000_000) }
         #expect(early)
         try expire(7, index: 2, now: 15_000_000)

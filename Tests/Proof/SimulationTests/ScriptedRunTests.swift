@@ -33,6 +33,11 @@ struct ScriptedRunTests {
         #expect(simulation.violation == nil)
     }
 
+    @Test("a lease may expire late if the leader has applied its grant late")
+    func lateGrant() {
+        #expect(SimulationRun(seed: 2_027_028_407).run().violation == nil)
+    }
+
     @Test("a member with a stale data directory stops at the handshake of a snapshot transfer")
     func snapshotHello() throws {
         let (simulation, leader, victim) = try runWithStaleCopy()

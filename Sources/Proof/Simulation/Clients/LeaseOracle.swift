@@ -35,12 +35,12 @@ struct LeaseOracle {
     /// Returns the most recently granted leases, including ended ones, in ascending order.
     func recent(_ count: Int) -> [Int64] { Array(leases.keys.sorted().suffix(count)) }
 
-    /// Returns the time by which all leases must have expired if none is renewed. A new leader may
-    /// reset each TTL, and may have the slowest clock of the run.
-    func lastEnd(newestLeadership: Microseconds) -> Microseconds {
+    /// Returns the time by which all leases must have expired if none is renewed. A leader may
+    /// start each TTL as late as `latestStart`, and may have the slowest clock of the run.
+    func lastEnd(latestStart: Microseconds) -> Microseconds {
         leases.values.filter { $0.endedAt == nil }.map { lease in
             let time = Microseconds(lease.seconds) * 1_000_000
-            return max(lease.renewedAt, lease.openUntil, newestLeadership) + time
+            return max(lease.renewedAt, lease.openUntil, latestStart) + time
                 + time / 1_000_000 * (driftPerMillion * 1_000_000 / (1_000_000 - driftPerMillion))
         }.max() ?? 0
     }

@@ -113,6 +113,7 @@ extension SimulationRun {
         var longest: Microseconds = 3_000
         if phase == .faults, rangeRandom.chance(isSlowMember ? 700 : 10) {
             longest += min(isSlowMember ? 6_000_000 : 1_500_000, scenario.faultMicroseconds - now)
+            slowJobsEnd = max(slowJobsEnd, now + longest)
             if member === leadingMember, scenario.machine.membershipEveryMicroseconds > 0 {
                 for step in UInt64(0)...2 {
                     schedule(.membershipChange, in: step * 200_000 + rangeRandom.draw(0...100_000))

@@ -377,9 +377,10 @@ extension SimulationRun {
     /// messages must have arrived.
     var quietEnd: Microseconds {
         let timeout = scenario.settings.raft.electionTimeoutMicroseconds
-        // A new leader extends leases by an election timeout.
-        let leases = clients.oracle.leases.lastEnd(newestLeadership: newestLeadership)
+        // A TTL starts when the leader applies the grant, which a slow job delays.
+        let leases = clients.oracle.leases.lastEnd(latestStart: max(newestLeadership, slowJobsEnd))
         let calls = quietStart + clientTimeoutMicroseconds
+        // A new leader extends leases by an election timeout.
         return max(leases, calls) + 2 * timeout + 1_000_000
     }
 

@@ -39,6 +39,8 @@ public final class SimulationRun {
     var quietStart: Microseconds = 0
     /// When a member last became leader.
     var newestLeadership: Microseconds = 0
+    /// The time by which all injected delays of background jobs have ended.
+    var slowJobsEnd: Microseconds = 0
     private(set) var violation: Violation?
     /// The number of events handled so far.
     public private(set) var eventCount = 0
