@@ -27,6 +27,8 @@ class AgentView:
     """The result for AAAA, if the name had A records both before and after."""
     unit: str
     reused_indexes: list[str]
+    unit_status: list[Json] = field(default_factory=list)
+    """The agent's own account of the unit's file, which explains a finding."""
 
 
 @dataclass
@@ -49,14 +51,17 @@ async def _look_up_both(agent: Agent) -> tuple[list[str], list[str]]:
 
 async def _observe_agent(agent: Agent, asks_srv: bool) -> AgentView:
     status = await agent.status()
-    status["templates"] = [each for each in status.get("templates", []) if each["file"] != str(agent.unit.file)]
+    templates = status.get("templates", [])
+    unit_status = [each for each in templates if each["file"] == str(agent.unit.file)]
+    status["templates"] = [each for each in templates if each not in unit_status]
     lines = [line.split() for line in read_file(agent.rendered).splitlines()]
     await agent.sample_indexes()
     hosts, ipv6 = await _look_up_both(agent)
     return AgentView(
         status, {words[0]: sorted(words[1:]) for words in lines if words}, dict(agent.blocking), agent.routed,
         {name: await dns.look_up(agent.dns_port, name, dns.SRV) for name in SERVICES if asks_srv},
-        hosts, ipv6, agent.unit.value(), [label for label, bodies in agent.results.items() if len(bodies) > 1])
+        hosts, ipv6, agent.unit.value(), [label for label, bodies in agent.results.items() if len(bodies) > 1],
+        unit_status)
 
 
 async def observe(system: Production, asks_srv: bool) -> View:

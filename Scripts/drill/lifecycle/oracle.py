@@ -184,7 +184,9 @@ def false_claims(record: Record, view: View) -> Iterator[Finding]:
     for machine, agent in view.agents.items():
         yield from _false_agent_claims(record, view.keys, machine, agent)
         if agent.unit == DOWN:
-            yield Finding(f"{machine} leaves its unit down", "it can run with its previous file")
+            yield Finding(
+                f"{machine} leaves its unit down",
+                f"it can run with its previous file; the agent reports {agent.unit_status}")
     keys = view.keys or {}
     available = {each["name"] for each in _application(keys) if each["available"]}
     for machine, instance in record.instances.items():
