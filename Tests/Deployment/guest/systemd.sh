@@ -80,6 +80,10 @@ agent() {
     echo 'server { listen 81; location / { proxy_pass http://web; } }' >/etc/nginx/conf.d/front.conf
     systemctl start web
     eventually prints templates curl -sf http://127.0.0.1:81/
+    echo "# edited" >/etc/nginx/conf.d/web.conf
+    systemctl reload kvagent
+    eventually grep 10.0.0.1:8080 /etc/nginx/conf.d/web.conf
+    has kvagent NRestarts 0
 }
 
 hot_reload() {
