@@ -38,6 +38,11 @@ struct ScriptedRunTests {
         #expect(SimulationRun(seed: 2_027_028_407).run().violation == nil)
     }
 
+    @Test("the recovery's probes leave a slow link room to catch up")
+    func probesBehindBacklog() {
+        #expect(SimulationRun(seed: 2_027_032_864).run().violation == nil)
+    }
+
     @Test("a member with a stale data directory stops at the handshake of a snapshot transfer")
     func snapshotHello() throws {
         let (simulation, leader, victim) = try runWithStaleCopy()

@@ -285,11 +285,14 @@ extension SimulationRun {
         guard let process = member.process, !process.replica.removedMemberIDs.contains(member.id),
             process.replica.configuration.contains(member.id)
         else { return }
+        // Repeated probes can saturate a healthy cluster that replicates one entry per round trip.
+        // A long backlog would then never shrink, and every write would time out behind it.
+        let hasLongBacklog: Bool =
+            catchUpMicroseconds > scenario.settings.requestTimeoutMicroseconds
         for kind in owed {
-            // Limit the probe rate, because more could overload a healthy cluster that replicates
-            // one entry per round trip.
-            if let sent = recovery?.lastSent(kind, to: member.position), now < sent + timeout {
-                continue
+            if let sent = recovery?.lastSent(kind, to: member.position) {
+                let addsToBacklog: Bool = kind == .write && hasLongBacklog
+                if now < sent + timeout || addsToBacklog { continue }
             }
             let id = clients.newID()
             recovery?.sent(id, kind, to: member.position, at: now)
