@@ -240,30 +240,30 @@ struct AgentTests {
             """, to: "templates/web.yaml")
         try harness.start()
 
-        func upstream() -> [String] {
-            let text = (try? String(contentsOfFile: nginx.upstreamFile, encoding: .utf8)) ?? ""
-            return zip(ports, names).filter { text.contains("127.0.0.1:\($0.0);") }.map(\.1)
+        // Each fault waits for nginx, because the file changes before the reload: until then, the
+        // instance that fails may be the only one that nginx knows.
+        func waitForUpstream(_ instances: [String]) async throws {
+            try await eventually("the upstream \(instances): \(harness.log)\(nginx.log)") {
+                try nginx.activeInstances() == instances
+            }
         }
-        try await eventually("all are in: \(harness.log)") { upstream() == names }
-        try await eventually("nginx responds") { try nginx.get().code == "200" }
+        try await waitForUpstream(names)
         let visitor = nginx.visitor()
 
         servers[0].send(SIGKILL)
-        try await eventually("the killed one is out: \(harness.log)") { upstream() == ["b", "c"] }
+        try await waitForUpstream(["b", "c"])
         servers[0] = try webServer(harness, port: ports[0], name: "a")
-        try await eventually("it is back: \(harness.log)") { upstream() == names }
+        try await waitForUpstream(names)
 
         try harness.write("500", to: "b.status")
-        try await eventually("the instance that returns 500 is removed: \(harness.log)") {
-            upstream() == ["a", "c"]
-        }
+        try await waitForUpstream(["a", "c"])
         try FileManager.default.removeItem(at: harness.folder.appendingPathComponent("b.status"))
-        try await eventually("it is back: \(harness.log)") { upstream() == names }
+        try await waitForUpstream(names)
 
         servers[2].send(SIGSTOP)
-        try await eventually("the frozen one is out: \(harness.log)") { upstream() == ["a", "b"] }
+        try await waitForUpstream(["a", "b"])
         servers[2].send(SIGCONT)
-        try await eventually("it is back: \(harness.log)") { upstream() == names }
+        try await waitForUpstream(names)
 
         // Quorum loss does not affect nginx.
         harness.cluster.kill9(0)
@@ -271,90 +271,7 @@ struct AgentTests {
         #expect(try nginx.get().code == "200")
         visitor.cancel()
         let visits = await visitor.value
-        #expect(visits.failures.isEmpty, "of \(visits.count): \(visits.failures.prefix(5))")
+        #expect(visits.failures.isEmpty, "of \(visits.count): \(harness.log)\(nginx.log)")
         _ = servers
-    }
-}
-
-/// Runs nginx in a test directory, with the upstream file that the agent renders.
-final class Nginx {
-    private let port: Int
-    private let configuration: String
-    let upstreamFile: String
-    /// The nginx command with this configuration, for checks and signals.
-    let command: String
-
-    init(_ folder: URL, port: Int) throws {
-        self.port = port
-        let home = folder.appendingPathComponent("nginx")
-        try FileManager.default.createDirectory(at: home, withIntermediateDirectories: true)
-        upstreamFile = home.appendingPathComponent("upstream.conf").path
-        configuration = home.appendingPathComponent("nginx.conf").path
-        let program = ForeignTool.nginxPath
-        command = "\(program) -e \(home.path)/error.log -c \(configuration)"
-        try """
-        pid \(home.path)/pid;
-        daemon on;
-        worker_processes 1;
-        events { worker_connections 256; }
-        http {
-          access_log off;
-          client_body_temp_path \(home.path)/body;
-          proxy_temp_path \(home.path)/proxy;
-          fastcgi_temp_path \(home.path)/fastcgi;
-          uwsgi_temp_path \(home.path)/uwsgi;
-          scgi_temp_path \(home.path)/scgi;
-          include \(upstreamFile);
-          server {
-            listen 127.0.0.1:\(port);
-            location / {
-              proxy_pass http://web;
-              proxy_connect_timeout 4s;
-              proxy_read_timeout 4s;
-              proxy_next_upstream error timeout http_500;
-            }
-          }
-        }
-        """.write(toFile: configuration, atomically: true, encoding: .utf8)
-    }
-
-    deinit { _ = try? run("sh", ["-c", "\(command) -s stop"]) }
-
-    /// Reloads nginx, or starts it.
-    var reload: String { "\(command) -s reload || \(command)" }
-
-    let template = """
-        upstream web {
-        {{- range service "web"}}
-          server {{.Address}}:{{.Port}};{{end}}
-        }
-
-        """
-
-    func get() throws -> (code: String, text: String) {
-        let result = try run(
-            "curl", ["-s", "-w", " %{http_code}", "http://127.0.0.1:\(port)/"])
-        let parts = result.output.split(separator: " ")
-        return (String(parts.last ?? ""), String(parts.first ?? ""))
-    }
-
-    /// Sends requests in a loop until it is cancelled and has sent more than ten.
-    func visitor() -> Task<(count: Int, failures: [String]), Never> {
-        let port = port
-        return Task.detached {
-            var (count, failures) = (0, [String]())
-            while !Task.isCancelled || count <= 10 {
-                let result = try? run(
-                    "curl",
-                    [
-                        "-s", "-o", "/dev/null", "-w", "%{http_code}",
-                        "http://127.0.0.1:\(port)/",
-                    ])
-                count += 1
-                if result?.output != "200" { failures.append(result?.output ?? "no response") }
-                try? await Task.sleep(for: .milliseconds(20))
-            }
-            return (count, failures)
-        }
     }
 }
