@@ -8,7 +8,8 @@ struct LargestRequestTests {
     @Test("maximum-size puts are accepted by every member and survive killing all members")
     func puts() async throws {
         let cluster = try await ProcessCluster.started(
-            size: 3, extraArguments: ["--max-request-bytes", "\(Self.largest)"])
+            size: 3,
+            extraArguments: ["--max-request-bytes=\(Self.largest)", ProcessCluster.slowElections])
         // The request's other fields take less than 100 bytes.
         let value = String(repeating: "x", count: Self.largest - 100)
         for (position, port) in cluster.clientPorts.enumerated() {

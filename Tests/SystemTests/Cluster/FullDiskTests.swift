@@ -34,7 +34,7 @@ struct FullDiskTests {
     }
 
     private static let value = [UInt8](repeating: 7, count: 100_000)
-    private static let begins = "the disk is full"
+    private static let begins = "the disk is full: this member rejects writes"
     private static let ends = "disk space is available again"
 
     private func count(_ text: String, in log: String) -> Int {

@@ -94,9 +94,13 @@ struct WebUIProxyTests {
 }
 
 /// A cluster with the zone and priority that the scripts expect. Cheap password hashes save time.
+/// Tokens outlast a script, which logs its users in at the start and may need one only at the end.
 private func webCluster(size: Int = 3) async throws -> ProcessCluster {
     let cluster = try await ProcessCluster.started(
-        size: size, extraArguments: ["--zone=east-1", "--leader-priority=0", "--bcrypt-cost=4"])
+        size: size,
+        extraArguments: [
+            "--zone=east-1", "--leader-priority=0", "--bcrypt-cost=4", "--auth-token-ttl=86400",
+        ])
     try await eventually("cluster version 6, which a purge needs") {
         try cluster.control("history", "purge", "nothing").code == 0
     }
