@@ -7,7 +7,6 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 Scripts/install-packages.sh h2load=nghttp2-client perf=linux-perf
-Benchmarks/build-tools.sh "$@"
 
 cd Benchmarks
 exec python3 -m compare.budget --root .. "$@"

@@ -9,7 +9,6 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 Scripts/install-packages.sh h2load=nghttp2-client
 # For etcdctl, which compacts between rounds.
 Benchmarks/install-etcd.sh
-Benchmarks/build-tools.sh "$@"
 gcc -O2 -Wall -Wextra -Werror -o .build-compare/ceiling Benchmarks/Ceiling/ceiling.c
 
 cd Benchmarks

@@ -22,7 +22,6 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 Scripts/install-packages.sh h2load=nghttp2-client openssl=openssl
 
 Benchmarks/install-etcd.sh
-Benchmarks/build-tools.sh "$@"
 
 # Files that the options name are looked for where the command was given.
 root=$PWD

@@ -75,6 +75,8 @@ def main():
         for work in WORKS:
             print(f"{work.name:20} {work.rows[0].title}")
         return
+    works = chosen(options.only)
+    clusters.build_tools(options.root, options.kvserver)
     # Whoever ends this ends the clusters, too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("ended"))
     folder = Path(options.root).resolve() / ".build-compare"
@@ -96,7 +98,7 @@ def main():
     try:
         for cluster in contenders:
             cluster.start_fresh()
-        for work in chosen(options.only):
+        for work in works:
             seen += lines(work, measure(work, contenders, options.rounds), options.before)
     finally:
         for cluster in contenders:

@@ -207,12 +207,21 @@ def martlet(tools: Any, folder: Path, base_port: int, kind: str = "Martlet") -> 
                    {"SWIFT_BACKTRACE": "enable=yes,symbolicate=off,color=no"})
 
 
+def build_tools(root: str, kvserver: str | None) -> None:
+    """Builds kvload, and kvserver unless one is given. This is slow: validate the arguments first."""
+    options = ["--load-only"] if kvserver else []
+    status = subprocess.run([Path(root) / "Benchmarks/build-tools.sh", *options]).returncode
+    if status != 0:
+        sys.exit(status)
+
+
 @contextmanager
 def martlet_alone(root, base_port, kvserver=None):
     """Three new members, for as long as the caller measures them without etcd."""
     # Whoever ends this ends the members, too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("ended"))
     folder = Path(root).resolve() / ".build-compare"
+    build_tools(root, kvserver)
     tools = Tools(root, folder / "venv", folder)
     tools.kvserver = kvserver or tools.kvserver
     cluster = martlet(tools, folder, base_port)
