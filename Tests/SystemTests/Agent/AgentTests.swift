@@ -243,8 +243,11 @@ struct AgentTests {
         // Each fault waits for nginx, because the file changes before the reload: until then, the
         // instance that fails may be the only one that nginx knows.
         func waitForUpstream(_ instances: [String]) async throws {
+            let addresses = zip(names, ports)
+                .filter { name, _ in instances.contains(name) }
+                .map { _, port in "127.0.0.1:\(port)" }
             try await eventually("the upstream \(instances): \(harness.log)\(nginx.log)") {
-                try nginx.activeInstances() == instances
+                try nginx.activeAddresses() == addresses.sorted()
             }
         }
         try await waitForUpstream(names)

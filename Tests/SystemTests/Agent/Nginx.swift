@@ -57,15 +57,15 @@ final class Nginx {
         {{- range service "web"}}
           server {{.Address}}:{{.Port}};{{end}}
         }
-        map "" $instances { default "{{range service "web"}},{{.ID}}{{end}}"; }
+        map "" $instances { default "{{range service "web"}},{{.Address}}:{{.Port}}{{end}}"; }
 
         """
 
     var log: String { (try? String(contentsOfFile: logFile, encoding: .utf8)) ?? "" }
 
-    /// The IDs in the loaded upstream, or nil while nginx is down or reloading. During a reload,
-    /// the old worker accepts requests beside the new one.
-    func activeInstances() throws -> [String]? {
+    /// The sorted addresses in the loaded upstream, or nil while nginx is down or reloading.
+    /// During a reload, the old worker accepts requests beside the new one.
+    func activeAddresses() throws -> [String]? {
         let response = try get("/instances")
         guard response.code == "200" else { return nil }
         let fields = response.text.components(separatedBy: ",")
