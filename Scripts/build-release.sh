@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds kvserver, kvctl and kvagent for distribution, into .build-release. They run without Swift.
 # kvserver is optimized with the profile of a training run, for up to 10 % more throughput than
-# `swift build -c release` gives. The build takes about 70 CPU-minutes, or over half an hour on two cores.
+# `swift build -c release` gives. The build takes 70 to 110 CPU-minutes, or 35 to 70 minutes on two cores.
 # It is skipped if nothing has changed.
 #   Scripts/build-release.sh [--incremental [PROGRAM]]
 # --incremental   recompile only what has changed, with the last build's profile; do not use it for a release
@@ -112,7 +112,7 @@ mkdir -p "$work/profiles"
 : >"$log"
 Scripts/install-packages.sh
 
-say "1 of 3: an instrumented build, about 15 minutes on 2 cores (log: $log)"
+say "1 of 3: an instrumented build, 15 to 30 minutes on 2 cores (log: $log)"
 Benchmarks/build-tools.sh --load-only
 # The driver knows the flag, but hands it on for single files only.
 build instrumented "kvserver kvctl" -Xswiftc -Xfrontend -Xswiftc -ir-profile-generate \
@@ -122,7 +122,7 @@ say "2 of 3: training on three members, half a minute"
 train
 "$toolchain/bin/llvm-profdata" merge -o "$work/profile" "$work"/profiles/*.profraw >>"$log" 2>&1
 
-say "3 of 3: the profile-guided build, about 20 minutes"
+say "3 of 3: the profile-guided build, 20 to 40 minutes"
 rm -rf "$work"/{instrumented,cluster,profiles}
 build_guided
 echo "$now" >"$out/stamp"
