@@ -321,10 +321,10 @@ struct DoctorTests {
                 == version
         }
         let status = try cluster.control("endpoint", "status", "-w", "json").output
-        #expect(status.contains(#""martletVersion":"0.8.0""#), "\(status)")
+        #expect(status.contains(#""martletVersion":"0.9.0""#), "\(status)")
         #expect(status.contains(#""clusterVersion":\#(version)"#), "\(status)")
         let metrics = try ProcessCluster.probe(cluster.clientPorts[0], "/metrics").body
-        #expect(metrics.contains(#"martlet_build_info{version="0.8.0",commit=""#))
+        #expect(metrics.contains(#"martlet_build_info{version="0.9.0",commit=""#))
         #expect(metrics.contains("\nmartlet_cluster_version \(version)\n"))
     }
 
