@@ -105,4 +105,13 @@ import Testing
         #expect(chmod(usual, 0o600) == 0)
         #expect(try load(nil)?["user"]?.text == "a:b")
     }
+
+    @Test("a group may read a password only if root has mounted it")
+    func mountedSecret() {
+        #expect(Profile.isPrivate(owner: 0, mode: S_IFREG | 0o440))
+        #expect(!Profile.isPrivate(owner: 1000, mode: S_IFREG | 0o440))
+        for mode: mode_t in [0o444, 0o460, 0o644] {
+            #expect(!Profile.isPrivate(owner: 0, mode: S_IFREG | mode))
+        }
+    }
 }

@@ -67,14 +67,23 @@ package struct Profile {
                 error.text,
                 isDenied ? "make the user who runs this command its owner" : syntaxRemedy)
         }
-        guard !profile.holdsPassword || status.st_mode & 0o077 == 0 else {
+        guard !profile.holdsPassword || isPrivate(owner: status.st_uid, mode: status.st_mode) else {
             throw invalidSetting(
                 "\(path) contains a password and is readable by other users",
                 (status.st_uid == geteuid()
                     ? "" : "make the user who runs this command its owner, and ")
-                    + "run: chmod 600 \(path.shellQuoted)")
+                    + "run: chmod 600 \(path.shellQuoted)"
+                    + (status.st_uid == 0
+                        ? " (for a Kubernetes Secret, set defaultMode: 0440 and fsGroup)" : ""))
         }
         return profile
+    }
+
+    /// A Secret volume and systemd's `LoadCredential=` grant access to a file of root's through its
+    /// group or an ACL. Both show as mode 0440.
+    package static func isPrivate(owner: uid_t, mode: mode_t) -> Bool {
+        let isMountedSecret: Bool = owner == 0 && mode & 0o777 == 0o440
+        return mode & 0o077 == 0 || isMountedSecret
     }
 
     package init(
