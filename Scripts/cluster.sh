@@ -735,6 +735,8 @@ prepare() {
 show_use() {
     show_status
     say ""
+    say "Web UI: $(endpoints | cut -d, -f1)/ui/"
+    say ""
     say "Paste this to use it:"
     say "  eval \"\$($(printf %q "$root")/Scripts/cluster.sh env$options)\""
     say "  kvctl put greeting hello"
