@@ -229,7 +229,7 @@ let package = Package(
                 "MartletJSONCoding", "MartletLineDiff", "MartletRelease", "MartletReplica",
                 "MartletRollingCore", "MartletSecureTransport", "MartletServiceProcess",
                 "MartletSettings", "MartletSocketTransport", "MartletTextDecoding",
-                "MartletValidation", "NIOCore", "NIOPosix",
+                "MartletValidation", "NIOCore", "NIOHTTP1", "NIOPosix",
             ]),
 
         library("Sources/Agent/FilePlanning"),

@@ -6,20 +6,24 @@ package struct ProgramPolicy: Sendable {
     package static let stuckGrace: Duration = .seconds(2)
     /// A ready program becomes unready after this many failed checks in a row.
     static let failedCheckLimit: Int = 3
+    /// The `reloadSignal` of a program that watches its own files.
+    package static let noSignal: Int32 = 0
 
     var name: String
     package var reloadSignal: Int32?
     package var minimumUptime: Duration
     package var checksReadiness: Bool
-    /// Whether the registration follows the program's readiness.
+    /// Whether a registration follows the program's readiness: keys, a readiness probe, or both.
     package var registers: Bool
     package var drain: Duration
+    /// The time that a balancer needs to notice a registration.
+    package var rejoinTime: Duration
     package var readyTimeout: Duration
 
     package init(
         name: String, reloadSignal: Int32? = nil, minimumUptime: Duration = .zero,
         checksReadiness: Bool = false, registers: Bool = false, drain: Duration = .zero,
-        readyTimeout: Duration = .zero
+        rejoinTime: Duration = .zero, readyTimeout: Duration = .zero
     ) {
         self.name = name
         self.reloadSignal = reloadSignal
@@ -27,6 +31,7 @@ package struct ProgramPolicy: Sendable {
         self.checksReadiness = checksReadiness
         self.registers = registers
         self.drain = drain
+        self.rejoinTime = rejoinTime
         self.readyTimeout = readyTimeout
     }
 }

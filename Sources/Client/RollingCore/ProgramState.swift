@@ -83,6 +83,7 @@ package struct ProgramState<Values: ProgramValues> {
     package private(set) var rolling: RollingState<Values>?
     /// Whether the program has a change and is not ready with it, so that leaving loses the turn.
     package private(set) var losesTurn: Bool = false
+    package private(set) var probes = ProgramProbes()
     private var now: Duration = .zero
     private var effects: [Effect] = []
 
@@ -141,6 +142,7 @@ package struct ProgramState<Values: ProgramValues> {
         effects.append(.note(text, isRoutine: isRoutine))
     }
 
+    private var isRunning: Bool { if case .running = phase { true } else { false } }
     private var isBehind: Bool { current.values != target.values }
     private var isChange: Bool { origin == .turn || origin == .attempt }
     private var isSpreading: Bool { rolling?.isSpreading ?? false }
@@ -158,7 +160,7 @@ package struct ProgramState<Values: ProgramValues> {
         guard case .running(let run) = phase else { return nil }
         let deadlines: [Duration?] = [
             endOfMinimumUptime(run), timeToCache(run), endOfStartup(run),
-            endOfDrain,
+            endOfDrain, endOfRejoin,
         ]
         return deadlines.compactMap(\.self).filter { $0 > now }.min()
     }
@@ -178,6 +180,7 @@ package struct ProgramState<Values: ProgramValues> {
     }
 
     private var endOfDrain: Duration? { rolling?.withdrawnAt.map { $0 + policy.drain } }
+    private var endOfRejoin: Duration? { rolling?.registeredAt.map { $0 + policy.rejoinTime } }
 
     // MARK: - Events
 
@@ -256,7 +259,8 @@ package struct ProgramState<Values: ProgramValues> {
     }
 
     private mutating func handleExit(of run: Run, _ status: Int32, isCausedByUser: Bool) {
-        if !isCausedByUser, run.wasReloaded, policy.reloadSignal == status - 128 {
+        let diedOfReloadSignal: Bool = status > 128 && policy.reloadSignal == status - 128
+        if !isCausedByUser, run.wasReloaded, diedOfReloadSignal {
             return restartAfterReload("has terminated")
         }
         let result = ProgramExit(status: status)
@@ -526,7 +530,10 @@ package struct ProgramState<Values: ProgramValues> {
         case .running(let running): run = running
         case .stopping: run = Run()
         // These last only until the next event.
-        case .idle, .launching, .validating, .reloading, .ended: return
+        case .validating, .reloading: return
+        case .idle, .launching, .ended:
+            probes = ProgramProbes()
+            return
         }
         precondition(!run.isReady || health == .healthy, "a ready program is healthy")
         let program = RollingState<Values>.Program(
@@ -534,7 +541,11 @@ package struct ProgramState<Values: ProgramValues> {
             wanted: health == .healthy ? due?.values : nil,
             isReady: run.isReady && endSignal == nil, hasStayedReady: hasStayedReady,
             isOnTrial: isOnTrial,
-            health: health, lastFailure: lastFailure, registers: policy.registers)
+            health: health, lastFailure: lastFailure, registers: policy.registers,
+            hasRejoined: hasPassed(endOfRejoin))
         effects += rolling?.coordinate(program) ?? []
+        // A drain begins when the store confirms the withdrawal, so an outage cannot prolong it.
+        probes.isReady = program.isReady && endOfDrain == nil
+        probes.needsSupervisor = isRunning && health == .sick && run.startingSince == nil
     }
 }

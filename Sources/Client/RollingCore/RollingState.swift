@@ -50,8 +50,9 @@ package struct RollingState<Values: ProgramValues> {
         let isOnTrial: Bool
         let health: ProgramHealth
         let lastFailure: String?
-        /// Whether it has keys to register.
         let registers: Bool
+        /// Whether balancers have had the time to notice its registration.
+        let hasRejoined: Bool
 
         var isBehind: Bool { target.values != current.values }
         var isInChange: Bool { isBehind || isOnTrial }
@@ -82,8 +83,6 @@ package struct RollingState<Values: ProgramValues> {
         var isWanted: Bool = false
         /// When the store confirmed the wanted state; nil until it does.
         var confirmedAt: Duration? = .zero
-
-        var isInStore: Bool { isWanted && confirmedAt != nil }
     }
 
     private let id: String
@@ -111,6 +110,7 @@ package struct RollingState<Values: ProgramValues> {
     private var prefixes: [Application.Prefix] { status.prefixes ?? [] }
     var isSpreading: Bool { others.contains { $0.isHealthy && $0.isInChange } }
     var withdrawnAt: Duration? { registration.isWanted ? nil : registration.confirmedAt }
+    var registeredAt: Duration? { registration.isWanted ? registration.confirmedAt : nil }
 
     // MARK: - Events
 
@@ -300,7 +300,7 @@ package struct RollingState<Values: ProgramValues> {
     private var isGranted: Bool { if case .granted = turn { true } else { false } }
 
     private func isAvailable(_ program: Program) -> Bool {
-        let staysRegistered: Bool = registration.isInStore && !isGranted
+        let staysRegistered: Bool = program.hasRejoined && !isGranted
         return program.isReady && (!program.registers || staysRegistered)
     }
 
@@ -400,7 +400,8 @@ package struct RollingState<Values: ProgramValues> {
         if program.isBehind, failure(of: program.target) != nil { return .stopped }
         if program.health == .sick { return .unready }
         if program.isBehind { return .waiting }
-        if !program.hasStayedReady { return .starting }
+        let isRejoining: Bool = registeredAt != nil && !program.hasRejoined
+        if !program.hasStayedReady || isRejoining { return .starting }
         return isAvailable(program) ? .ready : .unready
     }
 

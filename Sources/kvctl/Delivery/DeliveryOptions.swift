@@ -81,7 +81,9 @@ struct DeliveryOptions: ParsableArguments {
             throw ValidationError("--layer takes file names without a directory")
         }
         if let encoding, TextEncoding(named: encoding) == nil {
-            throw ValidationError("--encoding \(encoding) is unknown; `iconv -l` lists the names")
+            throw ValidationError(
+                "--encoding \(encoding) is unknown; `iconv -l` lists the names. For the static "
+                    + "kvctl, which cannot load them, save the file as UTF-8")
         }
     }
 

@@ -29,6 +29,13 @@ struct RollingOptions: ParsableArguments {
         }
     }
 
+    struct CheckResult {
+        /// Why the program is not ready.
+        var problem: String?
+        /// Whether it has sent an HTTP response, with any status.
+        var hasResponded: Bool = false
+    }
+
     private static let checkTimeout: Duration = .seconds(3)
     private static let eventLoops: MultiThreadedEventLoopGroup = .init(numberOfThreads: 1)
 
@@ -63,22 +70,39 @@ struct RollingOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "The time between withdrawing the keys of --put and a stop. (default: 2s)",
+            "Serve /readyz and /livez here, for a kubelet or a load balancer.",
+            valueName: "[host]:port"))
+    var probes: ProbeServer.Address?
+
+    @Option(
+        help: ArgumentHelp(
+            "The time between withdrawing the keys of --put, or failing /readyz, and a stop. "
+                + "(default: 2s, or 5s with --probes)",
             valueName: "time"))
     var drain: DurationArgument?
 
     var hasCheck: Bool { ready != nil || readyCommand != nil }
 
+    /// A balancer that polls needs longer than a proxy that watches.
+    var drainTime: Duration { drain?.duration ?? .seconds(probes == nil ? 2 : 5) }
+
+    var configuresTurns: Bool {
+        maxUnavailable != nil || hasCheck || readyTimeout != nil || drain != nil || probes != nil
+    }
+
     func validate() throws {
-        let needsApp: Bool =
-            maxUnavailable != nil || hasCheck || readyTimeout != nil || drain != nil
-        if app == nil, needsApp {
+        if app == nil, configuresTurns {
             throw ValidationError(
-                "--max-unavailable, --drain and the --ready options require --app NAME, with the "
-                    + "same name on every instance")
+                "--max-unavailable, --drain, --probes and the --ready options require --app NAME, "
+                    + "with the same name on every instance")
         }
         if let maxUnavailable, maxUnavailable < 1 {
             throw ValidationError("--max-unavailable must be at least 1")
+        }
+        if let probes, probes.port == ready?.port {
+            throw ValidationError(
+                "--ready names the program's port; give --probes another one, on which kvctl listens"
+            )
         }
         if readyCommand == "" { throw ValidationError("--ready-command is empty") }
         if readyTimeout != nil, !hasCheck {
@@ -86,8 +110,9 @@ struct RollingOptions: ParsableArguments {
         }
     }
 
-    /// Runs the checks once. Returns why the program is not ready, or nil.
-    func check(environment: [String: String]) async -> String? {
+    /// Runs the checks once.
+    func check(environment: [String: String]) async -> CheckResult {
+        var result = CheckResult()
         let limit = TimeAmount(Self.checkTimeout)
         do {
             if let ready, let path = ready.path {
@@ -95,17 +120,19 @@ struct RollingOptions: ParsableArguments {
                     path, host: ready.host, port: ready.port, maxResponseBytes: 64 << 10,
                     timeout: limit, on: Self.eventLoops
                 ).head.status.code
-                guard 200..<400 ~= code else { return "\(path) returns status \(code)" }
+                result.hasResponded = true
+                result.problem = 200..<400 ~= code ? nil : "\(path) returns status \(code)"
             } else if let ready {
                 try await ClientBootstrap(group: Self.eventLoops).connectTimeout(limit)
                     .connect(host: ready.host, port: ready.port).get().close(promise: nil)
             }
-            guard let readyCommand else { return nil }
-            return try await ShellCheck(
+            guard let readyCommand, result.problem == nil else { return result }
+            result.problem = try await ShellCheck(
                 flag: "--ready-command", command: readyCommand, timeout: Self.checkTimeout
             ).run(environment: environment)
         } catch {
-            return (error as? CommandFailure)?.text ?? "\(error)"
+            result.problem = (error as? CommandFailure)?.text ?? "\(error)"
         }
+        return result
     }
 }

@@ -32,6 +32,7 @@ struct ProgramRunner {
     private let supervisor: Supervisor
     private let registration: KeyRegistration?
     private let application: ApplicationSession?
+    private let probes: ProbeStatus?
     private let recorder: OutcomeRecorder
     private let events: ProgramEvents
     private var delivery: ProgramDelivery
@@ -55,6 +56,7 @@ struct ProgramRunner {
         application = options.rolling.app.map {
             ApplicationSession(client, $0, options.registration)
         }
+        probes = options.rolling.probes.map { _ in ProbeStatus() }
         events = ProgramEvents(debounce: options.debounce?.duration)
         recorder = OutcomeRecorder(source)
         delivery = ProgramDelivery(options)
@@ -62,6 +64,9 @@ struct ProgramRunner {
 
     /// Runs until the program exits, and returns its exit code.
     mutating func run() async throws -> Int32 {
+        if let probes, let address = options.rolling.probes {
+            try await ProbeServer.start(at: address, probes)
+        }
         begin(.values) { [events, source] in await events.follow(source) }
         let result: Result<Int32, any Error>
         var last: State?
@@ -154,10 +159,13 @@ struct ProgramRunner {
             await registration?.setRegistered(true)
             return nil
         }
-        await supervisor.beforeTermination { [events, registration, time = options.policy.drain] in
+        let time: Duration = options.policy.drain
+        await supervisor.beforeTermination { [events, registration, probes] in
             // The other instances learn that this one is no longer available.
             events.send(.other(.tick))
+            async let polled: Void? = probes?.drain(for: time)
             await registration?.drain(for: time)
+            await polled
         }
         begin(.application) { [client, events] in
             await keys.follow(client) { events.send(.other(.rolling(.application($0)))) }
@@ -180,7 +188,9 @@ struct ProgramRunner {
             }
             if let event = await translate(input) { answers.append(event) }
             while !answers.isEmpty {
-                for effect in state.step(answers.removeFirst(), at: .now - start) {
+                let effects: [State.Effect] = state.step(answers.removeFirst(), at: .now - start)
+                probes?.update(state.probes)
+                for effect in effects {
                     if let status = try await execute(effect) { return status }
                 }
             }
@@ -243,6 +253,8 @@ struct ProgramRunner {
                 send(.treeGone(exitStatus: status))
             }
         case .hurry: await supervisor.stop(within: ProgramPolicy.stuckGrace)
+        case .register(let isRegistered) where registration == nil:
+            send(.rolling(.registered(isRegistered)))
         case .register(let isRegistered):
             await registration?.setRegistered(isRegistered) { send(.rolling(.registered($0))) }
         case .readProven(let records):
@@ -302,8 +314,10 @@ struct ProgramRunner {
             observe(values, isReady: false)
         case (.reload(let values), let signal?):
             try delivery.publish(values)
-            if await supervisor.isIgnored(signal) { answers.insert(.signalIgnored, at: 0) }
-            await supervisor.notify(signal)
+            if signal != ProgramPolicy.noSignal {
+                if await supervisor.isIgnored(signal) { answers.insert(.signalIgnored, at: 0) }
+                await supervisor.notify(signal)
+            }
             observe(values, isReady: true)
         default: preconditionFailure("not a delivery")
         }
@@ -324,14 +338,16 @@ struct ProgramRunner {
     }
 
     private mutating func beginChecks(_ variables: [String: String], isReady: Bool) {
-        begin(.check) { [options, events, deliveries] in
+        begin(.check) { [options, events, deliveries, probes] in
             let endOfQuiet: ContinuousClock.Instant = .now + Self.quietStartup
             var isStarting: Bool = !isReady
             var isReported: Bool = false
             while (try? await Task.sleep(
                 for: isStarting ? Self.startupCheckInterval : Self.checkInterval)) != nil
             {
-                let problem: String? = await options.rolling.check(environment: variables)
+                let result = await options.rolling.check(environment: variables)
+                let problem: String? = result.problem
+                probes?.recordCheck(hasResponded: result.hasResponded)
                 events.send(.checked(passed: problem == nil, delivery: deliveries))
                 isStarting = isStarting && problem != nil && .now < endOfQuiet
                 guard !isStarting, !Task.isCancelled else { continue }

@@ -33,7 +33,7 @@ struct RunCommand: AsyncParsableCommand {
               kvctl run /shop/ --app shop -- ./shop
             """)
 
-    /// The values of `--signal` and `--stop-signal`.
+    /// The value of `--stop-signal`.
     struct Signal: ExpressibleByArgument, Sendable {
         private static let numbers: KeyValuePairs<String, Int32> = [
             "HUP": SIGHUP, "INT": SIGINT, "QUIT": SIGQUIT, "TERM": SIGTERM, "USR1": SIGUSR1,
@@ -51,6 +51,20 @@ struct RunCommand: AsyncParsableCommand {
         }
     }
 
+    /// The value of `--signal`.
+    struct ReloadSignal: ExpressibleByArgument, Sendable {
+        static var allValueStrings: [String] { Signal.allValueStrings + ["none"] }
+
+        let number: Int32
+
+        init?(argument: String) {
+            let isNone: Bool = argument.lowercased() == "none"
+            guard let known = isNone ? ProgramPolicy.noSignal : Signal(argument: argument)?.number
+            else { return nil }
+            number = known
+        }
+    }
+
     @Flag(help: "Start nothing, and print the profiles, the files and each variable's source.")
     var explain: Bool = false
 
@@ -60,8 +74,12 @@ struct RunCommand: AsyncParsableCommand {
     @Flag(help: "Read the configuration once, and ignore changes.")
     var once: Bool = false
 
-    @Option(help: "Send this signal on a change, instead of restarting the program.")
-    var signal: Signal?
+    @Option(
+        help: """
+            Send this signal on a change, instead of restarting the program. Use none for a program \
+            that watches its files.
+            """)
+    var signal: ReloadSignal?
 
     @Option(help: "Stop the program with this signal, instead of TERM.")
     var stopSignal: Signal?
@@ -135,9 +153,10 @@ struct RunCommand: AsyncParsableCommand {
                 "--once ignores changes; omit --signal, --debounce, --min-uptime and --app"
             )
         }
-        if rolling.drain != nil, registration.put.isEmpty {
-            throw ValidationError("--drain requires --put")
+        if rolling.drain != nil, !registers {
+            throw ValidationError("--drain requires --put or --probes")
         }
+        if signal?.number == ProgramPolicy.noSignal { try validateWatchedFiles() }
         for pair in registration.put where rolling.app != nil {
             if prefixes.contains(where: {
                 pair.key.starts(with: DirectoryPrefix($0.rawBytes).bytes)
@@ -153,6 +172,19 @@ struct RunCommand: AsyncParsableCommand {
         }
     }
 
+    private func validateWatchedFiles() throws {
+        guard delivery.hasFiles else {
+            throw ValidationError("--signal none requires --dir, --env or --json")
+        }
+        if check?.contains(ProgramDelivery.stagedPlaceholder) == false {
+            throw ValidationError(
+                "with --signal none, --check must read {{.src}}; otherwise the program would load "
+                    + "the files before they have passed")
+        }
+    }
+
+    private var registers: Bool { !registration.put.isEmpty || rolling.probes != nil }
+
     var policy: ProgramPolicy {
         let isRolling: Bool = rolling.app != nil
         let isSubscribed: Bool = delivery.subscriber != nil && !once
@@ -160,8 +192,8 @@ struct RunCommand: AsyncParsableCommand {
         return ProgramPolicy(
             name: command[0], reloadSignal: signal?.number,
             minimumUptime: minUptime?.duration ?? (isReported ? Subscriber.settlingTime : .zero),
-            checksReadiness: rolling.hasCheck, registers: isRolling && !registration.put.isEmpty,
-            drain: rolling.drain?.duration ?? .seconds(2),
+            checksReadiness: rolling.hasCheck, registers: isRolling && registers,
+            drain: rolling.drainTime, rejoinTime: rolling.probes == nil ? .zero : rolling.drainTime,
             readyTimeout: rolling.readyTimeout?.duration ?? .seconds(300))
     }
 
@@ -175,7 +207,7 @@ struct RunCommand: AsyncParsableCommand {
         if explain { return try await printExplanation(source) }
         if policy.registers, !rolling.hasCheck {
             Output.printError(
-                "warning: without --ready, the program is registered before it can serve")
+                "warning: without --ready, the program gets requests before it can serve")
         }
         if signal != nil, !delivery.hasFiles {
             Output.printError(
