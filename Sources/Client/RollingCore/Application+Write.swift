@@ -89,7 +89,9 @@ extension Application {
             let mayHaveFailed: Bool = basis.failure?.prefixes?.contains(prefix) ?? true
             let isSuspect: Bool = status.reason != nil && mayHaveFailed
             let lowestRevision: Int64 = basis.proven[prefix]?.record.revision ?? 1
-            guard status.state == .ready, status.isHealthy, !isSuspect,
+            // The readers that an outage has made sick are about to return, and need their turns.
+            let mayBeOutage: Bool = basis.statuses(except: id).contains { $0.failing == true }
+            guard status.state == .ready, status.isHealthy, !isSuspect, !mayBeOutage,
                 !readers.contains(where: \.isInChange), let seen = readers.compactMap(\.seen).min(),
                 seen >= lowestRevision,
                 // A higher one is from before the cluster was rebuilt.

@@ -30,6 +30,10 @@ package struct Application: Sendable {
         package var outdated: [String]?
         /// True while it is starting or sick.
         var unhealthy: Bool?
+        /// True while it keeps its values because of a `SuspectedOutage`.
+        var failing: Bool?
+        /// As in `Vacancies`. The instances that wait may be too new to have seen those losses.
+        var repeatedLoss: Int64?
         /// True while the newest values cannot be read.
         package var invalid: Bool?
         /// As in `Failure`, if the newest values have failed here.
@@ -175,13 +179,23 @@ package struct Application: Sendable {
             && proven.values.contains { $0.record.isOpen && $0.written > latest }
     }
 
-    /// Whether another instance is ready with a change of these prefixes.
-    func isRunElsewhere(_ changed: [Prefix], within window: ClosedRange<Int64>, than id: String)
-        -> Bool
+    /// Whether an instance is ready with the change that has stopped. False if that change has left
+    /// its values as they were.
+    package func isReadyWithFailedValues(_ instance: Instance) -> Bool {
+        guard let failure, instance.state == .ready, instance.reason != nil else { return false }
+        let changed: [Prefix] = failure.prefixes ?? []
+        let records: [Int64] = changed.compactMap { proven[$0]?.record.revision }
+        return changed.allSatisfy(instance.reads)
+            && instance.revision > records.reduce(failure.goodRevision, min)
+    }
+
+    /// The unready instances that wait to restart and precede this one, and those that `isBusy`.
+    /// They need no claim, because their order is fixed.
+    func restartCount(before id: String, isWaiting: (Instance) -> Bool, isBusy: (Instance) -> Bool)
+        -> Int
     {
-        statuses(except: id).contains {
-            $0.state == .ready && changed.allSatisfy($0.reads) && $0.revision >= window.lowerBound
-                && max($0.revision, $0.seen ?? 0) >= window.upperBound
+        instances.count { other, entry in
+            other != id && (isWaiting(entry.status) ? other < id : isBusy(entry.status))
         }
     }
 

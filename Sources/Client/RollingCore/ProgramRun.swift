@@ -5,6 +5,9 @@ struct ProgramRun {
     var readySince: Duration?
     /// The number of failed readiness checks since the last one that passed.
     var failedChecks: Int = 0
+    /// The newest change when a check last passed. A later one may be the fix for a failure.
+    var changeAtLastPass: Int64?
+    var outage: SuspectedOutage?
     var wasReloaded: Bool = false
     var isCached: Bool = false
 
@@ -14,6 +17,7 @@ struct ProgramRun {
     mutating func recordCheck(passed: Bool, at now: Duration) {
         if passed {
             failedChecks = 0
+            outage = nil
             startingSince = nil
             readySince = readySince ?? now
         } else {

@@ -81,8 +81,8 @@ package struct ProgramState<Values: ProgramValues> {
     private let policy: ProgramPolicy
     /// Nil without `--app`: the program then takes each change without a turn.
     package private(set) var rolling: RollingState<Values>?
-    /// Whether the program has a change and is not ready with it, so that leaving loses the turn.
-    package private(set) var losesTurn: Bool = false
+    /// Whether the program has a change and is not ready with it.
+    private var isUnreadyOnTrial: Bool = false
     package private(set) var probes = ProgramProbes()
     private var now: Duration = .zero
     private var effects: [Effect] = []
@@ -96,7 +96,7 @@ package struct ProgramState<Values: ProgramValues> {
     /// What to try if `current` fails, in order.
     private var fallbacks: [Version]
     private var target: ProgramTarget<Values>
-    private var health: ProgramHealth
+    private var health: ProgramHealth = .starting
     private var lastFailure: String?
     private var endSignal: Int32?
     private var hasAdvisedExec: Bool = false
@@ -111,14 +111,19 @@ package struct ProgramState<Values: ProgramValues> {
         current = versions[0]
         fallbacks = Array(versions.dropFirst())
         target = ProgramTarget(newest ?? current, after: current)
-        health = policy.checksReadiness ? .starting : .healthy
         if !isBehind { current = target.version }
+    }
+
+    /// Whether leaving now counts against the values (rule 4).
+    package var losesTurn: Bool {
+        isUnreadyOnTrial && rolling?.isProven(target, since: good) != true
     }
 
     package mutating func step(_ event: Event, at time: Duration) -> [Effect] {
         now = time
         effects = []
         handle(event)
+        followOutage()
         followProvenVersion()
         switch phase {
         case .idle: launch()
@@ -142,7 +147,7 @@ package struct ProgramState<Values: ProgramValues> {
         effects.append(.note(text, isRoutine: isRoutine))
     }
 
-    private var isRunning: Bool { if case .running = phase { true } else { false } }
+    private var currentRun: Run? { if case .running(let run) = phase { run } else { nil } }
     private var isBehind: Bool { current.values != target.values }
     private var isChange: Bool { origin == .turn || origin == .attempt }
     private var isSpreading: Bool { rolling?.isSpreading ?? false }
@@ -160,9 +165,10 @@ package struct ProgramState<Values: ProgramValues> {
         guard case .running(let run) = phase else { return nil }
         let deadlines: [Duration?] = [
             endOfMinimumUptime(run), timeToCache(run), endOfStartup(run),
-            endOfDrain, endOfRejoin,
+            endOfDrain, endOfRejoin, run.outage?.end,
         ]
-        return deadlines.compactMap(\.self).filter { $0 > now }.min()
+        let vacancies: [Duration] = rolling?.vacancies.deadlines ?? []
+        return (deadlines.compactMap(\.self) + vacancies).filter { $0 > now }.min()
     }
 
     private func hasPassed(_ deadline: Duration?) -> Bool { deadline.map { $0 <= now } ?? false }
@@ -216,7 +222,9 @@ package struct ProgramState<Values: ProgramValues> {
         case (.rolling(let event), _):
             let retry: Int64? = rolling?.application.retry
             effects += rolling?.handle(event, at: now) ?? []
-            if retry != rolling?.application.retry { target.forgetFailures() }
+            guard retry != rolling?.application.retry else { break }
+            target.forgetFailures()
+            if health == .sick { setOutage(nil) }
         case (.exited, _), (.signalIgnored, _), (.checked, _), (.tick, _): break
         }
     }
@@ -246,15 +254,22 @@ package struct ProgramState<Values: ProgramValues> {
     private mutating func handleCheck(of earlier: Run, _ passed: Bool) {
         var run: Run = earlier
         run.recordCheck(passed: passed, at: now)
+        if passed { run.changeAtLastPass = target.version.changedAt }
         phase = .running(run)
         // A program that was asked to exit fails its checks for that reason.
-        if passed || endSignal == nil { losesTurn = !passed && isOnTrial }
+        if passed || endSignal == nil { isUnreadyOnTrial = !passed && isOnTrial }
         if passed {
             health = .healthy
             // Only a check that ends after the minimum uptime shows that the program has not hung.
             if hasPassed(endOfMinimumUptime(run)) { prove() }
         } else if earlier.isReady, !run.isReady {
-            fail("\(policy.name) fails its readiness check")
+            let isSuspected: Bool = mayBeOutage(run)
+            if isSuspected { setOutage(SuspectedOutage(until: now + policy.readyTimeout)) }
+            if isSuspected, isChange {
+                note("\(unreadiness); waiting to see whether the other instances fail too")
+            } else {
+                fail(unreadiness)
+            }
         }
     }
 
@@ -264,8 +279,10 @@ package struct ProgramState<Values: ProgramValues> {
             return restartAfterReload("has terminated")
         }
         let result = ProgramExit(status: status)
-        // A program that ends successfully has done its work, unless a change has made it end.
-        let hasFinished: Bool = status == 0 && !isChange
+        // A program that ends successfully has done its work, unless new values have made it end.
+        // One that has no check and has never run for long may simply be short-lived.
+        let mayBeShortLived: Bool = origin == .attempt && !policy.checksReadiness
+        let hasFinished: Bool = status == 0 && (!isOnTrial || mayBeShortLived)
         guard isCausedByUser || hasFinished else {
             let verb: String = status == 0 ? "ended" : "failed"
             return fail("\(policy.name) \(verb) with exit code \(status)", orExit: result)
@@ -281,6 +298,39 @@ package struct ProgramState<Values: ProgramValues> {
         note("the reload signal \(outcome) \(policy.name); starting it again\(advice)")
         hasAdvisedExec = true
         stop()
+    }
+
+    // MARK: - Outages (rule 8)
+
+    private var unreadiness: String { "\(policy.name) fails its readiness check" }
+
+    /// Whether a change would restart a program that has just become unready, without a turn.
+    private func mayBeOutage(_ run: Run) -> Bool {
+        guard rolling?.isGranted == false, !isOnTrial, !hasPossibleFix(run) else { return false }
+        return isChange || due != nil
+    }
+
+    private func hasPossibleFix(_ run: Run) -> Bool {
+        isBehind && run.changeAtLastPass != target.version.changedAt
+    }
+
+    private mutating func setOutage(_ outage: SuspectedOutage?) {
+        guard var run = currentRun else { return }
+        run.outage = outage
+        phase = .running(run)
+    }
+
+    /// Lets the failure take its course, once it is known not to be an outage.
+    private mutating func followOutage() {
+        guard let run = currentRun, var outage = run.outage, let rolling else { return }
+        outage.observe(othersServe: rolling.othersServe, at: now)
+        let mayRestart: Bool = hasPassed(outage.end) && (!isChange || rolling.hasRoomToFallBack)
+        guard mayRestart || hasPossibleFix(run) else { return setOutage(outage) }
+        setOutage(nil)
+        guard isChange else { return }
+        // It takes the fix as a sick instance, instead of falling back first.
+        if hasPossibleFix(run) { origin = .known }
+        fail(unreadiness)
     }
 
     // MARK: - Failures
@@ -379,13 +429,14 @@ package struct ProgramState<Values: ProgramValues> {
     private var dueChange: Version? {
         guard target.isUsable else { return nil }
         guard let rolling else { return target.version }
-        return rolling.allows(target) ? target.version : nil
+        return rolling.allows(target, since: good) ? target.version : nil
     }
 
     /// The proven version, if the program has fallen behind it (rule 6).
     private var dueCatchUp: Version? {
         guard let proven = rolling?.provenVersion(replacing: current) else { return nil }
-        if proven.values == target.values, rolling?.allowsCatchUp(to: target) == false {
+        if proven.values == target.values, rolling?.allowsCatchUp(to: target, since: good) == false
+        {
             return nil
         }
         return target.hasFailed(proven.values) ? nil : proven
@@ -397,14 +448,15 @@ package struct ProgramState<Values: ProgramValues> {
 
     /// The values that the program should have next.
     private var due: Version? {
-        guard isBehind, endSignal == nil else { return nil }
+        guard isBehind, endSignal == nil, currentRun?.outage == nil else { return nil }
         switch health {
         // It finishes that trial first, because the next change needs values to fall back to.
         case .healthy where isOnTrial && isCatchUp(current): return nil
         case .healthy: return dueCatchUp ?? dueChange
         case .starting where rolling?.mayBeFix(target, since: good) == false:
-            return dueCatchUp
-        case .sick where rolling?.isAwaitingVerdict(on: target) == true: return dueCatchUp
+            let hasRoom: Bool = currentRun == nil || rolling?.hasRoomToStartAgain == true
+            let isProven: Bool = rolling?.isProven(target, since: good) == true
+            return (isProven && hasRoom ? dueChange : nil) ?? dueCatchUp
         case .starting, .sick: return dueChange ?? dueCatchUp
         }
     }
@@ -420,7 +472,7 @@ package struct ProgramState<Values: ProgramValues> {
         current = version.values == target.values ? target.version : version
         origin = newOrigin
         hasStayedReady = false
-        losesTurn = isChange && policy.checksReadiness
+        isUnreadyOnTrial = isChange && policy.checksReadiness
     }
 
     private mutating func adopt(_ version: Version) {
@@ -454,13 +506,14 @@ package struct ProgramState<Values: ProgramValues> {
             adopt(permitted)
             followProvenVersion()
         }
+        if !policy.checksReadiness { health = .healthy }
         let validates: Bool = origin != .known && target.validated != current.values
         enter(.launching, .start(current.values, validates: validates))
     }
 
     private mutating func supervise(_ earlier: Run) {
         if !policy.checksReadiness, hasPassed(endOfMinimumUptime(earlier)) { prove() }
-        if hasStayedReady, !isSpreading { origin = .known }
+        if hasStayedReady, !isSpreading, earlier.outage == nil { origin = .known }
         if isSettled, !earlier.wasReloaded { fallbacks = [] }
         let run: Run = cacheIfDue(earlier)
         if let permitted {
@@ -540,12 +593,12 @@ package struct ProgramState<Values: ProgramValues> {
             current: current, good: good, target: target,
             wanted: health == .healthy ? due?.values : nil,
             isReady: run.isReady && endSignal == nil, hasStayedReady: hasStayedReady,
-            isOnTrial: isOnTrial,
+            isOnTrial: isOnTrial, isFailing: run.outage != nil,
             health: health, lastFailure: lastFailure, registers: policy.registers,
-            hasRejoined: hasPassed(endOfRejoin))
+            hasRejoined: hasPassed(endOfRejoin), now: now)
         effects += rolling?.coordinate(program) ?? []
         // A drain begins when the store confirms the withdrawal, so an outage cannot prolong it.
         probes.isReady = program.isReady && endOfDrain == nil
-        probes.needsSupervisor = isRunning && health == .sick && run.startingSince == nil
+        probes.needsSupervisor = currentRun != nil && health == .sick && run.startingSince == nil
     }
 }

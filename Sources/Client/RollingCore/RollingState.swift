@@ -12,7 +12,7 @@
 /// bad values take only that one out of service. If it fails, it stores a failure that stops the
 /// others. That record has no lease, because the change would otherwise resume when the instance
 /// exits. Values can also kill an instance before it reports. Each turn therefore has a permanent
-/// key, and two such keys whose instances are gone stop the change too.
+/// key, and two such keys whose instances are gone stop a change that nobody has proven.
 ///
 /// Invariants:
 /// - At most one write is in flight. Unless its outcome is unknown, the next write waits until the
@@ -48,11 +48,14 @@ package struct RollingState<Values: ProgramValues> {
         /// Whether it has been ready for the minimum uptime with `current`.
         let hasStayedReady: Bool
         let isOnTrial: Bool
+        /// Whether it keeps its values because of a `SuspectedOutage`.
+        let isFailing: Bool
         let health: ProgramHealth
         let lastFailure: String?
         let registers: Bool
         /// Whether balancers have had the time to notice its registration.
         let hasRejoined: Bool
+        let now: Duration
 
         var isBehind: Bool { target.values != current.values }
         var isInChange: Bool { isBehind || isOnTrial }
@@ -86,7 +89,8 @@ package struct RollingState<Values: ProgramValues> {
     }
 
     private let id: String
-    private let maxUnavailable: Int
+    private let limit: UnavailableLimit
+    private(set) var vacancies: Vacancies
     private(set) var application = Application()
     private(set) var others: [Application.Instance] = []
     /// A failure of this instance that the store does not show yet.
@@ -96,18 +100,26 @@ package struct RollingState<Values: ProgramValues> {
     private var recollection: (revision: Int64, failed: Values?)?
     /// The last `readProven` and the last answer, while the program may be behind that version.
     private var proven: (records: [Application.Prefix: Application.Proven], version: Version?)?
+    /// The last change that another instance has proven, even if that instance has left since.
+    private var provenChange: Int64?
     private var turn: Turn = .none
     private var writer: Writer = .idle(basis: 0)
     private var registration = Registration()
 
-    package init(id: String, name: String, prefixes: [Application.Prefix], maxUnavailable: Int) {
-        precondition(maxUnavailable > 0, "a limit of 0 would allow no change")
+    package init(
+        id: String, name: String, prefixes: [Application.Prefix], limit: UnavailableLimit,
+        readyTimeout: Duration
+    ) {
+        precondition(limit.isValid, "a limit of 0 would allow no change")
         self.id = id
-        self.maxUnavailable = maxUnavailable
+        self.limit = limit
+        vacancies = Vacancies(longWait: readyTimeout)
         status = Application.Instance(name: name, state: .starting, prefixes: prefixes)
     }
 
     private var prefixes: [Application.Prefix] { status.prefixes ?? [] }
+    private var maxUnavailable: Int { limit.count(of: others.count + 1) }
+    var othersServe: Bool { others.contains(where: \.available) }
     var isSpreading: Bool { others.contains { $0.isHealthy && $0.isInChange } }
     var withdrawnAt: Duration? { registration.isWanted ? nil : registration.confirmedAt }
     var registeredAt: Duration? { registration.isWanted ? registration.confirmedAt : nil }
@@ -116,7 +128,9 @@ package struct RollingState<Values: ProgramValues> {
 
     mutating func handle(_ event: Event, at now: Duration) -> [Effect] {
         switch event {
-        case .application(let new): return receive(new)
+        case .application(let new):
+            vacancies.observe(from: application, to: new, at: now)
+            return receive(new)
         case .recalled(let values, let revision):
             if revision == application.failure?.revision { recollection = (revision, values) }
         case .proven(let version): proven?.version = version
@@ -172,15 +186,23 @@ package struct RollingState<Values: ProgramValues> {
 
     /// Whether the application's state is known, and neither a stored failure nor lost turns stop
     /// these values.
-    func allows(_ target: Target) -> Bool {
-        isInformed && failure(of: target) == nil
-            && application.lossOfTurns(since: target.version.changedAt) == nil
+    func allows(_ target: Target, since good: Version) -> Bool {
+        isInformed && failure(of: target) == nil && lossOfTurns(target, since: good) == nil
+    }
+
+    /// If lost turns stop these values, the revision of one of them (rule 4).
+    private func lossOfTurns(_ target: Target, since good: Version) -> Int64? {
+        let change: Int64 = target.version.changedAt
+        guard provenChange == change || isProven(target, since: good) else {
+            return application.lossOfTurns(since: change)
+        }
+        return others.compactMap(\.repeatedLoss).first { $0 > max(change, application.retry) }
     }
 
     /// Like `allows`, for values that are the proven version. A stored failure stops them only if
     /// it also occurred during a catch-up.
-    func allowsCatchUp(to target: Target) -> Bool {
-        if allows(target) { return true }
+    func allowsCatchUp(to target: Target, since good: Version) -> Bool {
+        if allows(target, since: good) { return true }
         guard let failure = failure(of: target) else { return false }
         return failure.isCatchUp != true
     }
@@ -263,13 +285,30 @@ package struct RollingState<Values: ProgramValues> {
             && application.lostTurns(since: target.version.changedAt).isEmpty
     }
 
-    /// Whether another instance has taken these values in its turn, and is not available with them.
-    /// A sick instance waits for that result. Otherwise a short outage of a database, which makes
-    /// every instance sick, would spread untested values to all of them.
-    func isAwaitingVerdict(on target: Target) -> Bool {
-        others.contains {
-            $0.hasTurn && !$0.available && $0.revision >= target.changeWindow.lowerBound
+    /// Whether another instance is ready with these values.
+    func isProven(_ target: Target, since good: Version) -> Bool {
+        let changed: [Application.Prefix] = changedPrefixes(target, since: good)
+        let window: ClosedRange<Int64> = target.changeWindow
+        return others.contains {
+            $0.state == .ready && changed.allSatisfy($0.reads) && $0.revision >= window.lowerBound
+                && max($0.revision, $0.seen ?? 0) >= window.upperBound
+                && target.values.stagedRevisions.isSubset(of: $0.staged ?? [])
         }
+    }
+
+    /// Whether the limit lets a program that has failed after its trial fall back (rule 2).
+    var hasRoomToFallBack: Bool {
+        let ahead: Int = application.restartCount(
+            before: id, isWaiting: { $0.hasTurn && $0.failing == true }, isBusy: \.hasTurn)
+        return ahead < maxUnavailable
+    }
+
+    /// Whether the limit lets a starting program begin again with newer values (rule 5).
+    var hasRoomToStartAgain: Bool {
+        let ahead: Int = application.restartCount(
+            before: id, isWaiting: { !$0.isHealthy && $0.state == .waiting },
+            isBusy: { $0.hasTurn || ($0.state == .starting && !$0.available) })
+        return ahead < maxUnavailable
     }
 
     /// Whether another instance could judge the change in a turn.
@@ -288,6 +327,9 @@ package struct RollingState<Values: ProgramValues> {
     /// Brings the turn, the registration and the published status in line with the program.
     mutating func coordinate(_ program: Program) -> [Effect] {
         var effects: [Effect] = readProvenVersion(program)
+        if program.isBehind, isProven(program.target, since: program.good) {
+            provenChange = program.target.version.changedAt
+        }
         advanceTurn(program)
         let isClaim: Bool = mayClaim(program)
         effects += updateRegistration(program)
@@ -297,7 +339,7 @@ package struct RollingState<Values: ProgramValues> {
         return effects + publish(program, isClaim: isClaim)
     }
 
-    private var isGranted: Bool { if case .granted = turn { true } else { false } }
+    var isGranted: Bool { if case .granted = turn { true } else { false } }
 
     private func isAvailable(_ program: Program) -> Bool {
         let staysRegistered: Bool = program.hasRejoined && !isGranted
@@ -310,8 +352,9 @@ package struct RollingState<Values: ProgramValues> {
             return
         }
         if let wanted = program.wanted, hasTurn(for: wanted) { return }
-        // A trial that began without a turn gets one when the program becomes ready.
-        if isGranted || program.isOnTrial { turn = .held }
+        // A trial that began without a turn gets one when the program becomes ready. A failing
+        // program keeps the change open in the same way.
+        if isGranted || program.isOnTrial || program.isFailing { turn = .held }
         if turn == .held, isAvailable(program), !program.isOnTrial { turn = .none }
         switch turn {
         case .none: if program.wanted != nil { turn = .waiting(since: application.revision) }
@@ -335,18 +378,18 @@ package struct RollingState<Values: ProgramValues> {
         }
     }
 
-    /// The unready instances that count against the limit (rules 1 and 6).
+    /// The unready and missing instances that count against the limit (rules 1 and 6).
     private func unreadyCount(_ program: Program) -> Int {
         let skips: Bool = application.skip > program.target.version.changedAt
-        return skips || isCatchingUp(program) ? 0 : others.count(where: \.isUnready)
+        guard !skips, !isCatchingUp(program) else { return 0 }
+        return others.count(where: \.isUnready)
+            + vacancies.count(at: program.now, isLastAvailable: !othersServe)
     }
 
     /// The first instance of a change goes alone.
     private func awaitsFirstInstance(_ program: Program) -> Bool {
         guard others.contains(where: { $0.hasTurn && $0.waitingSince == nil }) else { return false }
-        return !application.isRunElsewhere(
-            changedPrefixes(program.target, since: program.good),
-            within: program.target.changeWindow, than: id)
+        return !isProven(program.target, since: program.good)
     }
 
     private func mayClaim(_ program: Program) -> Bool {
@@ -381,6 +424,8 @@ package struct RollingState<Values: ProgramValues> {
         status.state = state(of: program)
         status.available = isAvailable(program)
         status.unhealthy = program.health == .healthy ? nil : true
+        status.failing = program.isFailing ? true : nil
+        status.repeatedLoss = vacancies.repeatedLoss
         status.waitingSince = placeInQueue(program)
         status.reason = program.verdict ?? failure(of: target)?.summary
         status.stall = status.reason == nil ? stall(of: program) : nil
@@ -425,7 +470,8 @@ package struct RollingState<Values: ProgramValues> {
                 : "no instance is healthy, and one was lost with the new values"
         }
         guard case .waiting = turn, unreadyCount(program) >= maxUnavailable else { return nil }
-        return "waiting for unready instances"
+        return others.contains(where: \.isUnready)
+            ? "waiting for unready instances" : "waiting for an instance that left during its turn"
     }
 
     // MARK: - Writes
@@ -461,16 +507,19 @@ package struct RollingState<Values: ProgramValues> {
     private func failureOfLostTurns(_ program: Program) -> Application.Failure? {
         let target: Version = program.target.version
         guard program.isBehind, status.reason == nil,
-            let loss = application.lossOfTurns(since: target.changedAt)
+            let loss = lossOfTurns(program.target, since: program.good)
         else { return nil }
+        let count: String = provenChange == target.changedAt ? "several" : "two"
         return failureRecord(
-            "two instances were lost during their turns", of: target, good: program.good,
+            "\(count) instances were lost during their turns", of: target, good: program.good,
             at: max(target.revision, loss))
     }
 
-    /// Whether every instance that can judge the newest values runs them.
+    /// Whether every instance that can judge the newest values runs them. That also ends a change
+    /// that has stopped: the code that failed with it has been replaced.
     private var isChangeFinished: Bool {
-        guard status.state == .ready, status.reason == nil, !application.hasAbandonedChange else {
+        let isCleared: Bool = status.reason == nil || application.isReadyWithFailedValues(status)
+        guard status.state == .ready, isCleared, !application.hasAbandonedChange else {
             return false
         }
         return others.allSatisfy {

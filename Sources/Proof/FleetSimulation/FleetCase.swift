@@ -3,8 +3,8 @@ import MartletRollingCore
 import MartletTestSupport
 
 /// One of all small cases of a rolling change: up to three instances, each in some condition, and
-/// one or two changes. The limit and the latencies are drawn from the case's number.
-package struct FleetCase: CustomStringConvertible {
+/// one or two changes. The limit and the latencies are drawn from the case's index.
+struct FleetCase: FleetScenario {
     /// An instance's situation when the first change arrives.
     private enum Condition: CaseIterable {
         case settled, startingSlowly, justRecovered, sick
@@ -24,25 +24,43 @@ package struct FleetCase: CustomStringConvertible {
 
     private typealias SecondChange = (value: FleetValue?, delay: Int)
 
-    /// Instances are interchangeable, so their conditions are in ascending order.
-    private static let fleets: [[Condition]] = (1...3).flatMap { combinations(of: $0) }
-    private static let firstValues: [FleetValue] = [.good(1), .crashes, .hangs]
-    /// None; or one in the middle of the first change, or after it.
-    private static let secondChanges: [SecondChange] =
-        [(nil, 0)]
-        + [FleetValue.good(2), .initial, .crashes, .hangs].flatMap { [($0, 6_000), ($0, 90_000)] }
-    private static let switchCount: Int = 3
-    /// A prime, so that any run of consecutive numbers samples all dimensions.
-    private static let stride: Int = 1_000_003
+    /// The choices with or without `--ready`.
+    private struct Choices {
+        private static let switchCount: Int = 3
+
+        /// Instances are interchangeable, so their conditions are in ascending order.
+        let fleets: [[Condition]]
+        let firstValues: [FleetValue]
+        /// None; or one in the middle of the first change, or after it.
+        let secondChanges: [SecondChange]
+
+        init(_ conditions: [Condition], badValues: [FleetValue]) {
+            let secondValues: [FleetValue] = [.good(2), .initial] + badValues
+            fleets = (1...3).flatMap { combinations(of: $0, from: conditions[...]) }
+            firstValues = [.good(1)] + badValues
+            secondChanges = [(nil, 0)] + secondValues.flatMap { [($0, 6_000), ($0, 90_000)] }
+        }
+
+        var count: Int {
+            fleets.count * firstValues.count * secondChanges.count * (1 << Self.switchCount)
+        }
+    }
+
+    private static let checked = Choices(Condition.allCases, badValues: [.crashes, .hangs])
+    /// Without a check, kvctl sees only exits.
+    private static let unchecked = Choices(
+        [.settled, .failingOnce, .frozen, .oldCache, .offline], badValues: [.crashes])
     /// Enough for an attempt and a turn with a value that hangs, and for three slow restarts.
     private static let settlingTime: Int = 270_000
     /// Longer than `--ready-timeout`, after which a sick instance switches its values.
     private static let watchingTime: Int = 75_000
+    /// How long an operator watches the status of the last change.
+    private static let adviceSeconds: Int = 30
 
-    package static let count: Int =
-        fleets.count * firstValues.count * secondChanges.count * (1 << switchCount)
+    static let count: Int = checked.count + unchecked.count
 
-    private let number: Int
+    private let index: Int
+    private let checksReadiness: Bool
     private let conditions: [Condition]
     private let first: FleetValue
     private let second: SecondChange
@@ -51,48 +69,47 @@ package struct FleetCase: CustomStringConvertible {
     private let hasCanary: Bool
     private let limit: Int
 
-    package init(number: Int) {
-        var rest: Int = number * Self.stride % Self.count
-        func pick<Choice>(_ choices: [Choice]) -> Choice {
-            defer { rest /= choices.count }
-            return choices[rest % choices.count]
-        }
-        self.number = number
-        conditions = pick(Self.fleets)
-        first = pick(Self.firstValues)
-        second = pick(Self.secondChanges)
-        hasSupervisor = pick([false, true])
-        signals = pick([false, true])
-        hasCanary = pick([false, true])
-        var random = Seeded(seed: UInt64(number))
+    init(index: Int) {
+        self.index = index
+        checksReadiness = index < Self.checked.count
+        let all: Choices = checksReadiness ? Self.checked : Self.unchecked
+        var choices = CaseIndex(checksReadiness ? index : index - Self.checked.count)
+        conditions = choices.pick(all.fleets)
+        first = choices.pick(all.firstValues)
+        second = choices.pick(all.secondChanges)
+        hasSupervisor = choices.pick([false, true])
+        signals = choices.pick([false, true])
+        hasCanary = choices.pick([false, true])
+        var random = Seeded(seed: UInt64(index))
         limit = 1 + random.below(2)
-        precondition(rest == 0, "`count` must match the choices")
+        precondition(choices.rest == 0, "`count` must match the choices")
     }
 
-    private static func combinations(
-        of size: Int, from choices: ArraySlice<Condition> = Condition.allCases[...]
-    ) -> [[Condition]] {
+    private static func combinations(of size: Int, from choices: ArraySlice<Condition>)
+        -> [[Condition]]
+    {
         guard size > 0 else { return [[]] }
         return choices.indices.flatMap { index in
             combinations(of: size - 1, from: choices[index...]).map { [choices[index]] + $0 }
         }
     }
 
-    package var description: String {
+    var description: String {
         var parts: [String] = [conditions.map { "\($0)" }.joined(separator: " + ")]
         parts.append(hasCanary ? "a canary of \(first)" : "\(first)")
         if let value = second.value { parts.append("\(value) after \(second.delay) ms") }
         if hasSupervisor { parts.append("a supervisor") }
+        if !checksReadiness { parts.append("no --ready") }
         if signals { parts.append("--signal") }
         return (parts + ["limit \(limit)"]).joined(separator: ", ")
     }
 
-    /// Returns the first violation.
-    package func run(listener: ((String) -> Void)? = nil) -> FleetViolation? {
+    func run(listener: ((String) -> Void)?) -> FleetResult {
         let policy = ProgramPolicy(
             name: "shop", reloadSignal: signals ? SIGHUP : nil, minimumUptime: .seconds(5),
-            checksReadiness: true, registers: true, drain: .seconds(2), readyTimeout: .seconds(40))
-        let model = FleetModel(seed: UInt64(number), limit: limit, policy: policy)
+            checksReadiness: checksReadiness, registers: checksReadiness, drain: .seconds(2),
+            readyTimeout: .seconds(40))
+        let model = FleetModel(seed: UInt64(index), limit: limit, policy: policy)
         let promises = Promises(model)
         defer { model.finish() }
         model.promises = promises
@@ -116,15 +133,16 @@ package struct FleetCase: CustomStringConvertible {
         for instance in model.instances { instance.machine.isSick = false }
         model.run(milliseconds: 5_000)
         model.change(to: .good(3))
-        if conditions.contains(.needingChange) {
-            // Its start is a fault that only this change can end.
+        // The start of an instance that needs a change is a fault that only this one can end.
+        for _ in 0..<(conditions.contains(.needingChange) ? Self.adviceSeconds : 0) {
             model.run(milliseconds: 1_000)
-            model.retry(skipsUnready: true)
+            guard model.retryIfAdvised() else { continue }
+            model.excuses.insert(.advisedRetry)
+            break
         }
         model.run(milliseconds: Self.watchingTime)
         promises.judgeRecovery()
-        if let listener { model.events.forEach(listener) }
-        return model.violations.first
+        return model.result(listener: listener)
     }
 
     private func arrange(
@@ -160,7 +178,7 @@ package struct FleetCase: CustomStringConvertible {
                 machine.failsNextStart = true
             }
         case .offline: restart(at: -2_000, offlineFor: absence) { machine.cache = oldCache }
-        case .needingChange: restart(at: -22_000) { machine.needsChange = true }
+        case .needingChange: restart(at: -22_000) { machine.hangsWith = .initial }
         }
     }
 }

@@ -9,8 +9,8 @@ final class FleetMachine {
     var startupMilliseconds: Int = 0
     /// Its program fails the readiness check whatever its values are.
     var isSick: Bool = false
-    /// Its program is never ready with the initial value.
-    var needsChange: Bool = false
+    /// A value with which its program is never ready.
+    var hangsWith: FleetValue?
     /// A value that crashes its program, and no other.
     var unsupported: FleetValue?
     var failsNextStart: Bool = false
@@ -23,7 +23,7 @@ final class FleetMachine {
     }
 
     /// Whether the machine itself keeps a program with this value from becoming ready.
-    func isFaulty(with value: FleetValue) -> Bool { isSick || (needsChange && value == .initial) }
+    func isFaulty(with value: FleetValue) -> Bool { isSick || value == hangsWith }
 }
 
 /// One kvctl and its program.
@@ -52,6 +52,8 @@ final class FleetInstance {
     /// Nil while no program runs.
     var values: FleetValues?
     var loadedAt: Int = 0
+    var hangsAt: Int = .max
+    var hasReadSinceCheck: Bool = false
     /// Invalidates what was scheduled for an earlier program.
     var epoch: Int = 0
     var isServing: Bool = false

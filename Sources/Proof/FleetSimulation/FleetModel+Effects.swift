@@ -6,11 +6,12 @@ extension FleetModel {
     static let checkInterval: Int = 1_000
     /// A program that hangs ignores TERM, and so takes all of it.
     static let grace: Int = 30_000
-    /// Further checks with the same result decide nothing, and are left out for speed.
+    /// Further checks with the same result and values decide nothing, and are left out for speed.
     private static let decisiveChecks: Int = 6
 
     func step(_ instance: FleetInstance, _ event: State.Event) {
         guard instance.isAlive, instance.backlog?.append(event) == nil else { return }
+        if case .values = event { instance.hasReadSinceCheck = true }
         let effects: [State.Effect] = instance.state.step(event, at: .milliseconds(now))
         if let time = instance.state.wakeAt, time != instance.wakeAt {
             instance.wakeAt = time
@@ -37,7 +38,7 @@ extension FleetModel {
             promises?.noteShortGrace(of: instance)
             endTree(instance, after: ProgramPolicy.stuckGrace.milliseconds)
         case .register(let isRegistered):
-            if isRegistered, !instance.isServing { violate("Registration", "while unready") }
+            if isRegistered, !isReady(instance) { violate("Registration", "while unready") }
             send(instance, on: .registration) {
                 instance.isRegistered = isRegistered
                 instance.withdrawnAt = self.now
@@ -91,6 +92,13 @@ extension FleetModel {
         }
     }
 
+    /// A program is ready until it has failed three checks.
+    private func isReady(_ instance: FleetInstance) -> Bool {
+        let hasServed: Bool = instance.servingChangedAt > instance.loadedAt
+        return instance.isServing
+            || (hasServed && now - instance.servingChangedAt < 2 * Self.checkInterval)
+    }
+
     private func setServing(_ isServing: Bool, _ instance: FleetInstance) {
         if isServing != instance.isServing { instance.servingChangedAt = now }
         instance.isServing = isServing
@@ -99,7 +107,9 @@ extension FleetModel {
     private func stop(_ instance: FleetInstance) {
         let isDrained: Bool =
             !instance.isRegistered && .milliseconds(now - instance.withdrawnAt) >= policy.drain
-        if instance.isServing, !isDrained { violate("Registration", "stopped while in service") }
+        if policy.registers, instance.isServing, !isDrained {
+            violate("Registration", "stopped while in service")
+        }
         promises?.noteInterruption(of: instance)
         instance.epoch += 1
         setServing(false, instance)
@@ -119,15 +129,26 @@ extension FleetModel {
     {
         instance.values = values
         instance.loadedAt = now
+        instance.hangsAt = values.behavior == .hangs ? now : .max
         instance.epoch += 1
         instance.history.append(values.behavior)
         record("\(instance.id) runs \(values.layers)")
         promises?.noteLoad(of: values.behavior, by: instance)
+        // In the README's mode, a program counts as ready once started.
+        if !policy.checksReadiness, !policy.registers {
+            setServing(true, instance)
+            inProgram(instance, after: policy.minimumUptime.milliseconds) {
+                self.promises?.noteCheck(of: instance)
+            }
+        }
         let delay: Int = startup + 100 + random.below(900)
         let failsHere: Bool =
             instance.machine.failsNextStart || instance.machine.unsupported == values.behavior
         switch failsHere ? .crashes : values.behavior {
         case .good, .hangs: check(instance, after: delay)
+        case .hangsAfter(let uptime):
+            instance.hangsAt = now + delay + uptime
+            check(instance, after: delay)
         case .crashes, .malformed, .failsCheck: crash(instance, after: delay)
         case .killsKvctl: inProgram(instance, after: 100) { self.kill(instance) }
         case .crashesAfter(let uptime):
@@ -142,14 +163,15 @@ extension FleetModel {
     private func check(_ instance: FleetInstance, after delay: Int, repeats: Int = 0) {
         inProgram(instance, after: delay) { [self] in
             guard let value = instance.program else { preconditionFailure("no program runs") }
-            let serves: Bool = value != .hangs && !instance.machine.isFaulty(with: value)
+            let serves: Bool = now < instance.hangsAt && !instance.machine.isFaulty(with: value)
             let seen: Int = serves == instance.isServing ? repeats : 0
             setServing(serves, instance)
             promises?.noteCheck(of: instance)
             check(
                 instance, after: Self.checkInterval, repeats: instance.backlog == nil ? seen + 1 : 0
             )
-            if policy.checksReadiness, seen < Self.decisiveChecks {
+            if policy.checksReadiness, seen < Self.decisiveChecks || instance.hasReadSinceCheck {
+                instance.hasReadSinceCheck = false
                 step(instance, .checked(passed: serves))
             }
             checkLiveness(of: instance)
@@ -157,12 +179,14 @@ extension FleetModel {
     }
 
     private func crash(_ instance: FleetInstance, after delay: Int) {
-        inProgram(instance, after: delay) { [self] in
-            instance.epoch += 1
-            setServing(false, instance)
-            promises?.noteCrash(of: instance)
-            step(instance, .exited(1, isCausedByUser: false))
-        }
+        inProgram(instance, after: delay) { self.exit(instance, status: 1) }
+    }
+
+    func exit(_ instance: FleetInstance, status: Int32) {
+        instance.epoch += 1
+        setServing(false, instance)
+        promises?.noteCrash(of: instance)
+        step(instance, .exited(status, isCausedByUser: false))
     }
 }
 

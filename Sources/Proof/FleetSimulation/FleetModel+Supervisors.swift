@@ -22,10 +22,14 @@ extension FleetModel {
             policy, versions: versions.filter { $0.values.behavior != .malformed },
             newest: isValid && offlineFor == 0 ? newest : nil,
             rolling: limit.map {
-                RollingState(id: id, name: id, prefixes: machine.prefixes, maxUnavailable: $0)
+                RollingState(
+                    id: id, name: id, prefixes: machine.prefixes,
+                    limit: isLimitPercentage ? .percentage($0) : .count($0),
+                    readyTimeout: policy.readyTimeout)
             })
         let instance = FleetInstance(id, machine, state)
         instance.servingChangedAt = now
+        instance.isRegistered = !policy.registers
         instances.append(instance)
         living.append(instance)
         record("\(id) is added to region \(machine.region)")
@@ -54,6 +58,7 @@ extension FleetModel {
         guard !instance.isTerminating else { return }
         record("\(instance.id) gets TERM")
         instance.isTerminating = true
+        if !policy.registers { instance.isRegistered = false }
         step(instance, .terminating(signal: SIGTERM))
         inProgram(instance, after: instance.isRegistered ? 2_000 : 10) {
             self.step(instance, .exited(128 + SIGTERM, isCausedByUser: true))
@@ -100,6 +105,6 @@ extension FleetModel {
         instance.isAlive = false
         living.removeAll { $0 === instance }
         guard restartsInstances, !instance.isRetired else { return }
-        after(random.below(4_000)) { self.addInstance(on: instance.machine) }
+        after(restartDelay + random.below(4_000)) { self.addInstance(on: instance.machine) }
     }
 }

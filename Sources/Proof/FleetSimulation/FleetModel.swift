@@ -10,11 +10,16 @@ final class FleetModel {
     static let ttl: Int = 10_000
 
     let limit: Int?
+    var isLimitPercentage: Bool = false
     let policy: ProgramPolicy
     var random: Seeded
     /// Whether some messages are slow, and writes lose their responses, fail or arrive late.
     var hasNetworkFaults: Bool = true
+    /// Whether machines can fall sick during a trial, which then rightly fails.
+    var hasOutages: Bool = false
     var restartsInstances: Bool = false
+    /// The shortest time until a supervisor restarts an instance.
+    var restartDelay: Int = 0
     /// A supervisor ends an instance whose program has not served for this long.
     var livenessLimit: Int?
 
@@ -23,6 +28,7 @@ final class FleetModel {
     var store = FleetStore()
     var promises: Promises?
     var violations: [FleetViolation] = []
+    var excuses: Set<FleetExcuse> = []
     /// The largest number of instances that were out of service together.
     var mostUnavailable: Int = 0
     var lostTurns: Set<String> = []
@@ -59,6 +65,11 @@ final class FleetModel {
     func violate(_ check: String, _ detail: String) {
         record("VIOLATION of \(check): \(detail)")
         violations.append(FleetViolation(check: check, detail: detail))
+    }
+
+    func result(listener: ((String) -> Void)?) -> FleetResult {
+        if let listener { events.forEach(listener) }
+        return FleetResult(violation: violations.first, excuses: excuses)
     }
 
     // MARK: - Time
@@ -145,6 +156,14 @@ final class FleetModel {
         }
     }
 
+    /// Runs the command that the status prints. Returns false if it prints none.
+    func retryIfAdvised() -> Bool {
+        let keys: Application = store.keys
+        guard keys.stopReason != nil || keys.stall != nil else { return false }
+        retry(skipsUnready: keys.stopReason == nil && keys.waitsForUnready)
+        return true
+    }
+
     /// Starts `rollout status --wait`. A success without the change is a violation.
     func watchOutcome() {
         commit { $0.probe = $0.revision }
@@ -227,7 +246,7 @@ final class FleetModel {
                 + "\(status.available), failure \(write.failure?.revision ?? 0), proven "
                 + "\(write.proven.compactMap(\.record).map { ($0.revision, $0.isOpen) })")
         if let failure = write.failure, failure != write.basis.failure {
-            if instance.machine.isSick, write.removedTurns.isEmpty {
+            if instance.machine.isSick, write.removedTurns.isEmpty, !hasOutages {
                 violate("A verdict", "the sick instance \(instance.id) records a failure")
             }
             promises?.noteStop(

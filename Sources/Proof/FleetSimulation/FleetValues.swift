@@ -7,6 +7,8 @@ enum FleetValue: Hashable, Sendable {
     case crashes, hangs, killsKvctl, malformed, failsCheck
     /// It becomes ready, and crashes after this many milliseconds.
     case crashesAfter(Int)
+    /// It hangs once it has been ready for this many milliseconds.
+    case hangsAfter(Int)
 
     /// What the store has at first.
     static let initial: FleetValue = .good(0)

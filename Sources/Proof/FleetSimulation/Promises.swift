@@ -73,17 +73,25 @@ final class Promises {
 
     /// Whether others serve a proven value that has replaced this one.
     private func isOutdated(_ value: FleetValue) -> Bool {
-        // The verdict of an instance that cannot run it takes precedence.
-        guard !condemned.contains(provenEverywhere) else { return false }
         let history: [FleetValue] = [.ancient, .initial] + model.store.writes.map(\.value)
         guard let own = history.lastIndex(of: value),
             let proven = history.firstIndex(of: provenEverywhere)
         else { return false }
-        return own < proven
+        let isReplaced: Bool =
+            own < proven
             && ready.contains {
                 $0.program == provenEverywhere && $0.isRegistered
                     && hasServed($0, for: Self.reaction)
             }
+        // The verdict of an instance that cannot run it takes precedence.
+        return isReplaced
+            && !isExcused(.provenVersionFailed, if: condemned.contains(provenEverywhere))
+    }
+
+    /// Counts an excuse. Call it only where a check would otherwise fail.
+    private func isExcused(_ excuse: FleetExcuse, if applies: Bool) -> Bool {
+        if applies { model.excuses.insert(excuse) }
+        return applies
     }
 
     // MARK: - Events
@@ -131,10 +139,9 @@ final class Promises {
         }
         guard !provenSomewhere.contains(value) else { return }
         instance.observation.isExempt = instance.observation.hasFailed || ready.isEmpty
-        let rival: FleetInstance? = model.living.first {
-            $0 !== instance && $0.program == value && !$0.observation.isExempt
-        }
-        if let rival, !instance.observation.isExempt {
+        for rival in model.living where rival !== instance && rival.program == value {
+            let isExempt: Bool = instance.observation.isExempt || rival.observation.isExempt
+            if isExcused(.unreadyTakesValue, if: isExempt) { continue }
             model.violate("One instance", "\(instance.id) takes \(value) besides \(rival.id)")
         }
         guard instance.observation.isInTurn, !value.isGood else { return }
@@ -258,7 +265,8 @@ final class Promises {
         guard change.isGood else { return }
         model.retry(skipsUnready: advice.waitsForUnready)
         model.run(milliseconds: settling)
-        if !condemned.contains(change), let held = sound.first(where: { !model.runsNewest($0) }) {
+        guard let held = sound.first(where: { !model.runsNewest($0) }) else { return }
+        if !isExcused(.goodValueFailed, if: condemned.contains(change)) {
             model.violate("An end", "the status's command does not release \(held.id)")
         }
     }
@@ -268,10 +276,9 @@ final class Promises {
             model.violate("No way backwards", "\(instance.id) stays on older values")
         }
         // A stalled change can get its turn late, while a supervisor replaces the unready instances.
-        guard model.now - (interruptions.last ?? 0) > 2 * readyTimeout + FleetModel.grace else {
-            return
-        }
-        for instance in sound where !instance.isServing {
+        let isRecent: Bool =
+            model.now - (interruptions.last ?? 0) <= 2 * readyTimeout + FleetModel.grace
+        for instance in sound where !instance.isServing && !isExcused(.recentTurn, if: isRecent) {
             model.violate("A verdict", "a change still keeps \(instance.id) from serving")
         }
     }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import MartletClientCommand
 import MartletHTTP1Client
+import MartletRollingCore
 import MartletSettings
 import NIOCore
 import NIOPosix
@@ -47,9 +48,10 @@ struct RollingOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "The number of instances of --app that may be unavailable together. (default: 1)",
+            "The number of instances of --app that may be unavailable together, or a percentage "
+                + "such as 25%. (default: 1)",
             valueName: "n"))
-    var maxUnavailable: Int?
+    var maxUnavailable: UnavailableLimit?
 
     @Option(
         help: ArgumentHelp(
@@ -96,8 +98,8 @@ struct RollingOptions: ParsableArguments {
                 "--max-unavailable, --drain, --probes and the --ready options require --app NAME, "
                     + "with the same name on every instance")
         }
-        if let maxUnavailable, maxUnavailable < 1 {
-            throw ValidationError("--max-unavailable must be at least 1")
+        if maxUnavailable?.isValid == false {
+            throw ValidationError("--max-unavailable must be at least 1, or from 1% to 100%")
         }
         if let probes, probes.port == ready?.port {
             throw ValidationError(
@@ -134,5 +136,13 @@ struct RollingOptions: ParsableArguments {
             result.problem = (error as? CommandFailure)?.text ?? "\(error)"
         }
         return result
+    }
+}
+
+extension UnavailableLimit: ExpressibleByArgument {
+    package init?(argument: String) {
+        let isPercentage: Bool = argument.hasSuffix("%")
+        guard let number = Int(argument.dropLast(isPercentage ? 1 : 0)) else { return nil }
+        self = isPercentage ? .percentage(number) : .count(number)
     }
 }

@@ -53,7 +53,7 @@ struct ProgramRunner {
         self.supervisor = supervisor
         registration =
             options.registration.put.isEmpty ? nil : KeyRegistration(client, options.registration)
-        application = options.rolling.app.map {
+        application = options.joinedApp.map {
             ApplicationSession(client, $0, options.registration)
         }
         probes = options.rolling.probes.map { _ in ProbeStatus() }
@@ -132,9 +132,9 @@ struct ProgramRunner {
             newest = try delivery.version(of: state)
         } catch {
             readFailure = error
-            answers = [.invalid(error.text, revision: state.revision)]
+            if !options.once { answers = [.invalid(error.text, revision: state.revision)] }
         }
-        let shared: Application? = try? await options.rolling.app?.read(client)
+        let shared: Application? = try await startup.readApplication(client)
         // The first start depends on whether another instance is healthy.
         if let shared { answers.append(.rolling(.application(shared))) }
         let versions: [State.Version] = await startup.versions(
@@ -144,7 +144,7 @@ struct ProgramRunner {
             throw readFailure
         }
         return State(
-            options.policy, versions: versions, newest: newest,
+            options.policy, versions: versions, newest: options.once ? nil : newest,
             rolling: try await join(isOnline: true))
     }
 
@@ -174,7 +174,8 @@ struct ProgramRunner {
         let name: String = source.subscriptions.first?.identity.name ?? "\(owner.host):\(owner.pid)"
         return RollingState(
             id: application.id, name: name, prefixes: source.applicationPrefixes,
-            maxUnavailable: options.rolling.maxUnavailable ?? 1)
+            limit: options.rolling.maxUnavailable ?? .count(1),
+            readyTimeout: options.policy.readyTimeout)
     }
 
     // MARK: - Events

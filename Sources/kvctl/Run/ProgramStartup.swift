@@ -1,4 +1,7 @@
+import KVClient
+import MartletClientCommand
 import MartletRollingCore
+import MartletSettings
 
 /// Finds the values that `kvctl run` starts with, and those to try if the program fails with them.
 struct ProgramStartup {
@@ -19,11 +22,33 @@ struct ProgramStartup {
         return options.once ? Array(versions.prefix(1)) : versions
     }
 
+    /// An instance can start without the application's state, and corrects its values later. A job
+    /// cannot.
+    func readApplication(_ client: KVClient) async throws(CommandFailure) -> Application? {
+        guard let keys = options.rolling.app else { return nil }
+        guard options.once else { return try? await keys.read(client) }
+        do throws(KVClientError) {
+            let application: Application = try await keys.read(client)
+            if application.proven.isEmpty, application.failure == nil {
+                Output.printError(
+                    "warning: no instance of \(keys.name.shellQuoted) has proven any values, so "
+                        + "the newest apply; check the name")
+            }
+            return application
+        } catch {
+            let prefix = String(rawBytes: keys.all.start)
+            throw CommandFailure("--app needs to read the prefix \(prefix): \(error)")
+        }
+    }
+
     /// Empty if no valid values are known.
     func versions(given state: ConfigurationState, _ application: Application?, newest: [Version])
         async -> [Version]
     {
-        guard !options.once else { return newest }
+        if options.once {
+            guard application != nil else { return newest }
+            return await Array(proven(state, application, newest: newest).prefix(1))
+        }
         var first: [Version] = newest
         var rest: [ConfigurationState?] = []
         if options.rolling.app != nil {

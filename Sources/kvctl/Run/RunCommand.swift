@@ -71,7 +71,8 @@ struct RunCommand: AsyncParsableCommand {
     @Flag(help: "With --explain, also print the values.")
     var showValues: Bool = false
 
-    @Flag(help: "Read the configuration once, and ignore changes.")
+    @Flag(
+        help: "Read the configuration once, and ignore changes. With --app, use its proven values.")
     var once: Bool = false
 
     @Option(
@@ -148,9 +149,10 @@ struct RunCommand: AsyncParsableCommand {
             throw ValidationError("{{.src}} in --check requires --dir, --env or --json")
         }
         if cache == "" { throw ValidationError("--cache has an empty name") }
-        if once, signal != nil || debounce != nil || minUptime != nil || rolling.app != nil {
+        if once, signal != nil || debounce != nil || minUptime != nil || rolling.configuresTurns {
             throw ValidationError(
-                "--once ignores changes; omit --signal, --debounce, --min-uptime and --app"
+                "--once ignores changes; omit --signal, --debounce, --min-uptime and all rolling "
+                    + "change options but --app"
             )
         }
         if rolling.drain != nil, !registers {
@@ -183,10 +185,13 @@ struct RunCommand: AsyncParsableCommand {
         }
     }
 
+    /// A job only reads its application's proven version, and is none of its instances.
+    var joinedApp: ApplicationKeys? { once ? nil : rolling.app }
+
     private var registers: Bool { !registration.put.isEmpty || rolling.probes != nil }
 
     var policy: ProgramPolicy {
-        let isRolling: Bool = rolling.app != nil
+        let isRolling: Bool = joinedApp != nil
         let isSubscribed: Bool = delivery.subscriber != nil && !once
         let isReported: Bool = isRolling || isSubscribed
         return ProgramPolicy(
@@ -203,7 +208,7 @@ struct RunCommand: AsyncParsableCommand {
         var source = try ConfigurationSource(
             client, prefixes: prefixes.map { DirectoryPrefix($0.rawBytes).bytes },
             subscriber: delivery.subscriber, cachePath: cache)
-        source.probe = rolling.app?.probe
+        source.probe = joinedApp?.probe
         if explain { return try await printExplanation(source) }
         if policy.registers, !rolling.hasCheck {
             Output.printError(

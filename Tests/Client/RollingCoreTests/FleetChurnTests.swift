@@ -147,13 +147,42 @@ import Testing
         #expect(model.starts(with: .crashes) == 1)
     }
 
-    @Test("a new instance goes after those that were waiting", arguments: FleetModel.seeds)
-    func order(seed: UInt64) throws {
+    @Test("a new instance starts with values that another has proven", arguments: FleetModel.seeds)
+    func provenElsewhere(seed: UInt64) throws {
         let model = try fleet(seed * 3)
         model.change(to: .good(1))
-        model.run(milliseconds: 10_000)
-        model.addInstance()
-        model.run(milliseconds: 200_000) { model.instances[5].history.count == 2 }
-        #expect(model.instances.allSatisfy { $0.history == [.good(0), .good(1)] })
+        let change = model.store.keys.revision
+        model.run(milliseconds: 60_000) {
+            model.store.keys.statuses.contains { $0.state == .ready && $0.revision == change }
+        }
+        #expect(model.provenValue == .good(0) && model.addInstance().history == [.good(1)])
+    }
+
+    @Test("the last available instance waits for one that left during its turn")
+    func lastInstance() throws {
+        let model = try fleet(3, size: 2)
+        model.restartsInstances = false
+        model.change(to: .good(1))
+        model.run(milliseconds: 20_000) { !model.store.keys.turns.isEmpty }
+        model.kill(try #require(model.living.first { model.store.keys.turns[$0.id] != nil }))
+        #expect(model.outcome(seconds: 45) == nil && model.starts(with: .good(1)) == 0)
+        #expect(model.store.keys.stall == "waiting for an instance that left during its turn")
+        #expect(model.outcome(seconds: 30) == .applied, "\(model.trace)")
+    }
+
+    @Test("with 25 %, the first instance goes alone, and all finish within seven turns")
+    func percentage() {
+        let model = FleetModel(seed: 1, limit: 25, policy: Self.policy)
+        model.isLimitPercentage = true
+        model.hasNetworkFaults = false
+        for _ in 0..<21 { model.addInstance() }
+        model.run(milliseconds: 15_000)
+        model.mostUnavailable = 0
+        model.change(to: .good(1))
+        let turn = (Self.policy.drain + Self.policy.minimumUptime).milliseconds
+        model.run(milliseconds: turn)
+        #expect(model.starts(with: .good(1)) == 1)
+        model.run(milliseconds: 6 * turn)
+        #expect(model.provenValue == .good(1) && model.mostUnavailable == 5)
     }
 }

@@ -28,6 +28,8 @@ scenario() {
     eventually prints yes kvctl rollout status --app shop
     example wait
     printed wait ready
+    example job
+    printed job dark
     example skip
     printed skip OK
     stop rolling

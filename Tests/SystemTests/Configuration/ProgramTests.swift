@@ -14,6 +14,16 @@ struct ProcessTreeTests {
     func firstProcess() throws { try scenario(name: "first_process") }
 }
 
+@Suite("Programs in containers", .serialized, .needs(.python3))
+struct ProgramProbeTests {
+    @Test(
+        "the probes follow the program, and a watcher of files gets no signal",
+        arguments: ["health", "drains", "requests", "watched_files"])
+    func scenario(name: String) throws {
+        try PythonScript.check("programs/probes.py", [name, PythonScript.programs])
+    }
+}
+
 @Suite("Delivery and rolling changes", .serialized, .needs(.python3))
 struct RollingChangeTests {
     @Test(
@@ -30,7 +40,7 @@ struct RollingChangeTests {
         "a bad value is kept from the instances",
         arguments: [
             "sources", "supervisors", "canaries", "reloads", "stalls", "checks", "operators",
-            "profiles",
+            "profiles", "jobs",
         ])
     func proven(name: String) throws {
         try PythonScript.check("programs/proven.py", [name, PythonScript.programs])

@@ -9,7 +9,7 @@ struct FleetCommand: ParsableCommand {
         abstract: "Check the promises of rolling changes in every small case.")
 
     @Option(help: "The number of cases. The first ones are a sample of all.")
-    var cases: Int = FleetCase.count
+    var cases: Int = FleetCases.count
 
     @Option(help: "The number of parallel processes.")
     var jobs: Int = ProcessInfo.processInfo.activeProcessorCount
@@ -21,19 +21,26 @@ struct FleetCommand: ParsableCommand {
     var trace: Bool = false
 
     func validate() throws {
-        guard 1...FleetCase.count ~= cases, 0..<FleetCase.count ~= (only ?? 0) else {
-            throw ValidationError("There are \(FleetCase.count) cases, numbered from 0.")
+        guard 1...FleetCases.count ~= cases, 0..<FleetCases.count ~= (only ?? 0) else {
+            throw ValidationError("There are \(FleetCases.count) cases, numbered from 0.")
         }
     }
 
     func run() throws {
-        if let only { return try replay(FleetCase(number: only)) }
+        if let only { return try replay(FleetCases[only]) }
         let broken = Mutex<[String: Int]>([:])
+        let excused = Mutex<[FleetExcuse: UInt64]>([:])
         Workers(mode: .fleet, jobs: jobs, seedsPerProcess: 200).run(0..<UInt64(cases)) { report in
+            for (excuse, count) in zip(FleetExcuse.allCases, report.tally) {
+                excused.withLock { $0[excuse, default: 0] += count }
+            }
             guard let violation = report.violation else { return }
             broken.withLock { $0[violation.check, default: 0] += 1 }
             print("case \(report.seed): \(violation.check): \(violation.detail)")
             print("  kvsim fleet --only \(report.seed) --trace")
+        }
+        for excuse in FleetExcuse.allCases {
+            print("excused in \(excused.withLock { $0[excuse] } ?? 0) cases: \(excuse.rawValue)")
         }
         let counts: [String: Int] = broken.withLock { $0 }
         for (check, count) in counts.sorted(by: <) { print("\(check): \(count)") }
@@ -41,9 +48,9 @@ struct FleetCommand: ParsableCommand {
         if !counts.isEmpty { throw ExitCode(1) }
     }
 
-    private func replay(_ fleet: FleetCase) throws {
+    private func replay(_ fleet: any FleetScenario) throws {
         print(fleet)
-        guard let violation = fleet.run(listener: trace ? { print($0) } : nil) else {
+        guard let violation = fleet.run(listener: trace ? { print($0) } : nil).violation else {
             return print("no violations")
         }
         print("violation: \(violation.check): \(violation.detail)")

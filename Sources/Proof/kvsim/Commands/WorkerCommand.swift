@@ -22,7 +22,7 @@ struct WorkerCommand: ParsableCommand {
             let start = clock()
             var report: SeedReport =
                 mode == .fleet
-                ? SeedReport(fleetCase: seed, violation: FleetCase(number: Int(seed)).run())
+                ? SeedReport(fleetCase: seed, FleetCases[Int(seed)].run(listener: nil))
                 : SeedReport(points?.run(Int(seed)) ?? options.run(seed: seed))
             report.processorMicroseconds =
                 UInt64(clock() - start) * 1_000_000 / UInt64(CLOCKS_PER_SEC)

@@ -16,7 +16,7 @@ struct SeedReport {
     var processorMicroseconds: UInt64 = 0
     /// The bounds that the worker process has reached so far (`Bound.reachedBits`).
     var boundBits: UInt64 = 0
-    /// See `Tally.take`.
+    /// See `Tally.take`; for a fleet case, one number for each `FleetExcuse`.
     var tally: [UInt64] = []
 
     init(_ result: RunResult) {
@@ -31,9 +31,10 @@ struct SeedReport {
         reads = result.counts.reads
     }
 
-    init(fleetCase number: UInt64, violation: FleetViolation?) {
+    init(fleetCase number: UInt64, _ result: FleetResult) {
         seed = number
-        self.violation = violation.map { ($0.check, $0.detail) }
+        violation = result.violation.map { ($0.check, $0.detail) }
+        tally = FleetExcuse.allCases.map { result.excuses.contains($0) ? 1 : 0 }
     }
 
     /// Creates the report of a seed that crashed or hung its process.

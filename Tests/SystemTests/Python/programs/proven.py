@@ -313,5 +313,26 @@ def profiles(martlet: Martlet) -> None:
         assert martlet.kvctl(*"run app/ --expand --once -- true".split()).stderr.count("with --dir") == warnings
 
 
+def jobs(martlet: Martlet) -> None:
+    def run(flags: str) -> str:
+        return martlet.kvctl(*f"run app/ {flags} -- printenv V".split()).stdout.strip()
+
+    martlet.kvctl("put", "app/v", "\ufeff1\r\n")
+    start(martlet, "web", "1")
+    settle(martlet)
+    martlet.kvctl("put", "app/v", "crash")
+    stopped(martlet)
+    stop(martlet, "web")
+    before = revision(martlet)
+    assert (run("--once --app shop"), run("--once")) == ("1", "crash")
+    assert revision(martlet) == before + 1
+    assert "check the name" in martlet.kvctl(*"run app/ --once --app shpo -- true".split()).stderr
+
+    # A short-lived sole instance would be gone before its turn.
+    assert run("--app shop") == "1"
+    martlet.kvctl(*"rollout retry --app shop".split())
+    assert run("--app shop") == "crash"
+
+
 if __name__ == "__main__":
-    run_scenario(sources, supervisors, canaries, reloads, stalls, checks, operators, profiles)
+    run_scenario(sources, supervisors, canaries, reloads, stalls, checks, operators, profiles, jobs)

@@ -1,0 +1,46 @@
+/// A situation in which the promises of rolling changes are judged.
+package protocol FleetScenario: CustomStringConvertible {
+    func run(listener: ((String) -> Void)?) -> FleetResult
+}
+
+package struct FleetResult {
+    /// The first one.
+    package let violation: FleetViolation?
+    package let excuses: Set<FleetExcuse>
+}
+
+/// A reason for which a check is skipped or relaxed. The promises allow each, but a rise in their
+/// number can hide a fault.
+package enum FleetExcuse: String, CaseIterable, Sendable {
+    case provenVersionFailed = "an instance may stay behind, because the proven version has failed"
+    case unreadyTakesValue = "an unready instance takes unproven values besides another"
+    case goodValueFailed = "a good value stays stopped, because it has failed in a turn"
+    case recentTurn = "an instance does not serve, but a turn was recent"
+    case advisedRetry = "a good change needs the retry that the status advises"
+}
+
+/// All cases of `kvsim fleet`, by number.
+package enum FleetCases {
+    /// A prime, so that any run of consecutive numbers samples all dimensions.
+    private static let stride: Int = 1_000_003
+
+    package static let count: Int = FleetCase.count + HarmCase.count
+
+    package static subscript(number: Int) -> any FleetScenario {
+        let index: Int = number * stride % count
+        return index < FleetCase.count
+            ? FleetCase(index: index) : HarmCase(index: index - FleetCase.count)
+    }
+}
+
+/// Splits a case's index into one choice for each dimension.
+struct CaseIndex {
+    private(set) var rest: Int
+
+    init(_ index: Int) { rest = index }
+
+    mutating func pick<Choice>(_ choices: [Choice]) -> Choice {
+        defer { rest /= choices.count }
+        return choices[rest % choices.count]
+    }
+}
