@@ -5,6 +5,10 @@ import MartletRollingCore
 /// confirmed it. All instances then run the stored values, so the wait would otherwise report
 /// success for values that are gone.
 struct RevertCheck {
+    /// The start of the reason that the cluster records for a revert. It is part of the replicated
+    /// state, and never changes.
+    private static let revertReason: String = "taken back"
+
     private let client: KVClient
     private let ranges: [KeyRange]
 
@@ -39,13 +43,13 @@ struct RevertCheck {
 
     /// The reverts in each range, back to its last ordinary change before the probe.
     private func reverts(around probe: Int64, _ outcomes: ConfirmationOutcomes)
-        async throws(KVClientError) -> [Etcd.ChangeRecord]
+        async throws -> [Etcd.ChangeRecord]
     {
         var found: [Etcd.ChangeRecord] = []
         for range in ranges {
             var log = ChangeLog(client, ranges: [range], keysOnly: true)
             while let records = try await log.nextRevision() {
-                if outcomes.isRevert(records[0].kv.modRevision, records[0].note) {
+                if try await isRevert(records[0].kv, records[0].note, outcomes) {
                     found += records
                 } else if records[0].kv.modRevision < probe {
                     break
@@ -65,31 +69,49 @@ struct RevertCheck {
             } catch let error as KVClientError where error.kind == .refused(.permissionDenied) {
                 continue
             }
-            for change in changes where !outcomes.isRevert(change.pair.modRevision, change.note) {
-                if first < change.pair.modRevision, change.pair.modRevision < last { return true }
+            for change in changes {
+                guard first < change.pair.modRevision, change.pair.modRevision < last else {
+                    continue
+                }
+                if try await !isRevert(change.pair, change.note, outcomes) { return true }
             }
         }
         return false
+    }
+
+    private func isRevert(
+        _ pair: Etcd.KeyValue, _ note: Etcd.ChangeNote?, _ outcomes: ConfirmationOutcomes
+    ) async throws -> Bool {
+        if let known = outcomes.hasRestored[pair.modRevision] { return known }
+        // Only root and the author see an outcome. Others can still tell the end of a lease from a
+        // client's write, which is manual if it has a reason.
+        guard let note else { return false }
+        if note.automatic { return !note.reason.isEmpty }
+        guard note.reason.hasPrefix(Self.revertReason) else { return false }
+        return try await undoesAnotherUser(pair)
+    }
+
+    /// Anybody can write that reason, so the history must also show the revert.
+    private func undoesAnotherUser(_ pair: Etcd.KeyValue) async throws -> Bool {
+        guard let caller = try client.userName(), caller != "root" else { return false }
+        let history = try await KeyChanges.read(client, .key([UInt8](pair.key)))
+        var changes: [KeyChanges.Change] = history.changes.filter {
+            $0.pair.modRevision <= pair.modRevision
+        }
+        guard let revert = changes.popLast(), let undone = changes.last else { return false }
+        return undone.note?.user != caller && undone.before == revert.after
     }
 }
 
 /// The cluster's record of how confirmed commits and last wills have ended.
 private struct ConfirmationOutcomes {
     /// Whether the end of a lease has restored keys, by the revision that it wrote.
-    private var hasRestored: [Int64: Bool] = [:]
+    private(set) var hasRestored: [Int64: Bool] = [:]
 
     init(_ wills: Etcd.WillsResponse) {
         // An outcome that wrote nothing has the revision of an earlier write.
         for ended in wills.ended.reversed() where ended.outcome != .cancelled {
             hasRestored[ended.revision] = ended.restoredCount > 0
         }
-    }
-
-    func isRevert(_ revision: Int64, _ note: Etcd.ChangeNote?) -> Bool {
-        if let known = hasRestored[revision] { return known }
-        // Only root and the author see an outcome. Others can still tell the end of a lease from a
-        // client's write, which is manual if it has a reason.
-        guard let note else { return false }
-        return note.automatic && !note.reason.isEmpty
     }
 }

@@ -80,7 +80,12 @@ def waits(martlet: Martlet) -> None:
         martlet.kvctl(root, "confirm", "--revert", change["confirmation_id"])
         assert wait(user) == 1
 
-    # The pipeline may not read the outcome of another user's change. The lease can expire before the write.
+    # The pipeline may not read the outcome of another user's change.
+    change = json.loads(martlet.kvctl(root, "put", "app/v", "4", "--confirm-within=1h", "-w", "json").stdout)
+    martlet.kvctl(root, "confirm", "--revert", change["confirmation_id"])
+    assert wait(pipeline) == 1
+
+    # The lease can expire before the write.
     unconfirmed = "put app/v 3 --confirm-within=2s".split()
     assert wait_for(lambda: martlet.kvctl(root, *unconfirmed, check=False).returncode == 0)
     assert wait_for(lambda: martlet.kvctl(root, "get", "app/v", "--raw").stdout != "3")
