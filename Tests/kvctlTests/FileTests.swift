@@ -41,6 +41,7 @@ struct FileTests {
             ("./a", "a", true),
             ("a/*.md", "a/b/c.md", false), ("a/**/c", "a/c", true), ("**/*.md", "a.md", true),
             ("docs/", "docs", false), ("docs/", "a/docs/b", true), (".*", "a/.gitkeep", true),
+            ("eu/**/", "eu/a", false), ("eu/**/", "eu/a/b", true), ("eu/**", "eu/a", true),
         ])
     func exclusion(pattern: String, path: String, matches: Bool) {
         #expect(PathPattern(argument: pattern)?.matches(bytes(path)) == matches)

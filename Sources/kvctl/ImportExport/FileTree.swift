@@ -21,6 +21,8 @@ struct FileTree {
     private var excluded: [[UInt8]] = []
     private let includesVersionControl: Bool
     private let exclusions: [PathPattern]
+    /// The exclusions that no entry has matched.
+    private(set) var unmatched: [PathPattern]
 
     /// In a worktree or submodule, `.git` is a file.
     static let versionControlNames: Set<[UInt8]> = Set(
@@ -48,6 +50,7 @@ struct FileTree {
         excluding exclusions: [PathPattern] = []
     ) throws(CommandFailure) {
         self.exclusions = exclusions
+        unmatched = exclusions
         self.includesVersionControl = includesVersionControl
         let root = directory.rawBytes
         var status = stat()
@@ -102,7 +105,7 @@ struct FileTree {
         _ name: [UInt8], of directory: Directory, at path: [UInt8], _ waiting: inout [Directory]
     ) {
         let child = Self.join(directory.path, name)
-        guard !isExcluded(child) else { return }
+        guard !isExcluded(child) else { return unmatched.removeAll { $0.matches(child) } }
         guard includesVersionControl || !Self.versionControlNames.contains(name) else {
             return excluded.append(child)
         }
@@ -166,6 +169,11 @@ struct FileTreeOptions: ParsableArguments {
     func read(_ directory: String) throws(CommandFailure) -> FileTree {
         let tree = try FileTree(directory, includesVersionControl: includeVcs, excluding: exclude)
         if let note = tree.exclusionNote { Output.note("kvctl: \(note)") }
+        for pattern in tree.unmatched {
+            Output.note(
+                "kvctl: note: --exclude \(pattern.argument.shellQuoted) matches no file; "
+                    + "patterns are relative to \(directory.shellQuoted)")
+        }
         for failure in tree.failures { Output.printError(failure) }
         return tree
     }

@@ -39,6 +39,12 @@ struct ImportCommand: AsyncParsableCommand {
     @Flag(help: "With --dry-run, exit with 5 if the import would change a key.")
     var exitCode: Bool = false
 
+    @Option(
+        help: ArgumentHelp(
+            "With --dry-run, the user who will run the import. Keys that this user changed last get no note.",
+            valueName: "user"))
+    var deployedBy: String?
+
     @Flag(
         help: """
             Delete the keys under the prefix that have no file, except excluded keys, reserved \
@@ -60,6 +66,9 @@ struct ImportCommand: AsyncParsableCommand {
     func validate() throws {
         guard prune || !force else { throw ValidationError("--force requires --prune") }
         guard dryRun || !exitCode else { throw ValidationError("--exit-code requires --dry-run") }
+        guard dryRun || deployedBy == nil else {
+            throw ValidationError("--deployed-by requires --dry-run")
+        }
     }
 
     func run() async throws {
@@ -126,7 +135,7 @@ struct ImportCommand: AsyncParsableCommand {
         _ findings: ImportWriter.Findings, about written: [ImportPlan.Change],
         under prefix: DirectoryPrefix
     ) {
-        if findings.isRehearsalDenied {
+        if findings.isRehearsalDenied, deployedBy == nil {
             Output.note(
                 "kvctl: could not check that the server accepts the change and its size, because "
                     + "you may not write all of its keys")
@@ -159,7 +168,7 @@ struct ImportCommand: AsyncParsableCommand {
         } else {
             Self.show(plan.changes, globals.printer)
         }
-        await OverwriteNotes.print(for: plan, client, globals.printer)
+        await OverwriteNotes.print(for: plan, by: deployedBy, client, globals.printer)
         if plan.unchangedCount == 0 { await SlashHint.note(for: plan.prefix.bytes, client) }
         pruning?.noteExemptions(globals.printer)
         if !force { try pruning?.checkPlausible(directory: folder) }

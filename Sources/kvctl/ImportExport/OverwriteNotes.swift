@@ -3,9 +3,12 @@ import KVClient
 
 /// Names the keys of an import that someone else has changed last, perhaps in an emergency.
 enum OverwriteNotes {
-    static func print(for plan: ImportPlan, _ client: KVClient, _ printer: Printer) async {
+    /// - Parameter author: the user who makes the import, if that is not the caller.
+    static func print(
+        for plan: ImportPlan, by author: String? = nil, _ client: KVClient, _ printer: Printer
+    ) async {
         do throws(KVClientError) {
-            Output.note(lines: try await lines(for: plan, client, printer))
+            Output.note(lines: try await lines(for: plan, by: author, client, printer))
         } catch {
             // Servers other than Martlet have no change history.
             guard error.kind != .refused(.unimplemented) else { return }
@@ -13,9 +16,9 @@ enum OverwriteNotes {
         }
     }
 
-    private static func lines(for plan: ImportPlan, _ client: KVClient, _ printer: Printer)
-        async throws(KVClientError) -> [String]
-    {
+    private static func lines(
+        for plan: ImportPlan, by author: String?, _ client: KVClient, _ printer: Printer
+    ) async throws(KVClientError) -> [String] {
         let ranges: [KeyRange] =
             (plan.prefix.directoryKey.map { [.key($0)] } ?? []) + [.prefix(plan.prefix.bytes)]
         var log = ChangeLog(client, ranges: ranges, keysOnly: true)
@@ -31,12 +34,12 @@ enum OverwriteNotes {
                 }
             }
         }
-        let caller: String? = try? client.userName()
+        let importer: String? = author ?? (try? client.userName())
         return plan.changes.compactMap { change in
             let key = Data(change.key)
             let start: String = "kvctl: note: \(printer.cell(key)) was last changed by"
             if let record = origins[key]?.record {
-                guard !record.note.user.isEmpty, record.note.user != caller else { return nil }
+                guard !record.note.user.isEmpty, record.note.user != importer else { return nil }
                 return
                     "\(start) another user: revision \(record.kv.modRevision), \(printer.note(record.note))"
             }

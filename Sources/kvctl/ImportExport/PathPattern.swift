@@ -6,19 +6,24 @@ import MartletSettings
 /// A pattern for relative paths, as in `.gitignore` but without negation.
 struct PathPattern: ExpressibleByArgument {
     private static let anyDirectories: [UInt8] = Array("**".utf8)
+    private static let anyName: [UInt8] = Array("*".utf8)
 
+    let argument: String
     private var components: [[UInt8]]
 
     init?(argument: String) {
+        self.argument = argument
         let text: [UInt8] = argument.rawBytes
         let slash: UInt8 = KeyPathMapping.slash
         components = text.split(separator: slash).filter { !$0.elementsEqual(".".utf8) }.map(
             Array.init)
         guard !components.isEmpty, text.first != UInt8(ascii: "!") else { return nil }
         let isAnchored: Bool = text.dropLast().contains(slash)
-        let isForDirectories: Bool = text.last == slash || components.last == Self.anyDirectories
         if !isAnchored { components.insert(Self.anyDirectories, at: 0) }
-        if isForDirectories { components.append(Array("*".utf8)) }
+        // `a/**` matches what is inside of `a`, but not `a` itself.
+        if components.last == Self.anyDirectories { components.append(Self.anyName) }
+        // Only a directory has contents, so matching those leaves out a file of that name.
+        if text.last == slash { components.append(Self.anyName) }
     }
 
     func matches(_ path: [UInt8]) -> Bool {

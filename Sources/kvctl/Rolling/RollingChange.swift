@@ -41,6 +41,10 @@ struct RollingChange {
         prefix.isEmpty || prefixes.contains { $0.starts(with: prefix) || prefix.starts(with: $0) }
     }
 
+    private var unharmed: [String] {
+        state.statuses.filter(state.isReadyWithFailedValues).map(\.name)
+    }
+
     /// A stop takes precedence.
     var stall: String? { state.stopReason == nil ? state.stall : nil }
     private var skipsUnready: Bool { stall != nil && state.waitsForUnready }
@@ -61,6 +65,11 @@ struct RollingChange {
         var head = TextBuilder()
         if let reason = state.stopReason { head.line("STOPPED by \(reason)") }
         for line in causes.flatMap({ $0.lines(printer) }) { head.line(line) }
+        if !unharmed.isEmpty {
+            head.line(
+                "  ready with these values: \(Words.list(unharmed)). If new code needs them, "
+                    + "do not undo; finish its deployment")
+        }
         if let stall { head.line("STALLED: \(stall)") }
         if let retryCommand {
             head.line("  to \(skipsUnready ? "go on without them" : "try again"): \(retryCommand)")
@@ -112,6 +121,7 @@ struct RollingChange {
             if let stopReason = state.stopReason { $0.add("failure", .string(stopReason)) }
             if let stall { $0.add("stall", .string(stall)) }
             if let retryCommand { $0.add("retry", .string(retryCommand)) }
+            if !unharmed.isEmpty { $0.add("works_on", .array(unharmed.map { .string($0) })) }
             if !causes.isEmpty { $0.add("changes", .array(causes.map(\.json))) }
             if let outcome { $0.add("outcome", .string(outcome.rawValue)) }
         }.json

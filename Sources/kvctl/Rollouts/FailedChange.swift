@@ -10,6 +10,8 @@ struct FailedChange {
     private let keys: [Data]
     private let authors: [String]
     private let undo: String
+    /// Its last write.
+    private let revision: Int64
     /// The change's keys that the application does not read.
     private var otherKeys: [Data] = []
     /// Those of them that have a third value by now, so that the undo would write nothing.
@@ -23,6 +25,7 @@ struct FailedChange {
         _ globals: GlobalOptions, isRead: (Data) -> Bool
     ) async {
         let revision: Int64 = writes[writes.count - 1].pair.modRevision
+        self.revision = revision
         // If this fails, the undo itself says that it is partial.
         let effects: [Etcd.ChangeRecord] =
             (try? await WholeChange(containing: revision, client).effects) ?? []
@@ -84,6 +87,7 @@ struct FailedChange {
         let first: Int64 = entry.values.map(\.modRevision).min() ?? entry.revision
         let staged: KeyChanges? = try? await KeyChanges.read(
             client, Rollout.valueRange(.prefix(entry.rollout.prefix)))
+        revision = entry.values.map(\.modRevision).max() ?? entry.revision
         keys = entry.values.map(Rollouts.stableKey)
         authors = Self.authors(
             of: staged?.changes.filter { $0.pair.modRevision >= first } ?? [], globals.printer)
@@ -118,6 +122,7 @@ struct FailedChange {
         .object([
             ("keys", .array(keys.map { .base64([UInt8]($0)) })),
             ("authors", .array(authors.map { .string($0) })), ("undo", .string(undo)),
+            ("revision", .integer(revision)),
             ("other_keys", .array(otherKeys.map { .base64([UInt8]($0)) })),
         ])
     }

@@ -46,16 +46,27 @@ scenario() {
     printed review 'cannot be atomic'
     rm config/many*
     job review review 0
-    printed review '+ 4'
-    printed review 'could not check'
+    printed review '~ /shop/workers'
+    fails printed review '+ 4'
+    fails printed review 'could not check'
     job deploy deploy 0
     fails kvctl get /shop/README.md
     job drift review 0
 
     commit 13
+    job review review 0
+    fails printed review 'note:'
     job deploy deploy 1
     fails printed deploy 'another user'
     has_value /shop/workers $'4\r'
+    fails printed deploy '+ 4'
+
+    # Without an instance, nothing speaks against the change.
+    commit 5
+    fails sh -c "$(block deploy | sed 's/--app shop/--app crashed/')"
+    has_value /shop/workers $'5\r'
+    kvctl import config --prefix /shop/ --exclude config/README.md --dry-run >logs/exclude 2>&1
+    printed exclude 'matches no file'
     commit 4
     job deploy deploy 0
 
