@@ -28,7 +28,7 @@ say() { printf '%s\n' "$*"; }
 # All that the result depends on, the compiler included.
 stamp() {
     { swiftc --version 2>&1
-      find Package.swift Sources Benchmarks/Load Scripts/{build-release.sh,staging/linker-options.txt} -type f -print0 | sort -z |
+      find Package.swift Sources Benchmarks/Load Scripts/{build-release.sh,staging/{linker-options.txt,relink.py,static.c}} -type f -print0 | sort -z |
           xargs -0 sha256sum; } | sha256sum
 }
 
@@ -91,6 +91,9 @@ build_guided() {
         $(sed -n 's/^-/-Xlinker -/p' Scripts/staging/linker-options.txt) \
         -Xswiftc -Xfrontend -Xswiftc -ir-profile-use="$work/profile"
     for program in $programs; do install "$work/guided/release/$program" "$out"; done
+    if [[ $programs == *kvctl* ]]; then
+        python3 Scripts/staging/relink.py "$work/guided/release/kvctl" "$out/kvctl-static" --static
+    fi
     # What writes a crash's backtrace is looked for beside a program that has Swift's library in itself.
     cp "$toolchain/libexec/swift/linux/swift-backtrace-static" "$out/swift-backtrace"
     say "built $programs in $out after $((SECONDS / 60)) minutes; pass that directory to the --bin of install.sh or package.sh"
@@ -110,7 +113,7 @@ if [ -x "$out/kvserver" ] && [ "$(cat "$out/stamp" 2>/dev/null)" = "$now" ]; the
 rm -rf "$work" "$out/stamp"
 mkdir -p "$work/profiles"
 : >"$log"
-Scripts/install-packages.sh
+Scripts/install-packages.sh python3=python3
 
 say "1 of 3: an instrumented build, 15 to 30 minutes on 2 cores (log: $log)"
 Benchmarks/build-tools.sh --load-only

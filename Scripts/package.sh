@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Builds a Debian package of kvserver, kvctl and kvagent, with systemd units, settings, man pages and
-# completions, and prints its path. Also writes a package of debug symbols (martlet-dbgsym) and a CycloneDX SBOM.
+# completions, and prints its path. Also writes packages of debug symbols (martlet-dbgsym) and of a static
+# kvctl (martlet-static), and a CycloneDX SBOM.
 #   Scripts/package.sh [--bin DIR] [--out DIR]
 # --bin DIR   package the programs in DIR, such as those of Scripts/build-release.sh
 # --out DIR   write the files to DIR (default: .build-release)
@@ -33,18 +34,31 @@ mkdir -p "$root/DEBIAN" "$out"
 
 put() { install -D -m "${3:-644}" "$1" "$root/$2"; }
 
+# The kvctl for other images. The release build has linked it, and any other build has its objects.
+static=$work/static
+static_kvctl=$static/usr/lib/martlet/kvctl
+mkdir -p "$static/DEBIAN" "${static_kvctl%/*}"
+if [ -e "$bin/kvctl-static" ]; then
+    cp "$bin/kvctl-static" "$static_kvctl"
+elif [ -d "$bin/kvctl.product" ]; then
+    python3 Scripts/staging/relink.py "$bin/kvctl" "$static_kvctl" --static >&2
+else
+    echo "package.sh: $bin has no static kvctl, so martlet-static is left out; for the image, omit --bin" >&2
+fi
+
 # Debuggers find a program's symbols by its build ID or, without one, by its path.
 symbols=$work/symbols
 mkdir -p "$symbols/DEBIAN"
-for program in kvserver kvctl kvagent; do
-    id=$(readelf --notes "$root/usr/bin/$program" | sed -n 's/.*Build ID: //p')
-    file=$symbols/usr/lib/debug/usr/bin/$program.debug
+for program in "$root"/usr/bin/* "$static_kvctl"; do
+    [ -e "$program" ] || continue
+    id=$(readelf --notes "$program" | sed -n 's/.*Build ID: //p')
+    file=$symbols/usr/lib/debug/${program#"$work"/*/}.debug
     if [ -n "$id" ]; then file=$symbols/usr/lib/debug/.build-id/${id:0:2}/${id:2}.debug; fi
     mkdir -p "${file%/*}"
-    objcopy --only-keep-debug "$root/usr/bin/$program" "$file"
-    objcopy --strip-all --add-gnu-debuglink="$file" "$root/usr/bin/$program"
+    objcopy --only-keep-debug "$program" "$file"
+    objcopy --strip-all --add-gnu-debuglink="$file" "$program"
     chmod 644 "$file"
-    chmod 755 "$root/usr/bin/$program"
+    chmod 755 "$program"
 done
 put Packaging/martlet.service usr/lib/systemd/system/martlet.service
 put Packaging/martlet.yaml etc/martlet/martlet.yaml
@@ -109,6 +123,23 @@ Description: debug symbols for martlet
  Resolves the addresses in crash reports to functions and, for a release build, source lines.
 TEXT
 dpkg-deb --root-owner-group -Zzstd --build "$symbols" "$out/martlet-dbgsym_${version}_$architecture.deb" >/dev/null
+
+if [ -e "$static_kvctl" ]; then
+    install -D -m 644 -t "$static/usr/share/doc/martlet-static" "$root"/usr/share/doc/martlet/{copyright,martlet.cdx.json}
+    cat >"$static/DEBIAN/control" <<TEXT
+Package: martlet-static
+Source: martlet
+Version: $version
+Architecture: $architecture
+Maintainer: Martlet
+Section: database
+Priority: optional
+Installed-Size: $(du -sk --exclude=DEBIAN "$static" | cut -f 1)
+Description: statically linked kvctl
+ /usr/lib/martlet/kvctl needs no library, so it can be copied into any container image.
+TEXT
+    dpkg-deb --root-owner-group -Zzstd --build "$static" "$out/martlet-static_${version}_$architecture.deb" >/dev/null
+fi
 
 package=$out/martlet_${version}_$architecture.deb
 dpkg-deb --root-owner-group -Zzstd --build "$root" "$package" >/dev/null

@@ -1,16 +1,19 @@
 #!/usr/bin/env python3
-"""Prints a CycloneDX 1.6 SBOM of the Swift packages that a build resolved, and the code they vendor.
+"""Prints a CycloneDX 1.6 SBOM of the Swift packages that a build resolved, the code they vendor, and
+the system's libraries in the static kvctl.
 
     Scripts/sbom.py BUILD-DIRECTORY VERSION
 """
 
 import json
+import platform
 import re
 import subprocess
 import sys
 import uuid
 from pathlib import Path
 from typing import Any, NamedTuple
+from urllib.parse import quote
 
 Component = dict[str, Any]
 
@@ -35,6 +38,18 @@ VENDORED: list[Vendored] = [
         r"VERSION_MAJOR (\d+)\s.*VERSION_MINOR (\d+)\s.*VERSION_PATCH (\d+)", "llhttp:llhttp",
     ),
 ]
+#: An archive of each source package that the static kvctl contains, with its license.
+ARCHIVES: dict[str, str] = {
+    "libc.a": "LGPL-2.1-or-later",
+    "libstdc++.a": "GPL-3.0-or-later WITH GCC-exception-3.1",
+    "liblz4.a": "BSD-2-Clause",
+    "libyaml.a": "MIT",
+    "libz.a": "Zlib",
+}
+
+
+def output(*command: str | Path) -> str:
+    return subprocess.run(command, capture_output=True, text=True, check=True).stdout.strip()
 
 
 def library(name: str, version: str, purl: str, url: str) -> Component:
@@ -74,7 +89,7 @@ def vendored(code: Vendored, checkout: Path) -> Component:
 
 
 def runtime() -> Component:
-    banner = subprocess.run(["swiftc", "--version"], capture_output=True, text=True, check=True).stdout
+    banner = output("swiftc", "--version")
     version = banner.split("Swift version ")[1].split()[0]
     component = library(
         "swift", version, f"pkg:github/swiftlang/swift@swift-{version}-RELEASE", "https://github.com/swiftlang/swift"
@@ -85,12 +100,29 @@ def runtime() -> Component:
     return component
 
 
+def system_libraries() -> list[Component]:
+    """The source packages of the archives that the toolchain links on this machine."""
+    clang = Path(output(Path(__file__).with_name("toolchain.sh"))) / "bin/clang"
+    vendor = platform.freedesktop_os_release()["ID"]
+    components: list[Component] = []
+    for archive, terms in ARCHIVES.items():
+        path = Path(output(clang, f"-print-file-name={archive}")).resolve()
+        owner = output("dpkg-query", "--search", path).split(": ")[0]
+        name, version = output("dpkg-query", "--show", "-f", "${source:Package} ${source:Version}", owner).split()
+        purl = f"pkg:deb/{vendor}/{name}@{quote(version, safe=':')}?arch=source"
+        components.append({
+            "type": "library", "bom-ref": purl, "name": name, "version": version, "purl": purl,
+            "description": "Linked into the static kvctl", "licenses": [{"expression": terms}],
+        })
+    return components
+
+
 def bill(build: Path, version: str) -> dict[str, Any]:
     state = build / "workspace-state.json"
     if not state.exists():
         sys.exit(f"sbom.py: {state} is missing; name a SwiftPM build directory, or run: swift package resolve")
-    components = [runtime()]
-    edges: dict[str, list[str]] = {"martlet": [components[0]["bom-ref"]]}
+    components = [runtime(), *system_libraries()]
+    edges: dict[str, list[str]] = {"martlet": [component["bom-ref"] for component in components]}
     for dependency in sorted(json.loads(state.read_text())["object"]["dependencies"], key=lambda d: d["subpath"]):
         checkout = build / "checkouts" / dependency["subpath"]
         component = package(dependency, checkout)

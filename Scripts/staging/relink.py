@@ -1,20 +1,24 @@
-"""Links a program of a SwiftPM build again, with the Swift runtime inside it. Nothing is compiled.
+"""Links a program of a SwiftPM build again, with the Swift runtime inside it. No Swift is compiled.
 
-    relink.py PROGRAM OUTPUT
+    relink.py PROGRAM OUTPUT [--static]
+
+With --static, it also contains the system's libraries, and runs in any root directory.
 
 `swift build --static-swift-stdlib` would compile every module again, and the tests cannot share that build.
 """
 
+import argparse
 import json
 import re
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 #: The options of swiftpm.sh that select the shared runtime, and SwiftPM's search path for shared libraries.
 DROPPED: re.Pattern[str] = re.compile(r"\n(-resource-dir\n|-driver-use-frontend-path\n|-Xlinker\n-rpath=).*")
 #: Objects that were compiled for the shared FoundationEssentials do not name the archives that it contains.
-STATIC: list[str] = ["-static-stdlib", "-l_FoundationCollections", "-l_FoundationCShims"]
+FOUNDATION: list[str] = ["-l_FoundationCollections", "-l_FoundationCShims"]
 
 
 def link_command(program: Path) -> list[str]:
@@ -37,14 +41,30 @@ def link_command(program: Path) -> list[str]:
     )
 
 
-def main(program: str, output: str) -> int:
+def static_options(scratch: Path) -> list[str]:
+    """Compiles static.c into the directory, and returns the options for a static executable."""
+    source = Path(__file__).with_name("static.c")
+    toolchain = subprocess.check_output([source.parent.parent / "toolchain.sh"], text=True).strip()
+    compiled = str(scratch / "static.o")
+    subprocess.run([f"{toolchain}/bin/clang", "-O2", "-c", source, "-o", compiled], check=True)
+    return ["-static-executable", compiled, "-Xlinker", "--wrap=__libc_dlopen_mode"]
+
+
+def main(program: str, output: str, static: bool) -> int:
     command = DROPPED.sub("", "\n".join(link_command(Path(program).resolve()))).split("\n")
     command[command.index("-o") + 1] = output
     for line in Path(__file__).with_name("linker-options.txt").read_text().splitlines():
         if line.startswith("-"):
             command += ["-Xlinker", line]
-    return subprocess.call(command + STATIC)
+    command = [word for word in command if word != "-static-stdlib"]
+    with tempfile.TemporaryDirectory() as scratch:
+        options = static_options(Path(scratch)) if static else ["-static-stdlib"]
+        return subprocess.call(command + options + FOUNDATION)
 
 
 if __name__ == "__main__":
-    sys.exit(main(*sys.argv[1:]))
+    parser = argparse.ArgumentParser(usage=__doc__)
+    parser.add_argument("program")
+    parser.add_argument("output")
+    parser.add_argument("--static", action="store_true")
+    sys.exit(main(**vars(parser.parse_args())))

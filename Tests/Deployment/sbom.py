@@ -23,6 +23,6 @@ references = [component["bom-ref"] for component in bill["components"]]
 assert sorted(references) == sorted({ref for edge in bill["dependencies"] for ref in edge["dependsOn"]})
 names = [PackageURL.from_string(component["purl"]).name for component in bill["components"]]
 declared = re.findall(r'url: "[^"]+/([\w-]+)"', (REPOSITORY / "Package.swift").read_text())
-assert declared and {*declared, "swift-atomics", "swift"} <= set(names), names
+assert declared and {*declared, "swift-atomics", "swift", "glibc", "libyaml"} <= set(names), names
 assert names.count("boringssl") == 2
 print(f"SBOM: {len(names)} components, valid CycloneDX 1.6")

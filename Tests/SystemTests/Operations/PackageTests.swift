@@ -142,20 +142,28 @@ struct PackageTests {
         #expect(backup.code == 0 && backup.output.contains("/martlet/martlet-2"), "\(backup)")
     }
 
-    /// Symbols and SBOM. `Scripts/test.sh --interop` resolves a crash and checks the SBOM's schema.
+    /// Symbols, SBOM and the static kvctl. `Scripts/test.sh --interop` resolves a crash and checks
+    /// the SBOM's schema.
     private func checkCompanions(_ unpacked: Unpacked) throws {
         #expect(
             !(try run("readelf", ["-S", unpacked.path("usr/bin/kvserver")]).output.contains(
                 ".symtab")))
         let symbols = try run(
             "dpkg-deb", ["-c", unpacked.package.replacing("/martlet_", with: "/martlet-dbgsym_")])
-        #expect(symbols.output.matches(of: #/\.debug\n/#).count == 3, "\(symbols)")
+        #expect(symbols.output.matches(of: #/\.debug\n/#).count == 4, "\(symbols)")
         let sbom = try String(
             contentsOfFile: unpacked.path("usr/share/doc/martlet/martlet.cdx.json"), encoding: .utf8
         )
         #expect(sbom.matches(of: #/pkg:github/google/boringssl@[0-9a-f]{40}/#).count == 2)
 
         #expect(access(unpacked.path("usr/lib/martlet/swift-backtrace"), X_OK) == 0)
+
+        // Tests/Deployment runs this one in other root directories.
+        let archive: String = unpacked.package.replacing("/martlet_", with: "/martlet-static_")
+        #expect(try run("dpkg-deb", ["-x", archive, unpacked.path("")]).code == 0)
+        let portable: String = unpacked.path("usr/lib/martlet/kvctl")
+        #expect(try run(portable, ["--version"]).code == 0)
+        #expect(!(try run("readelf", ["-l", portable]).output.contains("INTERP")))
 
         // One import of Foundation, here or in a dependency, adds 40 MB of ICU data to a program.
         for program in ["kvserver", "kvctl", "kvagent"] {
