@@ -1,4 +1,5 @@
 # kvserver, kvctl and kvagent on Debian. See docs/guides/kubernetes.md.
+# /usr/lib/martlet/kvctl is a static kvctl for other images. See docs/guides/containers.md.
 
 FROM docker.io/library/swift:6.3-bookworm AS build
 WORKDIR /src
@@ -12,12 +13,15 @@ FROM scratch AS packages
 COPY --from=build /packages /
 
 FROM docker.io/library/debian:bookworm-slim
-# The user is created before the package would, so that its ID is fixed.
+# The user is created before the package would, so that its ID is fixed. Any other user may create
+# the data directory too, which is then private to that user.
 RUN --mount=type=bind,from=packages,target=/packages \
     groupadd --gid 10001 martlet \
     && useradd --uid 10001 --gid martlet --home-dir /var/lib/martlet --shell /usr/sbin/nologin martlet \
     && apt-get update \
-    && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends ca-certificates /packages/martlet_*.deb \
+    && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends ca-certificates \
+        /packages/martlet_*.deb /packages/martlet-static_*.deb \
+    && chmod 1777 /var/lib/martlet \
     && rm -rf /var/lib/apt/lists/* /var/cache/apt/archives/*.deb
 
 # A crashing member keeps its ports until its backtrace is written, so addresses stay unresolved.

@@ -12,7 +12,15 @@ x-member: &member
   restart: unless-stopped
   stop_grace_period: 20s
   healthcheck:
-    test: [CMD, kvctl, endpoint, health]
+    # Unlike kvctl, /health needs no login after `auth enable`. The image has no curl.
+    test:
+      - CMD
+      - bash
+      - -ec
+      - |
+        exec 3<>/dev/tcp/127.0.0.1/2379
+        printf 'GET /health HTTP/1.0\r\n\r\n' >&3
+        grep '"health":"true"' <&3
     interval: 5s
     timeout: 10s
     start_period: 1m
