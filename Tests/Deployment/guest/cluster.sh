@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes the guest a Kubernetes cluster: a control plane on Martlet, kube-proxy, CoreDNS and three nodes.
+# Makes the guest a Kubernetes cluster: a control plane on Martlet, kube-proxy, CoreDNS and three nodes, or one.
 # Each node has its own kubelet and containerd. They share the kernel and a bridge.
 # shellcheck source=/dev/null
 source "${0%/*}/common.sh"
@@ -68,7 +68,7 @@ END
     daemon scheduler kube-scheduler "${common[@]}"
     daemon controllers kube-controller-manager "${common[@]}" \
         --controllers=statefulset,endpointslice,disruption,job,cronjob,serviceaccount,namespace \
-        --controllers=pvc-protection,persistentvolume-binder
+        --controllers=pvc-protection,persistentvolume-binder,deployment,replicaset
 }
 
 network() {
@@ -109,10 +109,10 @@ END
     done
 }
 
-start_nodes() {
+kubelets() {
     local port=10260
     network
-    for node in "${nodes[@]}"; do
+    for node; do
         runtime "$node"
         port=$((port + 1))
         cat >"kubelet-$node.yaml" <<END
@@ -139,7 +139,13 @@ END
             --housekeeping-interval=1m
         eventually prints KubeletReady api "/api/v1/nodes/$node"
     done
+}
+
+start_nodes() {
+    kubelets "${nodes[@]}"
     volumes | kubectl create --validate=false -f -
 }
+
+start_one_node() { kubelets a; }
 
 "$@"

@@ -50,6 +50,37 @@ first_process() {
     stops_with 0 "$member"
 }
 
+# OpenShift chooses a user in the group root; others choose both IDs.
+arbitrary_user() {
+    for user in 12345:0 12345:12345; do
+        member=$(docker run -d --read-only --cap-drop ALL --user "$user" -p 127.0.0.1:2379:2379 "$tag")
+        eventually healthy 2379
+        docker exec "$member" kvctl put /kept value
+        docker restart --time 60 "$member"
+        eventually prints value docker exec "$member" kvctl get /kept
+        prints '^12345 700$' docker exec "$member" stat -c '%u %a' /var/lib/martlet/data
+        stops_with 0 "$member"
+    done
+}
+
+# Both ways of the guide to give an empty image a kvctl.
+other_image() {
+    start_single
+    docker exec "$member" kvctl put /shop/theme light
+    install -D -t /root/shop /share/shop
+    printf '%s\n' 'FROM scratch' 'COPY shop /' "$(example containers copy)" >/root/shop/Dockerfile
+    docker build -t shop /root/shop
+    install -d -m 777 /tools
+    local options=(--read-only --user 12345:12345 --network "container:$member" -v /tools:/tools)
+    docker run "${options[@]}" "$tag" cp /usr/lib/martlet/kvctl /tools
+    for kvctl in kvctl /tools/kvctl; do
+        shop=$(docker run -d "${options[@]}" shop "$kvctl" --endpoints localhost:2379 run /shop/ -- /shop)
+        eventually prints 'serving light' docker logs "$shop"
+        stops_with 143 "$shop"
+    done
+    stops_with 0 "$member"
+}
+
 compose() {
     guide kubernetes compose
     docker run --rm -i "$tag" kvctl snapshot status - <backup.snap
@@ -62,6 +93,13 @@ compose() {
     docker compose down
     docker compose up --wait
     for name in n1 n2 n3; do prints hello docker exec "martlet-$name-1" kvctl get /app/greeting; done
+    docker exec martlet-n1-1 sh -ec 'kvctl user add root:example; kvctl auth enable'
+    # New containers have no earlier result of the health check.
+    docker compose down
+    docker compose up --wait
+    fails docker exec martlet-n1-1 kvctl get /app/greeting
+    docker compose stop n2 n3
+    eventually prints '^unhealthy$' docker inspect --format '{{.State.Health.Status}}' martlet-n1-1
     docker compose down --volumes
 }
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests the package on real platforms, each in a new copy of an emulated guest. Needs root.
-#   Tests/Deployment/guest/run.sh PACKAGES [systemd|upgrade|power|docker|kubernetes]...
+#   Tests/Deployment/guest/run.sh PACKAGES [systemd|upgrade|power|docker|kubernetes|application]...
 # PACKAGES is a directory with the output of Scripts/package.sh.
 # MARTLET_TEST_GUEST names the directory for disks and logs (default: .build-guest).
 # Its path must be short, without commas.
@@ -11,14 +11,14 @@ usage() { sed -n '2,/^set/s/^# //p' "$0" >&2; exit 64; }
 compgen -G "${1-}/martlet_*.deb" >/dev/null || usage
 packages=$(realpath "$1")
 shift
-(($#)) || set -- systemd upgrade power docker kubernetes
-for part; do [[ $part =~ ^(systemd|upgrade|power|docker|kubernetes)$ ]] || usage; done
+(($#)) || set -- systemd upgrade power docker kubernetes application
+for part; do [[ $part =~ ^(systemd|upgrade|power|docker|kubernetes|application)$ ]] || usage; done
 [ "$(id -u)" = 0 ] || { echo "run.sh: making the guest needs root; use sudo" >&2; exit 2; }
 here=$(realpath "$(dirname "${BASH_SOURCE[0]}")")
 work=$(realpath -m "${MARTLET_TEST_GUEST:-$here/../../../.build-guest}")
 released=${MARTLET_TEST_RELEASED:+$(realpath "$MARTLET_TEST_RELEASED")}
 cd "$here/../../.."
-Scripts/install-packages.sh mmdebstrap=mmdebstrap mkfs.ext4=e2fsprogs qemu-system-x86_64=qemu-system-x86 nbdkit=nbdkit
+Scripts/install-packages.sh mmdebstrap=mmdebstrap mkfs.ext4=e2fsprogs qemu-system-x86_64=qemu-system-x86 nbdkit=nbdkit cc=gcc
 
 guest() { "$here/machine.sh" "$work/$part" "$@"; }
 
@@ -74,20 +74,36 @@ build_image() {
     steps docker image
 }
 
+build_shop() { cc -O2 -static -s "$here/shop.c" -o "$share/shop"; }
+
 test_docker() {
+    build_shop
     build_image
-    steps docker single_member first_process compose
+    steps docker single_member first_process arbitrary_user other_image compose
 }
 
-test_kubernetes() {
+share_kubernetes() {
     Scripts/test-tools.sh install kubernetes kubectl kubelet
     install -D -t "$share/bin" .build/test-kubernetes/bin/kube-{apiserver,controller-manager,scheduler} \
         .build/test-kubectl/bin/kubectl .build/test-kubelet/bin/{kubelet,kube-proxy,coredns}
     dpkg-deb --fsys-tarfile "$packages"/martlet_*.deb | tar -xC "$share" --strip-components=2 ./usr/bin/kv{server,ctl}
+}
+
+test_kubernetes() {
+    share_kubernetes
     build_image
     steps cluster images control_plane start_nodes
     steps kubernetes install_base deleted_pod rolling_update backup uninstall
     steps kubernetes certificates install_tls backup restore lost_volume eviction scaling
+}
+
+test_application() {
+    share_kubernetes
+    build_shop
+    dpkg-deb --fsys-tarfile "$packages"/martlet-static_*.deb | tar -xC "$share" --strip-components=4 ./usr/lib/martlet/kvctl
+    steps cluster control_plane start_one_node
+    steps application images member deploy good_change new_image two_replicas hanging_value crashing_value
+    steps application rotated_secret slow_start ignored_probe
 }
 
 mkdir -p "$work"
@@ -105,7 +121,7 @@ for part; do
     share=$work/$part/share
     rm -rf "${work:?}/$part"
     cp -r --sparse=always "$work/machine" "$work/$part"
-    install -D -m 644 -t "$share/source/.build-release" "$packages"/martlet_*.deb
+    install -D -m 644 -t "$share/source/.build-release" "$packages"/martlet{,-static}_*.deb
     cp -r --parents .dockerignore Dockerfile compose.yaml Packaging docs/guides Tests/Deployment/guest "$share/source"
     guest boot
     "test_$part"
