@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs and runs swift-format, ShellCheck, ruff, mypy and eslint, except on the files in Scripts/lint/exempt.txt.
+# Installs and runs swift-format, ShellCheck, ruff, mypy, eslint and gofmt, except on the files in Scripts/lint/exempt.txt.
 # Also checks the Swift imports, the messages that the manual quotes, and that each planted bug still applies.
 #   Scripts/lint.sh
 set -euo pipefail
@@ -27,6 +27,10 @@ files '*.py' ':!Tests' | check "$venv/bin/mypy" --strict --follow-imports silent
 # Only Debian's own node finds Debian's modules without NODE_PATH.
 files '*.js' |
     NODE_PATH=/usr/share/nodejs check /usr/bin/eslint --format unix --no-eslintrc --config Scripts/lint/eslint.json
+# gofmt can succeed although it prints a difference.
+files '*.go' | check .build/test-gofmt -d | awk '{ print } END { exit NR > 0 }'
+# go vet needs the client's sources, which only Scripts/interop.sh installs.
+if Scripts/test-tools.sh check go >/dev/null; then Scripts/go-example.sh vet; fi
 files '*.swift' ':!*/Generated/*' | check swift format lint --strict --parallel --configuration .swift-format
 python3 Scripts/lint/check-imports.py
 python3 Scripts/lint/check-messages.py

@@ -58,19 +58,36 @@ from_pypi() {
     "$venv/bin/pip" install -q --disable-pip-version-check -c Scripts/python-constraints.txt "${@:3}"
 }
 
+# Into DIRECTORY, downloads the Debian package with this name or apt pattern.
+download_package() (
+    cd "$1"
+    fetch=(apt-get -qq -o APT::Sandbox::User=root download "$2")
+    { "${fetch[@]}" 2>/dev/null && compgen -G '*.deb' >/dev/null; } || { apt-get update -qq && "${fetch[@]}"; }
+)
+
 # Installing these packages would start services, so they are only unpacked.
 unpack() {
     local name=$1 program=$2 directory=$PWD/.build/test-$1 download
     [ -x "$directory/$program" ] && return
     may_install
     download=$(mktemp -d)
-    (
-        cd "$download"
-        fetch=(apt-get -qq -o APT::Sandbox::User=root download "$name")
-        "${fetch[@]}" 2>/dev/null || { apt-get update -qq && "${fetch[@]}"; }
-    )
+    download_package "$download" "$name"
     mkdir -p "$directory"
     dpkg -x "$download/$name"_*.deb "$directory"
+    rm -r "$download"
+}
+
+# Installing Go takes half a minute, and lint needs only this program.
+unpack_gofmt() {
+    local program=$PWD/.build/test-gofmt download
+    [ -x "$program" ] && return
+    may_install
+    download=$(mktemp -d)
+    download_package "$download" '?reverse-depends(?exact-name(golang-go)) ?name(-go$)'
+    # tar stops reading at the file, which ends dpkg-deb with an error.
+    { dpkg-deb --fsys-tarfile "$download"/*.deb 2>/dev/null || true; } |
+        tar -xO --occurrence --wildcards '*/bin/gofmt' >"$download/gofmt"
+    install "$download/gofmt" "$program"
     rm -r "$download"
 }
 
@@ -84,12 +101,38 @@ from_conda() {
     "$conda" create -y -q -p "$directory" --override-channels -c conda-forge "${@:3}"
 }
 
+# Unpacks the sources of etcd's Go client and its dependencies as a GOPATH, so that no module proxy is needed.
+# They come from Debian 13, because Debian 12 has an older import path. The system's apt state does not change.
+go_sources() {
+    local directory=$PWD/.build/test-gopath state mirror apt package
+    [ -d "$directory" ] && return
+    may_install
+    state=$(mktemp -d -p "$PWD/.build")
+    mkdir -p "$state"/{lists,archives}/partial
+    # shellcheck disable=SC2016  # apt expands it.
+    mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)
+    echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] ${mirror:-http://deb.debian.org/debian}" \
+        trixie main >"$state/sources.list"
+    apt=(apt-get -qq -o APT::Sandbox::User=root -o "Dir::State=$state" -o Dir::State::status=/dev/null
+        -o "Dir::Cache=$state" -o "Dir::Etc::SourceList=$state/sources.list" -o Dir::Etc::SourceParts=/dev/null)
+    "${apt[@]}" update
+    "${apt[@]}" install --download-only --no-install-recommends golang-etcd-server-dev
+    for package in "$state"/archives/golang-*-dev_*.deb; do dpkg -x "$package" "$state/root"; done
+    mv "$state/root/usr/share/gocode" "$directory"
+    rm -r "$state"
+}
+
 provide() {
     local pairs
     read -r -a pairs <<<"${debian[$1]-}"
     from_debian "${pairs[@]}"
     case $1 in
-    linters) from_pypi lint 'mypy, ruff' mypy ruff ;;
+    linters)
+        from_pypi lint 'etcd3gw, mypy, ruff' mypy ruff -r Examples/python/requirements.txt
+        unpack_gofmt
+        ;;
+    pythonExample) from_pypi test-example etcd3gw -r Examples/python/requirements.txt ;;
+    node) from_debian node=nodejs ;;
     pythonClients)
         from_pypi test \
             'dotenv, etcd3, etcd3gw, websocket, selenium, patroni.dcs.etcd3, opentelemetry.proto.trace.v1.trace_pb2' \
@@ -103,6 +146,10 @@ provide() {
         from_debian /usr/share/doc/liblua5.3-0=liblua5.3-0 \
             /usr/share/doc/libopentracing-c-wrapper0=libopentracing-c-wrapper0
         unpack haproxy usr/sbin/haproxy
+        ;;
+    go)
+        from_conda go go go-nocgo
+        go_sources
         ;;
     kubernetes) from_conda kubernetes kube-apiserver kubernetes-server=1.34 ;;
     kubectl) from_conda kubectl kubectl kubernetes-client=1.34 ;;
