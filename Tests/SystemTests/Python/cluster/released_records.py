@@ -1,4 +1,4 @@
-"""Continues with the records that release 0.7.0 was the first to write. Arguments: SCENARIO PROGRAMS."""
+"""Continues with the records that releases 0.7.0 and 0.8.0 were the first to write. Arguments: SCENARIO PROGRAMS."""
 
 import contextlib
 import json
@@ -10,17 +10,18 @@ from harness import HANG_SECONDS
 from harness.martlet import Martlet, run_scenario
 from harness.processes import wait_for
 
-RELEASED = Path(__file__).resolve().parents[2] / "Released/74afe57e"
+RELEASE_0_7 = Path(__file__).resolve().parents[2] / "Released/74afe57e"
+RELEASE_0_8 = RELEASE_0_7.with_name("4d9cc6de")
 ROOT = "--user=root:sample-root"
 
 
-def unpack(name: str) -> None:
-    with tarfile.open(RELEASED / f"{name}.tar.xz") as archive:
+def unpack(release: Path, name: str) -> None:
+    with tarfile.open(release / f"{name}.tar.xz") as archive:
         archive.extractall()
 
 
-def start_single(martlet: Martlet) -> None:
-    unpack("single")
+def start_single(martlet: Martlet, release: Path) -> None:
+    unpack(release, "single")
     martlet.start_store("--name=n1", "--data-dir=single", "--change-history-days=0")
 
 
@@ -29,7 +30,7 @@ def count(martlet: Martlet, prefix: str) -> int:
 
 
 def identities(martlet: Martlet) -> None:
-    start_single(martlet)
+    start_single(martlet, RELEASE_0_7)
     assert count(martlet, "shelf/") == 64
     assert "resuming" in martlet.kvctl(ROOT, "undo", "shelf", "--yes").stderr
     assert count(martlet, "shelf/") == 140
@@ -44,8 +45,8 @@ def identities(martlet: Martlet) -> None:
 
 
 def stopped_import(martlet: Martlet) -> None:
-    start_single(martlet)
-    unpack("client")
+    start_single(martlet, RELEASE_0_7)
+    unpack(RELEASE_0_7, "client")
     martlet.start("blog", [
         martlet.programs / "kvctl", "--endpoints", martlet.endpoint, ROOT, "run", "blog/", "--expand", "--ttl=1h",
         "--config-profile=prod", "--app=blog", "--max-unavailable=1", "--min-uptime=0", "--cache=client/blog.cache",
@@ -59,11 +60,11 @@ def stopped_import(martlet: Martlet) -> None:
 
 
 def restores(martlet: Martlet) -> None:
-    unpack("restored")
+    unpack(RELEASE_0_7, "restored")
     assert martlet.start_member("store", "--name=n2", "--data-dir=stopped").wait(HANG_SECONDS) != 0
     assert "stays stopped: duplicate bootstrap" in martlet.log("store")
     martlet.start_store("--name=n2", "--data-dir=used")
-    recorded = json.loads((RELEASED / "single.before.json").read_text())["keys"]["kvs"]
+    recorded = json.loads((RELEASE_0_7 / "single.before.json").read_text())["keys"]["kvs"]
     assert count(martlet, "") == len(recorded) + 1
 
 
@@ -75,8 +76,8 @@ def interrupted_files(martlet: Martlet) -> None:
     def instance() -> dict:
         return json.loads(martlet.kvctl(ROOT, "get", "/services/proxy/fourth", "-w", "json").stdout)["kvs"][0]
 
-    start_single(martlet)
-    unpack("agent")
+    start_single(martlet, RELEASE_0_7)
+    unpack(RELEASE_0_7, "agent")
     before = instance()
     # The records name files by their relative paths.
     with contextlib.chdir("proxy"):
@@ -86,4 +87,65 @@ def interrupted_files(martlet: Martlet) -> None:
     assert instance()["lease"] == before["lease"]
 
 
-run_scenario(identities, stopped_import, restores, interrupted_files, starts_store=False)
+def unfinished_changes(martlet: Martlet) -> None:
+    start_single(martlet, RELEASE_0_8)
+    unpack(RELEASE_0_8, "client")
+    stopped = martlet.kvctl(ROOT, "rollout", "status", "--app=wiki", check=False).stdout
+    assert "STOPPED" in stopped and "sh failed with exit code 7" in stopped, stopped
+    # The recorded skip was for the previous value.
+    stalled = martlet.kvctl(ROOT, "rollout", "status", "--app=feed", check=False).stdout
+    assert "STALLED" in stalled and "sh fails its readiness check" in stalled, stalled
+    for app, proven in ("wiki", "good"), ("feed", "better"):
+        martlet.start(app, [
+            martlet.programs / "kvctl", "--endpoints", martlet.endpoint, ROOT, "run", f"{app}/", f"--app={app}",
+            f"--cache=client/{app}.cache", "--", "sh", "-c", f"echo $MODE >>{app}.starts; exec sleep 1200"])
+        assert wait_for(Path(f"{app}.starts").read_text).split()[0] == proven
+
+
+def start_fifth(martlet: Martlet) -> None:
+    start_single(martlet, RELEASE_0_8)
+    unpack(RELEASE_0_8, "agent")
+    # The records name files by their relative paths.
+    with contextlib.chdir("edge"):
+        martlet.start_agent("fifth", ROOT, "--config=config", "--state=state", "--ttl=315360000s")
+
+
+def node_drain(martlet: Martlet) -> None:
+    """The node was drained while its agent was down."""
+    start_fifth(martlet)
+    assert wait_for(lambda: count(martlet, "/services/.critical/edge/edge-1") == 1)
+    assert "edge-1: drained: reboot" in martlet.kvctl(ROOT, "service", "show", "edge").stdout
+    martlet.kvctl(ROOT, "service", "resume", "--node=fifth")
+    assert wait_for(lambda: count(martlet, "/services/edge/edge-1") == 1)
+
+
+def file_records(martlet: Martlet) -> None:
+    """The agent was killed during two checks and four reloads. Of their contents, only those of `due` pass."""
+    def files() -> dict[str, str]:
+        return {file.stem: file.read_text() for file in Path("edge/config/templates").glob("*.conf")}
+
+    def commands() -> list[str]:
+        return Path("edge/ran").read_text().split()
+
+    start_fifth(martlet)
+    wanted = dict.fromkeys(["settled", "loaded", "cert", "key", "side", "checked"], "good")
+    assert wait_for(lambda: files() == {**wanted, "due": "better", "main": "main"}), files()
+    assert wait_for(lambda: "due" in commands())
+    martlet.stop("fifth")
+    assert "settled" not in commands()
+
+
+def pending_fence(martlet: Martlet) -> None:
+    unpack(RELEASE_0_8, "single")
+    unpack(RELEASE_0_8, "restored")
+    with Martlet(martlet.programs, ["n1"], directory=martlet.directory) as source:
+        source.start_store("--data-dir=single", "--listen-peer-urls=http://127.0.0.1:23901")
+        martlet.start_store("--name=n2", "--data-dir=fencing")
+        assert wait_for(Path("single/fenced").exists)
+    [note] = json.loads(martlet.kvctl(ROOT, "get", "note/restored", "-w", "json").stdout)["kvs"]
+    assert note["mod_revision"] == 3795200979041
+
+
+run_scenario(
+    identities, stopped_import, restores, interrupted_files, unfinished_changes, node_drain, file_records,
+    pending_fence, starts_store=False)
