@@ -28,20 +28,28 @@ actor Tally {
     }
 
     /// Like `useClosures`, but no closure captures `self`, so none switches to the actor by itself.
+    /// The calls give all arguments, so that `PlainClosureOverloads` would fit them too.
     func usePart(_ client: KVClient, _ balancer: ServiceBalancer) async throws -> Int {
         let part: Part = part
         let owner: any Actor = self
-        try await client.withLock("tally") { _ in
+        try await client.withLock("tally", value: "", ttlSeconds: 10) { _ in
             _ = try await client.get("tally")
             part.add(on: owner)
         }
-        try await client.withLock([1]) { _ in part.add(on: owner) }
-        try await client.withLock([1], timeout: .zero) { _ in part.add(on: owner) }
-        try await client.withLeadership(of: "tally", value: "a") { _ in part.add(on: owner) }
-        try await client.withLeadership(of: [1], value: []) { _ in part.add(on: owner) }
-        try await balancer.withInstance { _ in part.add(on: owner) }
-        try await balancer.withInstance(retryIf: { _ in false }, { _ in part.add(on: owner) })
-        try await client.scan(.prefix("/services/")) { _ in part.add(on: owner) }
+        try await client.withLock([1], value: [], ttlSeconds: 10) { _ in part.add(on: owner) }
+        try await client.withLock([1], value: "", ttlSeconds: 10, timeout: .zero) { _ in
+            part.add(on: owner)
+        }
+        try await client.withLeadership(of: "tally", value: "a", ttlSeconds: 10) { _ in
+            part.add(on: owner)
+        }
+        try await client.withLeadership(of: [1], value: [], ttlSeconds: 10) { _ in
+            part.add(on: owner)
+        }
+        try await balancer.withInstance(key: "") { _ in part.add(on: owner) }
+        try await balancer.withInstance(
+            key: "", retryIf: { _ in false }, { _ in part.add(on: owner) })
+        try await client.scan(.prefix("/services/"), revision: 0) { _ in part.add(on: owner) }
         var request = Etcd.RangeRequest.keys(.prefix("/services/"))
         request.limit = 10
         try await client.pages(request) { _ in part.add(on: owner) }
