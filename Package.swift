@@ -210,7 +210,10 @@ let package = Package(
             ["KVClient", "MartletJSONCoding", "MartletTextDecoding"]),
         library(
             "Sources/Client/KVRollouts",
-            ["EtcdWire", "KVClient", "MartletJSONCoding", "MartletTextDecoding"]),
+            [
+                "EtcdWire", "KVClient", "MartletByteCoding", "MartletJSONCoding",
+                "MartletTextDecoding",
+            ]),
         library("Sources/Client/RollingCore"),
         library(
             "Sources/Client/ClientCommand",

@@ -46,7 +46,9 @@ struct Greeter {
         let config = ConfigReader(provider: stored)
 
         let server = GreetingServer(instance, config)
-        let registration = try ServiceRegistration(instance, client) { server.isListening }
+        let registration = try ServiceRegistration(instance, client, drainTime: .seconds(2)) {
+            server.isListening
+        }
         let greeters = ServiceBalancer("greeter", client)
         let leadership = Leadership(of: "greeter/election", client, value: instance.id) { hold in
             try await announce(config, as: hold) { try await client.commit($0).succeeded }

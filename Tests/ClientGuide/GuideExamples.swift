@@ -165,7 +165,7 @@ struct GuideExamples: Sendable {
     func watch(_ config: ConfigReader, _ listen: (Int) async -> Void) async throws {
         // [watched value]
         try await config.watchInt(forKey: "http.port", default: 80) { ports in
-            for await port in ports { await listen(port) }
+            for await port in ports.cancelOnGracefulShutdown() { await listen(port) }
         }
         // [end]
     }
@@ -174,7 +174,8 @@ struct GuideExamples: Sendable {
         // [register]
         var instance = ServiceInstance(service: "web", id: "web-1", host: "10.0.0.1", port: 80)
         instance.tags = ["v2"]
-        let registration = try ServiceRegistration(instance, client, ttlSeconds: 10)
+        let registration = try ServiceRegistration(
+            instance, client, ttlSeconds: 10, drainTime: .seconds(2))
         // [end]
         return registration
     }

@@ -1,5 +1,6 @@
 // The Swift service of Tests/SystemTests/Python/programs/delivery.py.
-// Usage: ProviderProbe ENDPOINT NAME,LABELS. It keeps its number of workers in the file NAME/value.
+// Usage: ProviderProbe ENDPOINT NAME,LABELS. It keeps its settings in the file NAME/value, and is
+// unready while the file NAME-sick exists.
 
 import Configuration
 import FoundationEssentials
@@ -29,6 +30,8 @@ struct ProviderProbe {
         connection.commandTimeout = .seconds(20)
         var options = KVConfigurationProvider.Options()
         options.validate = { _ = $0.int(forKey: "workers") }
+        options.secrets = ["password"]
+        options.isReady = { access(name + "-sick", F_OK) != 0 }
         options.subscriber = subscriber
         options.settlingTime = .seconds(2)
         options.cachePath = name + "/cache"
@@ -36,9 +39,11 @@ struct ProviderProbe {
         let stored = try await KVConfigurationProvider(
             KVClient(connection), prefix: "/app/", options: options)
         async let _: Void = stored.run()
-        try await ConfigReader(provider: stored).watchInt(forKey: "workers") { counts in
-            for await count in counts {
-                let text: String = count.map(String.init) ?? ""
+        try await ConfigReader(provider: stored).watchSnapshot { snapshots in
+            for await snapshot in snapshots {
+                let count: Int? = snapshot.int(forKey: "workers")
+                let password: String = snapshot.string(forKey: "password", default: "")
+                let text: String = count.map { "\($0) \(password)" } ?? ""
                 try text.write(toFile: name + "/value", atomically: true, encoding: .utf8)
                 guard count == tooMany else { continue }
                 try await Task.sleep(for: .milliseconds(300))

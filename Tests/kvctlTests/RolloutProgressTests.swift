@@ -26,6 +26,7 @@ struct RolloutProgressTests {
             (#"{"revision":10,"inRollout":true,"rollouts":[7,11]}"#, true),
             (#"{"revision":20,"inRollout":true,"rollouts":[7]}"#, false),
             (#"{"revision":10,"inRollout":true,"rollouts":[11],"refusal":"no"}"#, false),
+            (#"{"revision":10,"inRollout":true,"rollouts":[11],"unready":true}"#, false),
             // Released subscribers do not name their rollouts.
             (#"{"revision":10,"inRollout":true}"#, true),
             (#"{"revision":9,"inRollout":true}"#, false), (#"{"revision":20}"#, false),

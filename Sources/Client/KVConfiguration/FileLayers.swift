@@ -115,6 +115,10 @@ struct FileLayers: Sendable {
 
     // MARK: - Results
 
+    var appliedLayers: [(file: String, document: StoredDocument)] {
+        directories.values.flatMap { (try? $0.get())?.layers ?? [] }
+    }
+
     var hasOutdatedDirectory: Bool { !outdatedDirectories.isEmpty }
 
     /// The error of a directory for which no valid version is known.

@@ -5,9 +5,12 @@ import Logging
 /// The one way from the store to the program, at the start and later.
 extension KVConfigurationProvider {
     /// Returns why the program must not get these values of the store; nil if it may.
-    func judge(_ candidate: StoredConfiguration) async throws(KVClientError)
+    func judge(_ candidate: StoredConfiguration, _ staged: StagedKeys) async throws(KVClientError)
         -> KVConfigurationError?
     {
+        if let objection = await crashes?.objection(to: staged) {
+            return KVConfigurationError(place: prefix, cause: objection)
+        }
         if removesAllKeys(candidate),
             try await origin?.isReplaced(for: .prefix(prefix), client) == true
         {

@@ -29,6 +29,7 @@ extension KVConfigurationProvider {
                 past.merge(await lastValidStates(of: Set(keys), at: revision)) { $1 }
             }
         }
+        configuration.revision = revision
         log(configuration.load(pairs, after: past.sorted { $0.key < $1.key }.map(\.value)))
     }
 

@@ -1,3 +1,4 @@
+import KVClient
 import KVRollouts
 import ServiceLifecycle
 
@@ -8,8 +9,26 @@ extension KVConfigurationProvider: Service {
     /// It never fails: if the store is unavailable, the program keeps the last known configuration.
     public func run() async throws {
         await reports?.setRetired(false)
-        await cancelWhenGracefulShutdown { await self.follow() }
+        reports?.describeProgram { $0.isReady = options.isReady == nil }
+        await cancelWhenGracefulShutdown {
+            async let _: Void? = self.crashes?.renew()
+            async let _: Void = self.reportReadiness()
+            await self.follow()
+        }
+        // A service group cancels its services if one of them fails.
+        let isGraceful: Bool = Task.isShuttingDownGracefully
+        async let recorded: Void? = isGraceful ? crashes?.recordGracefulShutdown() : nil
         await reports?.setRetired(true)
+        await recorded
+    }
+
+    private func reportReadiness() async {
+        guard let reports, let isReady = options.isReady else { return }
+        await ReadinessCheck(isReady: isReady).poll { outcome in
+            let isReady: Bool = outcome == .ready
+            reports.describeProgram { $0.isReady = isReady }
+            await reports.refresh()
+        }
     }
 
     /// Follows the store until the task is cancelled.

@@ -17,7 +17,10 @@ extension KVConfigurationProvider {
             return try await startWithoutStore(error, hasCache: hasCache)
         }
         guard let rejection else { return }
-        guard hasCache, await SnapshotValidation.rejection(of: current, options) == nil else {
+        guard hasCache else { throw rejection }
+        if let obstacle = try await restoreAcceptedValues() {
+            options.logger.error(
+                "cannot start with the last accepted values", metadata: ["error": "\(obstacle)"])
             throw rejection
         }
         setRejection(rejection)
@@ -45,6 +48,8 @@ extension KVConfigurationProvider {
         case .changes, .resumed: preconditionFailure("the first update must be the initial state")
         case .state(let pairs, let revision):
             let staged: StagedKeys = await stagedKeys
+            // Without permission to report, `run` logs the denial.
+            try? await crashes?.recordStart(with: staged)
             let rejection = try await start(with: pairs, at: revision, staged: staged)
             guard rejection != nil, !staged.changed.isEmpty else { return rejection }
             let stable = try await client.state(of: .prefix(prefix))
@@ -57,7 +62,7 @@ extension KVConfigurationProvider {
     {
         var candidate: StoredConfiguration = current
         await load(pairs, at: revision, staged: staged, into: &candidate)
-        if let rejection = try await judge(candidate) { return rejection }
+        if let rejection = try await judge(candidate, staged) { return rejection }
         origin = try await StoreOrigin.read(of: .prefix(prefix), client)
         accept(candidate)
         return nil

@@ -32,6 +32,9 @@ public final class KVConfigurationProvider: Sendable {
         /// How long a subscriber runs with staged values before it reports them as applied. The
         /// default is five seconds. Set it above the time that the program needs to find a failure.
         public var settlingTime: Duration = Subscriber.settlingTime
+        /// Whether the program serves. While it does not, a canary stays pending. The check runs
+        /// every second, and fails if it throws or takes more than three seconds.
+        public var isReady: (@Sendable () async throws -> Bool)?
         /// As for `kvctl run --check`.
         var validationTimeout: Duration = .seconds(30)
         /// The names of secret values, such as `db.password`. A name also covers everything below
@@ -117,10 +120,12 @@ public final class KVConfigurationProvider: Sendable {
     let options: Options
     /// Reports the subscriber's status; nil without a subscriber.
     let reports: SubscriberStatusReporter?
+    let crashes: CrashLoopGuard?
     private let state: Mutex<State>
 
     /// Reads the configuration under a prefix, whose trailing slash is optional. If no endpoint is
-    /// reachable or the values are rejected, reads the cache file instead.
+    /// reachable or the values are rejected, reads the cache file instead. After a rejection, the
+    /// store's history supplies the secrets that the file omits.
     ///
     /// Throws if neither is usable, or if the server rejects the request.
     public convenience init(
@@ -153,6 +158,7 @@ public final class KVConfigurationProvider: Sendable {
         reports = options.subscriber.map { [prefix = self.prefix] in
             SubscriberStatusReporter(client, of: $0, range: prefix)
         }
+        crashes = reports.map { CrashLoopGuard(client, $0) }
         state = Mutex(
             State(
                 configuration: StoredConfiguration(
@@ -166,12 +172,14 @@ public final class KVConfigurationProvider: Sendable {
         guard let instance = options.subscriber else {
             return .plain(client.follow(.prefix(prefix)))
         }
-        return .subscriber(
+        var range: SubscriberRange =
             client.follow(.prefix(prefix), as: instance, reports: reports) { [options] error in
                 options.logger.warning(
                     "cannot read rollouts; using the stable configuration",
                     metadata: ["error": "\(error)"])
-            })
+            }
+        range.deliversRewrites = true
+        return .subscriber(range)
     }
 
     /// Reports that the program cannot apply the latest configuration and keeps its previous one.
@@ -239,9 +247,11 @@ public final class KVConfigurationProvider: Sendable {
     /// Writes the cache file, if one is configured. A failure is only logged.
     func writeCache() {
         guard let path = options.cachePath else { return }
+        let accepted: StoredConfiguration = current
+        let entries = accepted.cacheEntries(withSecrets: options.cachesSecrets)
         do throws(FileError) {
             try ProviderCache(path: path).write(
-                current.cacheEntries(withSecrets: options.cachesSecrets), origin: origin)
+                entries, origin: origin, omissions: accepted.omissions(in: entries))
         } catch {
             options.logger.warning("cannot write the configuration's cache file: \(error)")
         }

@@ -7,7 +7,8 @@ import MartletTextDecoding
 ///
 /// Its payload is `@CREATE_REVISION complete|redacted`, and then the newer value in base64 if there
 /// is one. Earlier releases skip it, because it is neither a string nor base64. They also skip
-/// the line of the origin, whose payload is `!CLUSTER_ID REVISION`.
+/// the line of the origin, whose payload is `!CLUSTER_ID REVISION`, and those of the omissions:
+/// `?REVISION` for the empty key, and `?` for each key that lacks secrets.
 struct ProviderCache {
     struct Entry {
         /// Holds the last valid version of a document.
@@ -15,20 +16,48 @@ struct ProviderCache {
         var isDocument: Bool = false
         /// The key's value, if it is not that version.
         var newerValue: [UInt8]?
+
+        var newestPair: StoredPair {
+            var newest: StoredPair = pair
+            newest.value = newerValue ?? pair.value
+            return newest
+        }
     }
+
+    /// Where to find the secrets that the file omits.
+    struct Omissions {
+        let keys: Set<ExactText>
+        let revision: Int64
+    }
+
+    private static let omissionMark: UInt8 = UInt8(ascii: "?")
 
     private let file: LocalCacheFile
 
     init(path: String) { file = LocalCacheFile(path: path, isPrivate: true) }
 
-    func write(_ entries: [Entry], origin: StoreOrigin? = nil) throws(FileError) {
+    func write(_ entries: [Entry], origin: StoreOrigin? = nil, omissions: Omissions? = nil)
+        throws(FileError)
+    {
         let values = entries.map { ($0.pair.key, ConfigurationCache.payload(of: $0.pair.value)) }
         let notes = entries.filter(\.isDocument).map { ($0.pair.key, Self.note(on: $0)) }
         var records: [LocalCacheFile.Record] = values + notes
         if let origin {
             records.append(("", Array("!\(origin.clusterID) \(origin.revision)".utf8)))
         }
+        if let omissions {
+            records.append(("", [Self.omissionMark] + "\(omissions.revision)".utf8))
+            records += omissions.keys.sorted().map { ($0.text, [Self.omissionMark]) }
+        }
         try file.write(records)
+    }
+
+    /// Nil if the file does not say, like that of an earlier release.
+    func readOmissions() -> Omissions? {
+        let records = (file.read() ?? []).filter { $0.payload.first == Self.omissionMark }
+        let digits = records.first?.payload.dropFirst().prefix { $0 > UInt8(ascii: " ") }
+        guard let revision = digits.flatMap({ Int64(String(untrusted: $0)) }) else { return nil }
+        return Omissions(keys: Set(records.dropFirst().map(\.key.exact)), revision: revision)
     }
 
     /// Nil if the file does not say, like that of an earlier release.

@@ -56,10 +56,12 @@ struct StoreFollower {
 
     private mutating func offer(_ revision: Int64, _ staged: StagedKeys, isNewTrial: Bool) async {
         await verdicts?.stopObserving()
+        stored.revision = revision
+        provider.reports?.describeProgram { [stored] in $0.comparison = stored.comparison }
         var backoff = Backoff.afterRejection
         while true {
             do throws(KVClientError) {
-                provider.setRejection(try await acceptOrReject())
+                provider.setRejection(try await acceptOrReject(staged))
                 break
             } catch {
                 guard !Task.isCancelled, error.kind != .cancelled else { return }
@@ -71,14 +73,27 @@ struct StoreFollower {
         await verdicts?.report(revision, staged, isNewTrial: isNewTrial)
     }
 
-    private func acceptOrReject() async throws(KVClientError) -> KVConfigurationError? {
+    private func acceptOrReject(_ staged: StagedKeys) async throws(KVClientError)
+        -> KVConfigurationError?
+    {
         guard stored.entries != provider.current.entries else {
             provider.publish(stored)
+            // After a promotion or a rewrite, the store has the secrets at a newer revision.
+            if !provider.options.secrets.isEmpty { provider.writeCache() }
             return nil
         }
-        if let rejection = try await provider.judge(stored) { return rejection }
-        provider.accept(stored)
-        return nil
+        guard let rejection = try await provider.judge(stored, staged) else {
+            provider.accept(stored)
+            return nil
+        }
+        let runsFromCache: Bool =
+            !provider.current.hasReadStore && provider.options.cachePath != nil
+        if runsFromCache, provider.rejection == nil,
+            let obstacle = try await provider.restoreAcceptedValues()
+        {
+            logger.error("cannot complete the cached values", metadata: ["error": "\(obstacle)"])
+        }
+        return rejection
     }
 
     /// After an error, the next update tries again.
@@ -94,7 +109,9 @@ struct StoreFollower {
 
     private func noteInterruption(_ error: KVClientError) {
         provider.setFailure(error)
-        if error.isRetryable {
+        if error == EmptiedRange.interruption {
+            logger.warning("using the last known configuration", metadata: ["error": "\(error)"])
+        } else if error.isRetryable {
             logger.warning(
                 "the connection is interrupted; using the last known configuration",
                 metadata: ["error": "\(error)"])

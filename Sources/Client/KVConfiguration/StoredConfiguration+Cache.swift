@@ -33,6 +33,22 @@ extension StoredConfiguration {
         }
     }
 
+    /// What these cache entries lack of the values in use.
+    func omissions(in cached: [ProviderCache.Entry]) -> ProviderCache.Omissions {
+        let inUse = entries.filter { files.versionInUse(of: $0.text, $1) != nil }
+        let complete: [ExactText] = cached.filter { !$0.pair.isRedacted }.map(\.pair.key.exact)
+        let keys: Set<ExactText> = Set(inUse.keys.map { (prefix + $0.text).exact })
+        return .init(keys: keys.subtracting(complete), revision: revision)
+    }
+
+    /// The documents that come from the cache file, and lack their secrets.
+    var redactedKeys: Set<ExactText> {
+        Set(
+            entries.filter { $1.lastValid?.isRedacted == true }.keys.map {
+                (prefix + $0.text).exact
+            })
+    }
+
     /// The last valid version of a document.
     private func text(of entry: StoredValue, _ name: String, without secrets: SecretNames)
         -> String?

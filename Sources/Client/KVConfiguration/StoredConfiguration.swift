@@ -33,6 +33,8 @@ struct StoredConfiguration: Sendable {
     private var knownErrors: [KVConfigurationError] = []
     /// False while the entries come from the cache file.
     private(set) var hasReadStore: Bool = false
+    /// The revision at which the store had these entries.
+    var revision: Int64 = 0
     /// Indexed by key, without the prefix.
     private(set) var entries: [ExactText: StoredValue] = [:]
 
@@ -56,12 +58,7 @@ struct StoredConfiguration: Sendable {
 
     /// Replaces all entries with those of the cache file.
     mutating func load(cached: [ProviderCache.Entry]) -> UpdateResult {
-        let valid = cached.map(\.pair)
-        var newest = valid
-        for (index, entry) in cached.enumerated() {
-            newest[index].value = entry.newerValue ?? entry.pair.value
-        }
-        return replace(with: newest, after: [valid])
+        replace(with: cached.map(\.newestPair), after: [cached.map(\.pair)])
     }
 
     /// Replaces all entries with those of the store.

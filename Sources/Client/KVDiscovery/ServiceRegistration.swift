@@ -18,6 +18,7 @@ public final class ServiceRegistration: Service {
     private let key: [UInt8]
     private let record: [UInt8]
     private let ttlSeconds: Int64
+    private let drainTime: Duration
     private let logger: Logger
     /// Nil if the instance is always ready.
     private let readiness: ReadinessCheck?
@@ -35,7 +36,7 @@ public final class ServiceRegistration: Service {
         _ instance: ServiceInstance, _ client: KVClient, ttlSeconds: Int64 = 10,
         keys: InstanceKeys = InstanceKeys()
     ) throws(InvalidInstanceError) {
-        try self.init(instance, client, ttlSeconds: ttlSeconds, keys: keys, readiness: nil)
+        try self.init(instance, client, ttlSeconds: ttlSeconds, keys: keys, drainTime: .zero)
     }
 
     /// Creates a registration that exists only while `isReady` returns true.
@@ -47,16 +48,20 @@ public final class ServiceRegistration: Service {
         keys: InstanceKeys = InstanceKeys(), isReady: @escaping @Sendable () async throws -> Bool
     ) throws(InvalidInstanceError) {
         try self.init(
-            instance, client, ttlSeconds: ttlSeconds, keys: keys,
-            readiness: ReadinessCheck(isReady: isReady))
+            instance, client, ttlSeconds: ttlSeconds, keys: keys, drainTime: .zero, isReady: isReady
+        )
     }
 
-    private init(
-        _ instance: ServiceInstance, _ client: KVClient, ttlSeconds: Int64, keys: InstanceKeys,
-        readiness: ReadinessCheck?
+    /// Creates a registration that waits for `drainTime` after withdrawing the instance in a
+    /// graceful shutdown, so that callers and proxies drop it before its server stops.
+    public init(
+        _ instance: ServiceInstance, _ client: KVClient, ttlSeconds: Int64 = 10,
+        keys: InstanceKeys = InstanceKeys(), drainTime: Duration,
+        isReady: (@Sendable () async throws -> Bool)? = nil
     ) throws(InvalidInstanceError) {
         record = try Self.readableRecord(of: instance)
-        self.readiness = readiness
+        readiness = isReady.map(ReadinessCheck.init)
+        self.drainTime = drainTime
         self.client = client
         self.ttlSeconds = ttlSeconds
         key = Array(keys.key(of: instance).utf8)
@@ -83,6 +88,8 @@ public final class ServiceRegistration: Service {
         reconciler.withLock { if $0 === keys { $0 = nil } }
         do throws(KVClientError) {
             try await keys.end()
+            // A cancellation ends the wait.
+            if failure == nil { try? await Task.sleep(for: drainTime) }
         } catch {
             logger.warning(
                 "cannot withdraw the registration; it ends with its lease",

@@ -6,7 +6,8 @@ import KVClient
 /// It combines one watch of the stable values with one of the rollouts, and either can be ahead.
 /// The first state waits for both, so a targeted subscriber does not start with the wrong values.
 /// When a rollout ends, the stable values are read again before the next update. Otherwise a
-/// promotion could briefly return the subscriber to the old values.
+/// promotion could briefly return the subscriber to the old values. If all stable keys are deleted
+/// during a rollout, a targeted subscriber is interrupted until one returns, or the rollout ends.
 public struct SubscriberRange: AsyncSequence, Sendable {
     let client: KVClient
     let range: KeyRange
@@ -15,6 +16,8 @@ public struct SubscriberRange: AsyncSequence, Sendable {
     let reports: SubscriberStatusReporter?
     /// Called if the client has no permission to read rollouts, and so sees only stable values.
     let rolloutsDenied: @Sendable (KVClientError) -> Void
+    /// Whether a write of an equal value is an update, so that it repeats a failed validation.
+    package var deliversRewrites: Bool = false
 
     /// Starts following the range.
     public func makeAsyncIterator() -> Iterator { Iterator(self) }
@@ -32,6 +35,10 @@ public struct SubscriberRange: AsyncSequence, Sendable {
         private var interrupted: Set<SubscriberWatches.Origin> = []
         /// Whether the consumer has been told of an interruption, and not yet of its end.
         private var isInterrupted: Bool = false
+        /// Whether changes are held back because of an `EmptiedRange`.
+        private var isEmptied: Bool = false
+        /// A revision at which the range is known to have had no keys.
+        private var emptyAt: Int64?
 
         fileprivate init(_ followed: SubscriberRange) {
             self.followed = followed
@@ -44,7 +51,8 @@ public struct SubscriberRange: AsyncSequence, Sendable {
             while !Task.isCancelled {
                 // `resumed` means that the consumer is up to date, so it follows the changes that
                 // were missed during the interruption.
-                if isInterrupted, interrupted.isEmpty, hasDeliveredState, !needsReading {
+                let isCurrent: Bool = interrupted.isEmpty && !needsReading && !isEmptied
+                if isInterrupted, isCurrent, hasDeliveredState {
                     isInterrupted = false
                     return .resumed
                 }
@@ -60,9 +68,34 @@ public struct SubscriberRange: AsyncSequence, Sendable {
                     return .interrupted(failure)
                 }
                 guard hasStable, hasRollouts, !needsReading else { continue }
+                if let interruption = await checkForEmptiedRange() { return interruption }
+                guard !isEmptied, !needsReading else { continue }
                 if let delivered = await nextViewUpdate() { return delivered }
             }
             return nil
+        }
+
+        /// Returns an interruption if the range has just been emptied.
+        private mutating func checkForEmptiedRange() async -> RangeUpdate? {
+            guard let isEmptiedNow = try? await hasLostStableValues() else {
+                // That read reports the error, if it lasts.
+                needsReading = true
+                return nil
+            }
+            guard isEmptiedNow != isEmptied else { return nil }
+            isEmptied = isEmptiedNow
+            await followed.reports?.recordEmptiedRange(isEmptied)
+            isInterrupted = true
+            return isEmptied ? .interrupted(EmptiedRange.interruption) : nil
+        }
+
+        private mutating func hasLostStableValues() async throws(KVClientError) -> Bool {
+            guard let stagedAt = view.stagedAloneSince, stagedAt != emptyAt else { return false }
+            if view.hadStableValues { return true }
+            let hadKeys: Bool = try await EmptiedRange.hadKeys(
+                followed.range, at: stagedAt, followed.client)
+            if !hadKeys { emptyAt = stagedAt }
+            return hadKeys
         }
 
         /// Applies an update from one of the two watches. Returns the cause of an interruption.
@@ -93,6 +126,7 @@ public struct SubscriberRange: AsyncSequence, Sendable {
 
         /// Returns the changes to the subscriber's view, if there are any.
         private mutating func nextViewUpdate() async -> RangeUpdate? {
+            await followed.reports?.recordChanges(view.stagedChanges)
             guard hasDeliveredState else {
                 // The consumer treats a state as up to date, so both watches must be running.
                 guard interrupted.isEmpty else { return nil }
@@ -105,7 +139,7 @@ public struct SubscriberRange: AsyncSequence, Sendable {
                     view.newestRevision, rollouts: view.visibleRollouts, hasChanges: true)
                 return .state(pairs, revision: view.newestRevision)
             }
-            let events = view.takeChanges()
+            let events = view.takeChanges(withRewrites: followed.deliversRewrites)
             if !events.isEmpty { await followed.reports?.recordStaged(view.stagedKeys) }
             await followed.reports?.recordDelivery(
                 view.newestRevision, rollouts: view.visibleRollouts, hasChanges: !events.isEmpty)

@@ -1,5 +1,6 @@
 import EtcdWire
 import KVClient
+import MartletByteCoding
 import MartletJSONCoding
 import MartletTextDecoding
 
@@ -23,6 +24,15 @@ public struct SubscriberStatus: Equatable, Sendable {
     var isKey: Bool = false
     /// The record revisions of the rollouts that it has applied. Released subscribers omit them.
     var appliedRollouts: [Int64]?
+    /// The record revisions of the rollouts that alter nothing for its program, whether or not they
+    /// select it. Subscribers before 0.9.0 omit them.
+    package var unaffectedBy: [Int64]?
+    /// The staged keys without an effect, in the other rollouts that select it.
+    var unusedKeys: [[UInt8]] = []
+    /// Whether it has staged values, and does not serve with them at present.
+    package var isUnready: Bool = false
+    /// Whether its failures also show as a stopped change of `kvctl run --app`.
+    package var isInApplication: Bool = false
 
     /// The range, followed by the reader if there is one.
     package var label: String { range + readerSuffix }
@@ -32,6 +42,11 @@ public struct SubscriberStatus: Equatable, Sendable {
     /// Whether the subscriber reads a key.
     package func reads(_ key: some Collection<UInt8>) -> Bool {
         isKey ? key.elementsEqual(range.utf8) : key.starts(with: range.utf8)
+    }
+
+    /// Whether a rollout's value for a key makes a difference to the program, as far as is known.
+    package func uses(_ key: some Collection<UInt8>, of rollout: Int64) -> Bool {
+        reads(key) && unaffectedBy?.contains(rollout) != true && !unusedKeys.contains(Array(key))
     }
 
     /// Whether the subscriber runs with a rollout's staged values.
@@ -55,6 +70,14 @@ public struct SubscriberStatus: Equatable, Sendable {
         if isInRollout, let appliedRollouts {
             members.append(("rollouts", .array(appliedRollouts.map(JSON.integer))))
         }
+        if let unaffectedBy {
+            members.append(("unaffectedBy", .array(unaffectedBy.map(JSON.integer))))
+        }
+        if !unusedKeys.isEmpty {
+            members.append(("unused", .array(unusedKeys.map { .string(Base64.encode($0)) })))
+        }
+        if isUnready { members.append(("unready", .bool(true))) }
+        if isInApplication { members.append(("inApp", .bool(true))) }
         if isKey { members.append(("isKey", .bool(true))) }
         if !reader.isEmpty { members.append(("reader", .string(reader))) }
         if !failureReason.isEmpty { members.append(("refusal", .string(failureReason))) }
@@ -90,13 +113,14 @@ public struct SubscriberStatus: Equatable, Sendable {
                 case "isKey": report.isKey = try reader.readBool()
                 case "reader":
                     report.reader = String(untrusted: try reader.readString())
-                case "rollouts":
-                    var revisions: [Int64] = []
+                case "rollouts": report.appliedRollouts = try Self.readRevisions(&reader)
+                case "unaffectedBy": report.unaffectedBy = try Self.readRevisions(&reader)
+                case "unused":
                     try reader.readArray { reader throws(JSONReader.ParseError) in
-                        let digits = String(decoding: try reader.readNumber(), as: UTF8.self)
-                        revisions.append(Int64(digits) ?? 0)
+                        report.unusedKeys.append(Base64.decode(try reader.readString()) ?? [])
                     }
-                    report.appliedRollouts = revisions
+                case "unready": report.isUnready = try reader.readBool()
+                case "inApp": report.isInApplication = try reader.readBool()
                 case "refusal":
                     report.failureReason = String(untrusted: try reader.readString())
                 case "labels":
@@ -112,5 +136,15 @@ public struct SubscriberStatus: Equatable, Sendable {
         }
         self = report
         if range.hasSuffix(readerSuffix) { range.removeLast(readerSuffix.count) }
+    }
+
+    private static func readRevisions(_ reader: inout JSONReader) throws(JSONReader.ParseError)
+        -> [Int64]
+    {
+        var revisions: [Int64] = []
+        try reader.readArray { reader throws(JSONReader.ParseError) in
+            revisions.append(Int64(String(untrusted: try reader.readNumber())) ?? 0)
+        }
+        return revisions
     }
 }

@@ -1,4 +1,5 @@
 import KVClient
+import Synchronization
 
 /// Publishes a subscriber's status under a lease, so that it expires soon after the process stops.
 ///
@@ -8,6 +9,13 @@ import KVClient
 /// not tried. A failure is also written to a key without a lease, so that the rollout stays stopped
 /// if the subscriber then exits.
 public actor SubscriberStatusReporter {
+    /// What the subscriber knows about its program at present.
+    package struct Program: Sendable {
+        package var isReady: Bool = true
+        package var isInApplication: Bool = false
+        package var comparison: StagedChange.Comparison = { $0 != $1 }
+    }
+
     /// The TTL of the lease.
     private static let ttlSeconds: Int64 = 15
 
@@ -16,6 +24,9 @@ public actor SubscriberStatusReporter {
     /// Nil until the first report.
     private var publisher: (keys: KeyReconciler, task: Task<Void, Never>)?
     private var isRetired: Bool = false
+    private let program: Mutex<Program> = Mutex(Program())
+    private var changes: [StagedChange] = []
+    private var isRangeEmptied: Bool = false
     /// The staged keys at the latest delivery of changes.
     package private(set) var stagedKeys: StagedKeys = .init()
     /// A revision that was delivered to the subscriber, and the rollouts that contributed to it.
@@ -62,6 +73,54 @@ public actor SubscriberStatusReporter {
     }
 
     func recordStaged(_ keys: StagedKeys) { stagedKeys = keys }
+
+    func recordChanges(_ new: [StagedChange]) {
+        guard new != changes else { return }
+        changes = new
+        refresh()
+    }
+
+    func recordEmptiedRange(_ isEmptied: Bool) {
+        isRangeEmptied = isEmptied
+        refresh()
+    }
+
+    /// The key of the status.
+    package var key: [UInt8] { report.key }
+
+    /// The next report or `refresh` publishes the result.
+    package nonisolated func describeProgram(_ update: @Sendable (inout Program) -> Void) {
+        program.withLock { update(&$0) }
+    }
+
+    /// Updates a published status in the background.
+    package func refresh() {
+        guard let keys = publisher?.keys else { return }
+        let published: SubscriberStatus = report
+        assessProgram()
+        if report != published { declareStatus(to: keys) }
+    }
+
+    private func assessProgram() {
+        let program: Program = program.withLock { $0 }
+        var unaffectedBy: [Int64] = []
+        var unusedKeys: [[UInt8]] = []
+        for change in changes {
+            if program.comparison(change.stable, change.staged) {
+                unusedKeys += change.unusedKeys(program.comparison)
+            } else {
+                unaffectedBy.append(change.rollout)
+            }
+        }
+        report.unaffectedBy = unaffectedBy
+        report.unusedKeys = unusedKeys.sorted { $0.lexicographicallyPrecedes($1) }
+        report.isUnready = report.isInRollout && (!program.isReady || isRangeEmptied)
+        report.isInApplication = program.isInApplication
+    }
+
+    private func declareStatus(to keys: KeyReconciler) {
+        keys.declare([(report.key, KeyDeclaration(report.stored, isAuxiliary: true))])
+    }
 
     /// Records a delivery to the subscriber.
     ///
@@ -174,7 +233,8 @@ public actor SubscriberStatusReporter {
             }
             publisher = (keys, task)
         }
-        keys.declare([(report.key, KeyDeclaration(report.stored, isAuxiliary: true))])
+        assessProgram()
+        declareStatus(to: keys)
         try await keys.settle()
     }
 

@@ -26,6 +26,8 @@ struct SubscriberView {
     private var touched: Set<Data> = []
     /// The view at the last call of `takeChanges`.
     private var seen: [Data: Etcd.KeyValue] = [:]
+    /// Whether there were stable values at that call.
+    private(set) var hadStableValues: Bool = false
     private var newestValue: Int64 = 0
     /// The stable values are at least as new as this revision.
     private(set) var revision: Int64 = 0
@@ -153,7 +155,27 @@ struct SubscriberView {
             keys.all.insert(Array(pair.key))
             if pair.value != stable[pair.key]?.value { keys.changed.insert(Array(pair.key)) }
         }
+        keys.rollouts = visibleRollouts.map(\.revision).sorted()
         return keys
+    }
+
+    /// The changes of all published rollouts in the range, also of those for other subscribers.
+    var stagedChanges: [StagedChange] {
+        let published: [Running] = rollouts.values.filter { !$0.rollout.isDraft }
+        return published.sorted { $0.revision < $1.revision }.compactMap { running in
+            var change = StagedChange(rollout: running.revision, isSelected: isRunning(running))
+            for (key, pair) in values
+            where key.starts(with: running.rollout.prefix) && range.contains(Array(key)) {
+                change.staged[Array(key)] = Array(pair.value)
+                change.stable.updateValue(stable[key].map { Array($0.value) }, forKey: Array(key))
+            }
+            return change.staged.isEmpty ? nil : change
+        }
+    }
+
+    /// If the view has staged values and no stable ones, when the first was staged.
+    var stagedAloneSince: Int64? {
+        stable.isEmpty ? values.keys.compactMap(stagedPair).map(\.modRevision).min() : nil
     }
 
     /// Whether there is any rollout.
@@ -173,14 +195,18 @@ struct SubscriberView {
 
     /// Returns the changes since the last call, sorted by key. A value that only moved from staged
     /// to stable is unchanged, so targeted subscribers do not notice a promotion.
-    mutating func takeChanges() -> [Etcd.Event] {
+    ///
+    /// - Parameter withRewrites: whether a write of an equal value counts, including a promotion.
+    mutating func takeChanges(withRewrites: Bool = false) -> [Etcd.Event] {
+        hadStableValues = !stable.isEmpty
         var events: [Etcd.Event] = []
         for key in touched.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
             let old = seen[key]
             let new = pair(key)
             seen[key] = new
             newestValue = max(newestValue, new?.modRevision ?? 0)
-            guard old?.value != new?.value else { continue }
+            let isRewritten: Bool = withRewrites && old?.modRevision != new?.modRevision
+            guard old?.value != new?.value || isRewritten else { continue }
             var event = Etcd.Event()
             if let new {
                 event.kv = new

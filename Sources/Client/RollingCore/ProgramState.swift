@@ -119,6 +119,16 @@ package struct ProgramState<Values: ProgramValues> {
         isUnreadyOnTrial && rolling?.isProven(target, since: good) != true
     }
 
+    /// Nil during a shutdown, which says nothing about the values, and between two events.
+    package var isReadyAsCanary: Bool? {
+        guard endSignal == nil else { return nil }
+        return switch phase {
+        case .running(let run): run.passesChecks
+        case .stopping, .idle, .launching: false
+        case .validating, .reloading, .ended: nil
+        }
+    }
+
     package mutating func step(_ event: Event, at time: Duration) -> [Effect] {
         now = time
         effects = []

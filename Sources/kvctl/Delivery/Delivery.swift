@@ -1,4 +1,5 @@
 import FoundationEssentials
+import KVRollouts
 import MartletClientCommand
 import MartletFileAccess
 import MartletSettings
@@ -56,6 +57,26 @@ struct Delivery {
 
     /// Computes the content and prints new warnings, without writing anything.
     mutating func render(_ prefixes: [PrefixValues]) throws(CommandFailure) -> Content {
+        let known: Set<String> = warnings
+        let content: Content = try renderSilently(prefixes)
+        for warning in warnings.subtracting(known).sorted() { Output.printError(warning) }
+        return content
+    }
+
+    /// Compares the contents for variants of these values. Invalid ones always differ.
+    func comparison(of prefixes: [PrefixValues]) -> StagedChange.Comparison {
+        { [self] one, other in
+            var copy: Delivery = self
+            let contents: [Content?] = [one, other].map { overrides in
+                try? copy.renderSilently(prefixes.map { $0.overridden(by: overrides) })
+            }
+            return contents[0] == nil || contents[0] != contents[1]
+        }
+    }
+
+    private mutating func renderSilently(_ prefixes: [PrefixValues]) throws(CommandFailure)
+        -> Content
+    {
         var content = Content()
         var found: [String] = []
         var readers: [SettingList.Format: SettingsReader] = [:]
@@ -75,9 +96,7 @@ struct Delivery {
         if directory != nil {
             content.directory = SyncedDirectory.files(for: prefixes, warnings: &found)
         }
-        let current = Set(found + readers.values.flatMap(\.warnings))
-        for warning in current.subtracting(warnings).sorted() { Output.printError(warning) }
-        warnings = current
+        warnings = Set(found + readers.values.flatMap(\.warnings))
         let inactive: [String] = readers.values.flatMap(\.files).filter { !$0.isApplied }.map(\.key)
         ignoredKeys = directory == nil ? Set(inactive.map { Data($0.rawBytes) }) : []
         return content

@@ -1,5 +1,6 @@
 import Glibc
 import KVClient
+import KVRollouts
 
 /// The current values of a watched key or prefix.
 struct PrefixValues: Equatable, Sendable {
@@ -34,6 +35,12 @@ struct PrefixValues: Equatable, Sendable {
 
     mutating func replace(with pairs: [Etcd.KeyValue]) {
         values = Dictionary(pairs.map { ([UInt8]($0.key), [UInt8]($0.value)) }) { _, last in last }
+    }
+
+    func overridden(by overrides: StagedChange.Overrides) -> PrefixValues {
+        var copy: PrefixValues = self
+        for (key, value) in overrides where key.starts(with: prefix) { copy.values[key] = value }
+        return copy
     }
 
     /// The key without the prefix. For the prefix itself, its last segment.

@@ -10,7 +10,7 @@ struct Subscription: Sendable {
     private let client: KVClient
     private let range: KeyRange
     let identity: Subscriber
-    private let reports: SubscriberStatusReporter
+    let reports: SubscriberStatusReporter
 
     /// - Parameter name: the key or prefix under which operators see the subscriber's status.
     init(_ text: String, _ client: KVClient, to range: KeyRange, named name: String)

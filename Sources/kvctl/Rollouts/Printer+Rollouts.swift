@@ -30,6 +30,9 @@ extension Printer {
             for failure in entry.failures {
                 text.line("  failed on \(failure.instance): \(cell(Data(failure.reason.utf8)))")
             }
+            if let gap = RolloutProgress(entry, state.reports).gap {
+                text.line("  " + cell(Data(gap.utf8)))
+            }
             for line in causes[entry.rollout.prefix]?.lines(self) ?? [] { text.line(line) }
         }
         if state.entries.isEmpty, changes.isEmpty { text.line("no rollout is in progress") }
@@ -40,7 +43,7 @@ extension Printer {
             lines.add([
                 "  " + report.subscriber.name, cell(Data(report.label.utf8)),
                 report.revision == 0 ? "" : "revision \(report.revision)",
-                report.isInRollout ? "staged values" : "",
+                report.isInRollout ? "staged values" + (report.isUnready ? ", not ready" : "") : "",
                 report.failureReason.isEmpty
                     ? "" : "FAILED: \(cell(Data(report.failureReason.utf8)))",
                 labels.joined(separator: ","),
@@ -60,6 +63,7 @@ extension Printer {
         let target, phase: String
         let staged, selected, applied, failed: Int
         let reason: String
+        var untested: Int = 0
         var app: String?
 
         init(_ entry: Rollouts.Entry, _ reports: [SubscriberStatus]) {
@@ -67,6 +71,7 @@ extension Printer {
             prefix = entry.rollout.prefix
             target = "\(entry.rollout.target)"
             reason = entry.rollout.reason
+            untested = progress.untestedKeys.count
             phase =
                 if entry.rollout.isDraft {
                     "draft"
@@ -113,6 +118,7 @@ extension Printer {
                 cell(Data(each.prefix)), cell(Data(target.utf8)), each.phase,
                 each.app == nil ? Words.count(each.staged, "value") : "-",
                 "\(each.applied) of \(each.selected) applied"
+                    + (each.untested == 0 ? "" : ", \(Words.count(each.untested, "key")) untested")
                     + (each.failed == 0 ? "" : ", \(each.failed) failed"),
                 cell(Data(each.reason.utf8)),
             ]
@@ -138,6 +144,10 @@ extension Printer {
                             $0.add("values", Int64(entry.values.count))
                             $0.add("draft", .bool(entry.rollout.isDraft))
                             $0.add("stopped", .bool(entry.isStopped))
+                            let untested = RolloutProgress(entry, state.reports).untestedKeys
+                            if !untested.isEmpty {
+                                $0.add("untested", .array(untested.map { .base64($0) }))
+                            }
                             $0.add(
                                 "refusals",
                                 .array(
@@ -160,6 +170,7 @@ extension Printer {
                             if !report.reader.isEmpty { $0.add("reader", .string(report.reader)) }
                             $0.add("revision", report.revision)
                             $0.add("in_rollout", .bool(report.isInRollout))
+                            if report.isUnready { $0.add("unready", .bool(true)) }
                             if !report.failureReason.isEmpty {
                                 $0.add("refusal", .string(report.failureReason))
                             }

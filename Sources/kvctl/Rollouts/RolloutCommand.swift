@@ -67,8 +67,9 @@ struct RolloutCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Show each subscriber's applied revision and failures.",
             discussion: """
-                With --wait, exits with 0 once all selected subscribers, and at least one, have \
-                applied the staged values, or the rollout is promoted. It exits with 1 if a \
+                With --wait, exits with 0 once all selected subscribers, and at least one, are \
+                ready with the staged values, or the rollout is promoted. Values that affect any \
+                subscriber must affect a selected one. It exits with 1 if a \
                 subscriber fails or the rollout is aborted, and with 4 if the time runs out.
 
                 With --app, shows the instances of kvctl run --app instead. --wait then \
@@ -209,7 +210,10 @@ struct RolloutCommand: AsyncParsableCommand {
             let failure: String? = wait.entry.failures.first.map {
                 "\($0.instance) failed to apply the staged values (\($0.reason))"
             }
-            guard failure != nil || !wait.progress.isComplete else { return }
+            guard failure != nil || !wait.progress.isComplete else {
+                if let gap = wait.progress.gap { Output.printError("warning: \(gap)") }
+                return
+            }
             let problem: String = failure ?? wait.progress.summary
             guard !requireApplied else {
                 throw CommandFailure(

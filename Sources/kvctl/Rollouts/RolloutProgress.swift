@@ -1,8 +1,10 @@
 import FoundationEssentials
 import KVClient
 import KVRollouts
+import MartletSettings
 
-/// Which of the subscribers that a rollout selects have applied its staged values.
+/// Which of the subscribers that a rollout selects have applied its staged values, and whether that
+/// has tested them.
 struct RolloutProgress: Equatable {
     /// One status report. A subscriber has one for each range that it reads.
     struct Reader: Hashable {
@@ -14,21 +16,39 @@ struct RolloutProgress: Equatable {
 
     private(set) var applied: Set<Reader> = []
     private(set) var pending: Set<Reader> = []
+    /// The pending readers that have applied the values, but do not serve at present.
+    private var unready: Set<Reader> = []
+    /// The staged keys that make a difference to no selected subscriber.
+    private(set) var untestedKeys: [Data] = []
+    /// If that is all of them, the other subscribers to which they would.
+    private var exposed: Set<String> = []
 
     /// Only subscribers that read one of the staged keys count.
     init(_ entry: Rollouts.Entry, _ reports: [SubscriberStatus]) {
         let rollout: Rollout = entry.rollout
         let staged = entry.values.map { (key: Rollouts.stableKey($0), revision: $0.modRevision) }
-        for report in reports where rollout.target.includes(report.subscriber, salt: rollout.salt) {
+        var untested: [Data] = staged.map(\.key)
+        for report in reports {
             guard let stagedAt = staged.filter({ report.reads($0.key) }).map(\.revision).max()
             else { continue }
             let reader = Reader(name: report.subscriber.name, label: report.label)
-            if report.hasApplied(rollout: entry.revision, stagedAt: stagedAt) {
-                applied.insert(reader)
-            } else {
+            guard rollout.target.includes(report.subscriber, salt: rollout.salt) else {
+                let isAffected: Bool = report.unaffectedBy?.contains(entry.revision) == false
+                if isAffected { exposed.insert(reader.name) }
+                continue
+            }
+            untested.removeAll { report.uses($0, of: entry.revision) }
+            if !report.hasApplied(rollout: entry.revision, stagedAt: stagedAt) {
                 pending.insert(reader)
+            } else if report.isUnready {
+                pending.insert(reader)
+                unready.insert(reader)
+            } else {
+                applied.insert(reader)
             }
         }
+        if untested.count < staged.count { exposed = [] }
+        if selectedCount > 0 { untestedKeys = untested }
     }
 
     /// Keeps waiting for subscribers whose status has disappeared before they applied the values,
@@ -37,8 +57,8 @@ struct RolloutProgress: Equatable {
         pending.formUnion(earlier.pending.subtracting(applied))
     }
 
-    /// A rollout that reaches nobody has proved nothing.
-    var isComplete: Bool { pending.isEmpty && !applied.isEmpty }
+    /// A rollout that reaches nobody has proved nothing. Nor has one that affects only others.
+    var isComplete: Bool { pending.isEmpty && !applied.isEmpty && exposed.isEmpty }
 
     var selectedCount: Int { Set(applied.union(pending).map(\.name)).count }
 
@@ -46,13 +66,28 @@ struct RolloutProgress: Equatable {
 
     var summary: String {
         guard selectedCount > 0 else { return "no running subscriber receives the staged values" }
-        let names: [String] = Set(pending.map(\.name)).sorted()
-        let more: Int = names.count - Self.maxNames
-        return
+        let names: [String] = pending.map { $0.name + (unready.contains($0) ? " (not ready)" : "") }
+        let parts: [String?] = [
             "\(appliedCount) of \(Words.count(selectedCount, "selected subscriber")) applied the "
-            + "staged values"
-            + (names.isEmpty
-                ? "" : "; pending: " + names.prefix(Self.maxNames).joined(separator: ", "))
+                + "staged values",
+            names.isEmpty ? nil : "pending: " + Self.list(names), gap,
+        ]
+        return parts.compactMap(\.self).joined(separator: "; ")
+    }
+
+    /// What the selected subscribers cannot test; nil if there is nothing.
+    var gap: String? {
+        guard !untestedKeys.isEmpty else { return nil }
+        let keys: String = Self.list(untestedKeys.map { String(rawBytes: $0).shellQuoted })
+        let advice: String =
+            exposed.isEmpty ? "" : "; widen the rollout to one of: " + Self.list(Array(exposed))
+        return "no effect on any selected subscriber: " + keys + advice
+    }
+
+    private static func list(_ items: [String]) -> String {
+        let sorted: [String] = Set(items).sorted()
+        let more: Int = sorted.count - maxNames
+        return sorted.prefix(maxNames).joined(separator: ", ")
             + (more > 0 ? " and \(more) more" : "")
     }
 }

@@ -132,10 +132,11 @@ struct ConfigurationSource: Sendable {
     }
 
     private func updates(ofPrefix index: Int) -> RetriedRange<ConfigurationRange> {
+        var subscribed: SubscriberRange? =
+            subscriptions.isEmpty ? nil : subscriptions[index].updates
+        subscribed?.deliversRewrites = true
         let range: ConfigurationRange =
-            subscriptions.isEmpty
-            ? .plain(client.follow(.prefix(prefixes[index])))
-            : .subscriber(subscriptions[index].updates)
+            subscribed.map { .subscriber($0) } ?? .plain(client.follow(.prefix(prefixes[index])))
         return range.retryingRejections()
     }
 
@@ -155,6 +156,12 @@ struct ConfigurationSource: Sendable {
             var request = Etcd.RangeRequest.keys(.prefix(prefix))
             request.revision = staged.revision
             let response: Etcd.RangeResponse = try await client.range(request)
+            let isEmptyNow: Bool = revision == 0 && response.kvs.isEmpty
+            if isEmptyNow, let stagedAt = staged.pairs.map(\.modRevision).min(),
+                try await EmptiedRange.hadKeys(.prefix(prefix), at: stagedAt, client)
+            {
+                throw EmptiedRange.interruption
+            }
             var values = PrefixValues(prefix: prefix)
             values.replace(with: response.kvs + staged.pairs)
             state.prefixes.append(values)

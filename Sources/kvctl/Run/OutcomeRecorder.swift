@@ -1,3 +1,4 @@
+import KVRollouts
 import MartletFileAccess
 
 /// Reports to the cluster and writes the cache file, in order and in the background, so that
@@ -7,6 +8,7 @@ struct OutcomeRecorder {
         case applied(revision: Int64)
         case failed(String, revision: Int64)
         case cache(ConfigurationState, started: ConfigurationState?)
+        case readinessChanged
     }
 
     /// Only the latest outcomes matter once the cluster is reachable again.
@@ -14,8 +16,14 @@ struct OutcomeRecorder {
 
     private let outcomes: AsyncStream<Outcome>.Continuation
     private let task: Task<Void, Never>
+    private let reporters: [SubscriberStatusReporter]
+    private var isReady: Bool = true
 
-    init(_ source: ConfigurationSource) {
+    init(_ source: ConfigurationSource, isInApplication: Bool) {
+        reporters = source.subscriptions.map(\.reports)
+        for reporter in reporters {
+            reporter.describeProgram { $0.isInApplication = isInApplication }
+        }
         let (stream, outcomes) = AsyncStream<Outcome>.makeStream(
             bufferingPolicy: .bufferingNewest(Self.maxPending))
         self.outcomes = outcomes
@@ -26,6 +34,17 @@ struct OutcomeRecorder {
     }
 
     func record(_ outcome: Outcome) { outcomes.yield(outcome) }
+
+    func record(comparison: @escaping StagedChange.Comparison) {
+        for reporter in reporters { reporter.describeProgram { $0.comparison = comparison } }
+    }
+
+    mutating func record(isReady: Bool) {
+        guard isReady != self.isReady else { return }
+        self.isReady = isReady
+        for reporter in reporters { reporter.describeProgram { $0.isReady = isReady } }
+        record(.readinessChanged)
+    }
 
     /// Waits until all outcomes are recorded, or the task is cancelled.
     func finish() async {
@@ -45,6 +64,8 @@ struct OutcomeRecorder {
             } catch {
                 Output.printError("cannot update the cache file: \(error)")
             }
+        case .readinessChanged:
+            for subscription in source.subscriptions { await subscription.reports.refresh() }
         case .applied(0), .failed(_, 0): break
         case .applied(let revision):
             for subscription in source.subscriptions { await subscription.reportApplied(revision) }

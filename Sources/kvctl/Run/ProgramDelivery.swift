@@ -1,4 +1,5 @@
 import FoundationEssentials
+import KVRollouts
 import MartletClientCommand
 import MartletRollingCore
 
@@ -50,6 +51,10 @@ struct ProgramDelivery {
     func validVersion(of state: ConfigurationState) -> ProgramVersion<Values>? {
         var copy: ProgramDelivery = self
         return try? copy.version(of: state)
+    }
+
+    func comparison(of state: ConfigurationState) -> StagedChange.Comparison {
+        delivery.comparison(of: state.prefixes)
     }
 
     func variables(_ values: Values) -> [String: String] {

@@ -33,7 +33,7 @@ struct ProgramRunner {
     private let registration: KeyRegistration?
     private let application: ApplicationSession?
     private let probes: ProbeStatus?
-    private let recorder: OutcomeRecorder
+    private var recorder: OutcomeRecorder
     private let events: ProgramEvents
     private var delivery: ProgramDelivery
     private var jobs: [Job: Task<Void, Never>] = [:]
@@ -58,7 +58,7 @@ struct ProgramRunner {
         }
         probes = options.rolling.probes.map { _ in ProbeStatus() }
         events = ProgramEvents(debounce: options.debounce?.duration)
-        recorder = OutcomeRecorder(source)
+        recorder = OutcomeRecorder(source, isInApplication: application != nil)
         delivery = ProgramDelivery(options)
     }
 
@@ -126,6 +126,7 @@ struct ProgramRunner {
     private mutating func initialState(given state: ConfigurationState) async throws -> State {
         await source.noteEmptyPrefixes(of: state)
         try await application?.checkPermissions()
+        recorder.record(comparison: delivery.comparison(of: state))
         var newest: State.Version?
         var readFailure: CommandFailure?
         do throws(CommandFailure) {
@@ -191,6 +192,7 @@ struct ProgramRunner {
             while !answers.isEmpty {
                 let effects: [State.Effect] = state.step(answers.removeFirst(), at: .now - start)
                 probes?.update(state.probes)
+                if let isReady = state.isReadyAsCanary { recorder.record(isReady: isReady) }
                 for effect in effects {
                     if let status = try await execute(effect) { return status }
                 }
@@ -210,6 +212,7 @@ struct ProgramRunner {
         switch input {
         case .changed:
             guard !options.once, let state = events.takeState() else { return nil }
+            recorder.record(comparison: delivery.comparison(of: state))
             do throws(CommandFailure) {
                 return .values(try delivery.version(of: state))
             } catch {

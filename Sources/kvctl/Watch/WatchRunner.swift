@@ -1,5 +1,6 @@
 import FoundationEssentials
 import KVClient
+import KVRollouts
 import MartletClientCommand
 import MartletSettings
 
@@ -207,6 +208,9 @@ extension WatchRunner {
         let ignoredBefore: Set<Data> = files.delivery.ignoredKeys
         let hadKeys: Bool = !files.values.values.isEmpty
         files.values.apply(batch.events)
+        subscriber?.reports.describeProgram { [files] in
+            $0.comparison = files.delivery.comparison(of: [files.values])
+        }
         let losesAllFiles: Bool =
             !allowsEmpty && files.values.values.isEmpty
             && files.delivery.directory?.hasFiles == true

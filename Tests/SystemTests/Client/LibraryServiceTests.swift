@@ -4,6 +4,7 @@ import KVConfiguration
 import KVDiscovery
 import KVRollouts
 import MartletProcessSupport
+import ServiceLifecycle
 import Synchronization
 import Testing
 
@@ -155,6 +156,28 @@ struct LibraryServiceTests {
         try await running.value
         try await provider.reportFailure("too late")
         #expect(try await count("martlet/instances/") == 0)
+    }
+
+    @Test("a graceful shutdown withdraws a registration, and then waits for its drain time")
+    func drain() async throws {
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try cluster.makeClient()
+        let instance = ServiceInstance(service: "web", id: "1", host: "127.0.0.1", port: 80)
+        for time in [Duration.milliseconds(500), beyondHangLimit] {
+            let registration = try ServiceRegistration(instance, client, drainTime: time)
+            let group = ServiceGroup(services: [registration], logger: LibraryCluster.quiet)
+            let running = Task { try await group.run() }
+            try await eventually("the registration") { registration.isRegistered }
+            let start = ContinuousClock.now
+            await group.triggerGracefulShutdown()
+            try await eventually("the withdrawal") {
+                try await client.get("/services/web/1") == nil
+            }
+            if time == beyondHangLimit { running.cancel() }
+            _ = await running.result
+            #expect(running.isCancelled || .now - start >= time)
+        }
+        withExtendedLifetime(cluster) {}
     }
 
     @Test("readers share a watch, which ends at a compaction and when it is cancelled")

@@ -3,6 +3,7 @@ import Foundation
 import KVClient
 import KVRollouts
 import MartletProcessSupport
+import ServiceLifecycle
 import Testing
 
 @testable import KVConfiguration
@@ -99,6 +100,90 @@ struct AcceptedValuesTests {
                 if name == "db" { options.validate = { _ = $0.int(forKey: "db.port") } }
             }
         }
+    }
+
+    @Test("only abrupt ends of a canary stop its rollout", arguments: [false, true])
+    func crashes(isGraceful: Bool) async throws {
+        try stage("0")
+        for _ in 1...2 {
+            let provider = try await start { $0.settlingTime = .zero }
+            #expect(ConfigReader(provider: provider).int(forKey: "workers") == 0)
+            guard isGraceful else { continue }
+            let group = ServiceGroup(services: [provider], logger: LibraryCluster.quiet)
+            async let ended: Void = group.run()
+            try await eventually("the status") { try await status() != nil }
+            await group.triggerGracefulShutdown()
+            try await ended
+        }
+        let provider = try await start { _ in }
+        #expect(ConfigReader(provider: provider).int(forKey: "workers") == (isGraceful ? 0 : 16))
+        guard !isGraceful else { return }
+        async let _: Void = provider.run()
+        try await waitForFailure()
+        try await eventually("the stable value") { provider.rejection == nil }
+        try cluster.control("rollout", "widen", "/app/workers", "--to", "100%")
+        try await eventually("the retry") {
+            ConfigReader(provider: provider).int(forKey: "workers") == 0
+        }
+    }
+
+    @Test("writing a value again repeats its validation")
+    func rewrite() async throws {
+        let outage = Latch()
+        let provider = try await start { options in
+            options.validate = {
+                guard $0.int(forKey: "workers") == 16 || outage.isOpen else {
+                    throw CancellationError()
+                }
+            }
+        }
+        async let _: Void = provider.run()
+        try await client.put("/app/workers", "8")
+        try await eventually("the rejection") { provider.rejection != nil }
+        outage.open()
+        try await client.put("/app/workers", "8")
+        try await eventually("the value") {
+            ConfigReader(provider: provider).int(forKey: "workers") == 8
+        }
+    }
+
+    enum History: CaseIterable { case whole, compactedBefore, changesOnly, lost, earlierRelease }
+
+    @Test(
+        "a restart during a rejection has the accepted secrets, or throws",
+        arguments: History.allCases)
+    func secrets(history: History) async throws {
+        let path = NSTemporaryDirectory() + "/cache-\(UUID())"
+        defer { try? FileManager.default.removeItem(atPath: path) }
+        func restart() async throws -> [String?] {
+            let provider = try await start { options in
+                options.validate = {
+                    _ = try ($0.requiredInt(forKey: "workers"), $0.requiredString(forKey: "token"))
+                }
+                options.secrets = ["token", "db.password"]
+                options.cachePath = path
+            }
+            return ["workers", "token", "db.password"].map {
+                ConfigReader(provider: provider).string(forKey: $0)
+            }
+        }
+        try await client.put("/app/token", "old")
+        try await client.put("/app/db", "host: a\npassword: sesame")
+        let accepted = try await restart()
+        let revision = try await client.put("/app/workers", "four").header.revision
+        switch history {
+        case .whole, .compactedBefore, .lost: try await client.put("/app/token", "new")
+        case .changesOnly: try cluster.control("put", "/app/token", "new")
+        case .earlierRelease:
+            try ProviderCache(path: path).write(ProviderCache(path: path).read() ?? [])
+        }
+        let latest = try await client.put("other", "").header.revision
+        if history != .whole {
+            _ = try await client.compact(history == .compactedBefore ? revision : latest)
+        }
+        #expect(accepted == ["16", "old", "sesame"])
+        #expect((try? await restart()) == (history == .lost ? nil : accepted))
+        #expect(try !String(contentsOfFile: path, encoding: .utf8).contains("sesame"))
     }
 
     @Test("another ID, a lower revision or another history reveals a rebuilt store")

@@ -1,3 +1,5 @@
+import KVRollouts
+
 /// Decides, without I/O, whether to report the latest values of a prefix as applied or as failed. A
 /// failure report stops a rollout.
 struct RolloutFeedback {
@@ -30,6 +32,15 @@ struct RolloutFeedback {
     private var tried: [String: (update: Int, failure: Failure?)] = [:]
     /// The update that was reported as applied; nil if a file has failed since.
     private var accepted: Int?
+
+    /// A key has an effect if a template reads it. Rendering would tell more, but would run untested
+    /// values through the templates of nodes that are no canaries.
+    static func comparison(for templates: [Set<TemplateDependency>]) -> StagedChange.Comparison {
+        { one, other in
+            let changed: Set<[UInt8]> = Set(one.keys.filter { one[$0] != other[$0] })
+            return templates.joined().contains { $0.isAffected(changed) }
+        }
+    }
 
     mutating func recordUpdate(_ revision: Int64) {
         self.revision = revision

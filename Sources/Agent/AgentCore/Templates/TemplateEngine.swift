@@ -424,12 +424,16 @@ package actor TemplateEngine {
             // An update may have arrived while the deployer was queried.
             reporting[prefix]?.values.updateCount == account.values.updateCount
         else { return }
+        account.reports.describeProgram { [dependencies = templates.values.map(\.dependencies)] in
+            $0.isReady = files.values.allSatisfy { $0 == .upToDate }
+            $0.comparison = RolloutFeedback.comparison(for: dependencies)
+        }
         do throws(KVClientError) {
             switch account.values.report(files) {
             case .applied(let revision): try await account.reports.reportApplied(revision: revision)
             case .failed(let reason, let revision):
                 try await account.reports.reportFailure(reason, at: revision)
-            case nil: break
+            case nil: await account.reports.refresh()
             }
             reporting[prefix]?.values.settle(files, account.values.updateCount)
             if let current = reporting[prefix], current.failure != nil {

@@ -1,6 +1,7 @@
 """One service under each of the four programs that deliver configuration.
 
-The service reads `workers` from /app/app.yaml. Its check rejects a word, and it fails later with 99.
+The service reads `workers` from /app/app.yaml, and the secret /app/password.
+Its check rejects a word, and it fails later with 99.
 """
 
 import re
@@ -10,10 +11,12 @@ from harness.martlet import KVCTL_TIMEOUTS, Martlet
 
 KINDS = ("run", "watch", "agent", "provider")
 LOGIN = "--user=app:app"
-PROGRAM = 'echo "$WORKERS" >"$0/new"; mv "$0/new" "$0/value"; [ "$WORKERS" = 99 ] || exec sleep 3600; sleep 0.3; exit 1'
+PROGRAM = """echo "$WORKERS $PASSWORD" >"$0/new"; mv "$0/new" "$0/value"
+[ "$WORKERS" = 99 ] || exec sleep 3600; sleep 0.3; exit 1"""
+WITHOUT_SECRET = " without the secret"
 TEMPLATE = """\
 template:
-  contents: '{{ (key "/app/app.yaml" | parseYAML).workers }}'
+  contents: '{{ (key "/app/app.yaml" | parseYAML).workers }} {{ key "/app/password" }}'
   destination: ../value
   check: '! grep -q four {{.src}}'
   command: '! grep -q 99 HOME/value'
@@ -66,13 +69,19 @@ class Deliverer:
     def has_saved(self, workers: str) -> bool:
         """Whether a restart would find this value on the disk."""
         if self._has_cache:
-            return f"workers: {workers}" in (self._home / "cache").read_text()
+            cache = (self._home / "cache").read_text()
+            assert self.kind != "provider" or "sesame" not in cache
+            return re.search(rf"workers\W+{workers}\b", cache) is not None
         return self.value() == workers
 
     def value(self) -> str | None:
         """None before the first delivery, and empty without the setting."""
         path = self._home / "value"
-        return path.read_text().strip().removeprefix("WORKERS=") if path.exists() else None
+        if not path.exists():
+            return None
+        text = path.read_text()
+        workers = re.sub("WORKERS=|PASSWORD=|sesame", "", text).strip()
+        return workers if "sesame" in text or not workers else workers + WITHOUT_SECRET
 
     def has_exited(self) -> bool:
         return self._martlet.processes[self.name].poll() is not None

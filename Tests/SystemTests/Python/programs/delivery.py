@@ -12,7 +12,7 @@ from pathlib import Path
 
 from harness.martlet import Martlet
 from harness.processes import wait_for
-from programs.deliverers import KINDS, Deliverer
+from programs.deliverers import KINDS, WITHOUT_SECRET, Deliverer
 
 MANUAL = Path(__file__).resolve().parents[4] / "docs/reference/delivery.md"
 KEY = "/app/app.yaml"
@@ -26,6 +26,7 @@ class Store(Martlet):
         return int(self.kvctl("--user=root:root", *arguments, check=check).returncode)
 
     def set_workers(self, workers: str) -> None:
+        self.root("put", "/app/password", "sesame")
         self.root("put", KEY, f"workers: {workers}")
 
     def enable_authentication(self) -> None:
@@ -54,7 +55,8 @@ class Situation:
 
 
 SITUATIONS = {
-    "Empty prefix": Situation("no key|last key|" + MISSING, begin=lambda store: store.root("del", KEY)),
+    "Empty prefix": Situation(
+        "no key|last key|" + MISSING, begin=lambda store: store.root("del", "--prefix", "/app/")),
     "Broken document": Situation(r"line \d", bad_value="[1"),
     "Rejected value": Situation("failed|rejected|check exits", bad_value="four"),
     "Late failure": Situation("failed", bad_value="99"),
@@ -93,6 +95,8 @@ def outcome(deliverer: Deliverer, good: str, situation: Situation) -> str:
         return "Waits"
     if value == good and deliverer.has_saved(good):
         return "Keeps"
+    if value == good + WITHOUT_SECRET:
+        return "Partial"
     return "Takes" if value == situation.bad_value else value
 
 
@@ -148,10 +152,7 @@ def check(store: Store, name: str, probe: str) -> None:
     for deliverer in groups["First start"] + groups["Restart"]:
         deliverer.start()
     for moment, deliverers in groups.items():
-        is_canary = moment == "Canary"
-        # The staged value hides the deletion, so there is nothing to notice.
-        is_hidden = is_canary and name == "Empty prefix"
-        expect(deliverers, rows[moment], STAGED if is_canary else STABLE, Situation("") if is_hidden else situation)
+        expect(deliverers, rows[moment], STAGED if moment == "Canary" else STABLE, situation)
 
     situation.end(store)
     store.set_workers(REPAIRED)

@@ -1,8 +1,6 @@
-import KVClient
-
 /// Polls an application's readiness check, with the timing of `kvctl run --ready`.
-struct ReadinessCheck: Sendable {
-    enum Outcome: Equatable {
+package struct ReadinessCheck: Sendable {
+    package enum Outcome: Equatable {
         case ready
         case unready(reason: String)
     }
@@ -11,10 +9,12 @@ struct ReadinessCheck: Sendable {
     private static let firstInterval: Duration = .milliseconds(50)
     private static let timeout: Duration = .seconds(3)
 
-    let isReady: @Sendable () async throws -> Bool
+    private let isReady: @Sendable () async throws -> Bool
+
+    package init(isReady: @escaping @Sendable () async throws -> Bool) { self.isReady = isReady }
 
     /// Reports the first outcome and each change of readiness, until the task is cancelled.
-    func poll(_ report: (Outcome) -> Void) async {
+    package func poll(_ report: (Outcome) async -> Void) async {
         var wasReady: Bool?
         var pause: Duration = Self.firstInterval
         while !Task.isCancelled {
@@ -22,7 +22,7 @@ struct ReadinessCheck: Sendable {
             let outcome: Outcome =
                 await call.value(within: Self.timeout) ?? .unready(reason: "it timed out")
             guard !Task.isCancelled else { return }
-            if wasReady != (outcome == .ready) { report(outcome) }
+            if wasReady != (outcome == .ready) { await report(outcome) }
             wasReady = outcome == .ready
             // Checks that hang must not pile up.
             await call.waitUntilEnded()

@@ -1,0 +1,71 @@
+import KVClient
+import KVRollouts
+import MartletTextDecoding
+
+/// The cache file omits secrets. While the store's newest values are rejected, its history supplies
+/// those that belong to the cached values.
+extension KVConfigurationProvider {
+    /// Completes and validates the cached values, and gives them to the program. Returns why that is
+    /// impossible.
+    func restoreAcceptedValues() async throws(KVClientError) -> KVConfigurationError? {
+        var candidate: StoredConfiguration = current
+        let omissions: ProviderCache.Omissions = try await omissions()
+        if !omissions.keys.isEmpty {
+            let found: [StoredPair] = try await read(omissions)
+            let cached: [StoredPair] = candidate.cacheEntries(withSecrets: true).map(\.newestPair)
+            _ = candidate.load(cached.filter { !omissions.keys.contains($0.key.exact) } + found)
+            let missing: Set<ExactText> = omissions.keys.subtracting(found.map(\.key.exact))
+            if let key = missing.union(candidate.redactedKeys).min() {
+                return KVConfigurationError(
+                    place: key.text,
+                    cause: "the cache file omits its secrets, and the store no longer has them")
+            }
+        }
+        if let rejection = await SnapshotValidation.rejection(of: candidate, options) {
+            return rejection
+        }
+        publish(candidate)
+        return nil
+    }
+
+    /// The file of an earlier release does not list them, so the newest secrets must do.
+    private func omissions() async throws(KVClientError) -> ProviderCache.Omissions {
+        guard let cache = options.cachePath.map(ProviderCache.init), cache.read() != nil else {
+            return .init(keys: [], revision: 0)
+        }
+        if let listed = cache.readOmissions() { return listed }
+        let (pairs, revision) = try await client.state(of: .prefix(prefix))
+        let cached: StoredConfiguration = current
+        let absent: [String] = pairs.map { String(untrusted: $0.key) }.filter {
+            guard let name = cached.name(of: $0) else { return false }
+            return cached.entries[name.exact] == nil && cached.secrets.cover(name)
+        }
+        return .init(keys: cached.redactedKeys.union(absent.map(\.exact)), revision: revision)
+    }
+
+    private func read(_ omissions: ProviderCache.Omissions) async throws(KVClientError)
+        -> [StoredPair]
+    {
+        var pairs: [Etcd.KeyValue] = []
+        do throws(KVClientError) {
+            pairs = try await state(at: omissions.revision)
+        } catch {
+            guard error.kind == .refused(.outOfRange) else { throw error }
+            for key in omissions.keys {
+                let past = try await client.pastValue(of: key.text, at: omissions.revision)
+                if case .value(let pair) = past { pairs.append(pair) }
+            }
+        }
+        return pairs.map { StoredPair(key: String(untrusted: $0.key), value: Array($0.value)) }
+            .filter { omissions.keys.contains($0.key.exact) }
+    }
+
+    private func state(at revision: Int64) async throws(KVClientError) -> [Etcd.KeyValue] {
+        if let subscriber = options.subscriber {
+            return try await client.range(.prefix(prefix), as: subscriber, revision: revision).kvs
+        }
+        var request: Etcd.RangeRequest = .keys(.prefix(prefix))
+        request.revision = revision
+        return try await client.range(request).kvs
+    }
+}
