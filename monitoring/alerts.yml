@@ -282,7 +282,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }}: the rolling change of {{ $value }} application(s) has stopped. Run kvctl doctor."
+          summary: "{{ $labels.job }}: a change has stopped at {{ $value }} application(s) or subscriber(s). Run kvctl doctor."
 
       # An ordinary slow start stalls a change for up to five minutes.
       - alert: MartletRollingChangeStalled

@@ -375,7 +375,7 @@ tests:
         eval_time: 3m
         exp_alerts:
           - exp_labels: {severity: warning, job: martlet}
-            exp_annotations: {summary: "martlet: the rolling change of 1 application(s) has stopped. Run kvctl doctor."}
+            exp_annotations: {summary: "martlet: a change has stopped at 1 application(s) or subscriber(s). Run kvctl doctor."}
       - {alertname: MartletRollingChangeStopped, eval_time: 10m}
       - {alertname: MartletRollingChangeStalled, eval_time: 5m}
       - alertname: MartletRollingChangeStalled

@@ -33,8 +33,8 @@ extension ReplicaLoop {
 
     func hasLease(_ id: Int64) -> Bool { replica.hasLease(id) }
 
-    func firstKey(from start: [UInt8], before end: [UInt8]) -> [UInt8]? {
-        replica.firstKey(from: start, before: end)
+    func pairs(from start: [UInt8], before end: [UInt8], limit: Int64) -> [KeyVersion] {
+        replica.pairs(from: start, before: end, limit: limit)
     }
 
     var restoreGate: RestoreGate { replica.restoreGate }

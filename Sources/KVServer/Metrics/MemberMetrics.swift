@@ -97,8 +97,10 @@ struct MemberMetrics {
         text.add(.renewedLeases, counts.leaseRenewals)
         text.add(.revokedLeases, counts.activity.revokedLeases)
         text.add(.expiredLeases, counts.activity.expiredLeases)
-        let changes = BlockedChangeCounts(firstKey: replica.firstKey)
-        text.add(.stoppedChanges, changes.stopped)
+        let changes = BlockedChangeCounts {
+            replica.pairs(from: $0, before: $1, limit: 1).first?.key
+        }
+        text.add(.stoppedChanges, changes.stopped + FailedSubscribers.count(read: replica.pairs))
         text.add(.stalledChanges, changes.stalled)
     }
 

@@ -166,7 +166,7 @@ extension Metric {
         .gauge, "martlet_leases_bytes", "Bytes of the space quota used by leases.")
     static let stoppedChanges = Metric(
         .gauge, "martlet_rolling_changes_stopped",
-        "Applications with an instance that a stopped rolling change holds back.")
+        "Applications that a stopped change holds back, and other subscribers that reject values.")
     static let stalledChanges = Metric(
         .gauge, "martlet_rolling_changes_stalled",
         "Applications whose rolling change waits for an operator or for an instance to recover.")

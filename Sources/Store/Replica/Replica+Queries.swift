@@ -107,13 +107,13 @@ extension Replica {
     /// Whether a lease exists in this member's applied state.
     package func hasLease(_ id: Int64) -> Bool { node.store.lease(id) != nil }
 
-    /// The first key of `start..<end` in this member's applied state.
-    package func firstKey(from start: [UInt8], before end: [UInt8]) -> [UInt8]? {
+    /// The first pairs of `start..<end` in this member's applied state.
+    package func pairs(from start: [UInt8], before end: [UInt8], limit: Int64) -> [KeyVersion] {
         var request = RangeRequest()
         request.key = start[...]
         request.rangeEnd = end[...]
-        request.limit = 1
-        return try? node.store.range(request).versions.first?.key
+        request.limit = limit
+        return (try? node.store.range(request).versions) ?? []
     }
 
     /// Returns the number of watches on a stream.

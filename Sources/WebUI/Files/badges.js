@@ -8,6 +8,7 @@ import { defaultPrefix, outOfService, readEntry } from './instances.js';
 import { readPermitted } from './permissions.js';
 import { countStoppedRollouts } from './rollouts.js';
 import { prefixSpan } from './spans.js';
+import { readReports, rejectionsIn } from './subscribers.js';
 
 const refreshMilliseconds = 5000;
 const instancesRead = 500;
@@ -17,11 +18,12 @@ let timer;
 
 /** @returns {Promise<Counts>} */
 async function changes() {
-  const [{ pending = [] }, applications, rollouts] =
-    await Promise.all([call('memory/wills'), readApplications(null), countStoppedRollouts()]);
+  const [{ pending = [] }, applications, rollouts, reports] =
+    await Promise.all([call('memory/wills'), readApplications(null), countStoppedRollouts(), readReports()]);
   return [
     [applications.filter(stopCauseOf).length + rollouts, 'stopped change'],
     [applications.filter((each) => each.stall && !stopCauseOf(each)).length, 'stalled change'],
+    [rejectionsIn(reports).length, 'failed subscriber'],
     [pending.filter((will) => will.key_count).length, 'pending revert'],
   ];
 }

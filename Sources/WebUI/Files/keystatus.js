@@ -11,12 +11,23 @@ import { mayWriteKey } from './permissions.js';
 import { ReaderList, readersOf } from './readers.js';
 import { RolloutControl, rolloutName } from './rolloutcontrol.js';
 import { readRolloutOf } from './rollouts.js';
-import { readReports } from './subscribers.js';
+import { readReports, reads, rejectionsIn } from './subscribers.js';
 import { comparison } from './value.js';
 import { checkValue } from './valuecheck.js';
 import { willsOf } from './wills.js';
 
 const refreshMilliseconds = 5000;
+
+/**
+ * @param {Uint8Array} key
+ * @param {import('./subscribers.js').Report[]} reports
+ * @returns {string[]}
+ */
+function rejectionsOf(key, reports) {
+  const [first, ...others] = rejectionsIn(reports.filter((report) => reads(report, key)));
+  const more = others.length > 0 ? ` and ${others.length} more` : '';
+  return first ? [`The values that include this key have failed on ${first.name}${more}: ${first.refusal}`] : [];
+}
 
 export class KeyStatus {
   /**
@@ -95,7 +106,7 @@ export class KeyStatus {
       const failures = await readFailuresWith(this.key, this.kv, applications, this.signal);
       if (round !== this.round) return;
       show(this.lock, lock && describeLock(lock));
-      this.showFailures(failures);
+      this.showFailures([...failures, ...rejectionsOf(this.key, reports)]);
       this.showRollout(rollout);
       show(this.cautions,
         wills.length > 0 && el('p', {}, 'A change of this key awaits confirmation. If you save now, it is not reverted.'),

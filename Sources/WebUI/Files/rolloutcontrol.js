@@ -2,16 +2,39 @@
 
 import { prose } from './bidi.js';
 import { keyText } from './bytes.js';
-import { ask, attempt, button, el, plural, say } from './dom.js';
+import { ask, attempt, button, el, nameList, plural, say } from './dom.js';
 import { effectsOf, effectsView } from './effects.js';
 import { abort, mayEnd, mayWiden, promote, stepsToAll, widen, withAllValues } from './rollouts.js';
-import { hasApplied, readReports } from './subscribers.js';
+import { hasApplied, readReports, reads, uses } from './subscribers.js';
 import { TargetField } from './targetfield.js';
+import { parseTarget, selects } from './targets.js';
+
+const namesShown = 5;
 
 /** @typedef {{prefix: Uint8Array, record: object, refusals: object[], isStopped: boolean, stagedCount: number}} Rollout */
 
 /** @param {Rollout} rollout */
 export const rolloutName = ({ prefix }) => keyText(prefix) || 'all keys';
+
+/**
+ * Why the subscribers may not have tested a rollout, as in RolloutProgress.swift.
+ * @param {Rollout & {revision: string, values: object[]}} rollout
+ * @param {import('./subscribers.js').Report[]} reports
+ * @returns {string[]}
+ */
+function doubtsAbout(rollout, reports) {
+  const applied = reports.filter((report) => hasApplied(report, rollout));
+  if (applied.length === 0) return ['No subscriber that you can see has applied the staged values, so they may be untested.'];
+  const keys = rollout.values.map(({ key }) => key);
+  const target = parseTarget(rollout.record.to);
+  const isSelected = (report) => selects(target, report, rollout.record.salt) && keys.some((key) => reads(report, key));
+  const pending = reports.filter((report) => (hasApplied(report, rollout) ? report.unready : isSelected(report)));
+  const untested = keys.filter((key) => !applied.some((report) => uses(report, key, rollout)));
+  return [
+    pending.length > 0 && `Not ready with the staged values: ${nameList(pending.map(({ name }) => name), namesShown)}.`,
+    untested.length > 0 && `No effect on any canary so far: ${nameList(untested.map((key) => keyText(key)), namesShown)}.`,
+  ].filter(Boolean);
+}
 
 export class RolloutControl {
   /** @param {(hasSucceeded: boolean) => void} changed Called after an action. */
@@ -61,12 +84,11 @@ export class RolloutControl {
     return this.decide('Promote', 'The rollout is promoted.', async () => {
       const whole = await withAllValues(rollout);
       const steps = await stepsToAll(whole);
-      const isTested = (await readReports()).some((report) => hasApplied(report, whole));
+      const doubts = doubtsAbout(whole, await readReports());
       return {
         title: `Promote the rollout of ${rolloutName(rollout)}?`,
         content: [el('p', {}, 'The staged values become the stable values for all clients, and the rollout ends.'),
-          !isTested && el('p', { class: 'warning' },
-            'No subscriber that you can see has applied the staged values, so they may be untested.'),
+          doubts.map((text) => el('p', { class: 'warning' }, text)),
           effectsView(effectsOf(steps))],
         act: (reason) => promote(rollout, steps, reason || String(rollout.record.reason ?? '')),
       };

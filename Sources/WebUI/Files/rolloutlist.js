@@ -6,7 +6,7 @@ import { attempt, el, number, plural, say, show } from './dom.js';
 import { parentOf } from './listing.js';
 import { RolloutControl, rolloutName } from './rolloutcontrol.js';
 import { readRollouts } from './rollouts.js';
-import { readReports } from './subscribers.js';
+import { readReports, rejectionsIn } from './subscribers.js';
 
 const keysNamed = 10;
 
@@ -34,13 +34,13 @@ export class RolloutList {
     this.#drawn = content;
     // Nothing moves under whoever stands on one of these buttons.
     if (this.#list.contains(document.activeElement)) return;
-    const isOpen = this.#list.querySelector('details')?.open;
+    const isOpen = this.#list.querySelector('details')?.open ?? rejectionsIn(reports).length > 0;
     show(this.#list, rollouts.map((rollout) => this.#entry(rollout)),
       reports.length > 0 && el('details', { open: isOpen },
         el('summary', {}, `Status of ${plural(reports.length, 'subscriber')}`),
         el('ul', { class: 'names' }, reports.map((report) => el('li', {}, `${report.title}: ` +
           (report.refusal ? `failed: ${report.refusal}` : `revision ${report.revision}`) +
-          (report.inRollout ? ', with staged values' : ''))))));
+          (report.inRollout ? ', with staged values' : '') + (report.unready ? ', not ready' : ''))))));
   }
 
   /** @param {() => Promise<string | false>} action */

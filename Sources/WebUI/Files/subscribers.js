@@ -1,6 +1,6 @@
 // The statuses that subscribers report, as in SubscriberStatus.swift.
 
-import { isEqual, keyText, startsWith, textOf, utf8 } from './bytes.js';
+import { isEqual, keyText, startsWith, textOf, toBase64, utf8 } from './bytes.js';
 import { mayRead } from './permissions.js';
 import { instancesPrefix } from './reserved.js';
 import { readBelow, readRecord } from './rollouts.js';
@@ -16,6 +16,10 @@ import { prefixSpan } from './spans.js';
  * @property {boolean} [isKey]
  * @property {boolean} [inRollout]
  * @property {number[]} [rollouts] The revisions of the records of those that it has applied.
+ * @property {number[]} [unaffectedBy] Those of the rollouts that alter nothing for it.
+ * @property {string[]} [unused] The other staged keys without an effect, in Base64.
+ * @property {boolean} [unready]
+ * @property {boolean} [inApp] Whether its failure also shows as a stopped rolling change.
  * @property {string} [refusal]
  * @property {object} [labels]
  */
@@ -58,3 +62,21 @@ export function hasApplied(report, { revision, values }) {
   return Array.isArray(report.rollouts) ? report.rollouts.includes(Number(revision))
     : own.every((staged) => report.revision >= Number(staged.mod_revision));
 }
+
+/**
+ * Whether a rollout's value for a key makes a difference to a subscriber, as far as it knows.
+ * @param {Report} report
+ * @param {Uint8Array} key
+ * @param {{revision: string}} rollout
+ * @returns {boolean}
+ */
+export const uses = (report, key, { revision }) => reads(report, key) &&
+  !report.unaffectedBy?.includes?.(Number(revision)) && !report.unused?.includes?.(toBase64(key));
+
+/**
+ * One report for each subscriber that rejects its values, except the instances of applications.
+ * @param {Report[]} reports
+ * @returns {Report[]}
+ */
+export const rejectionsIn = (reports) =>
+  [...new Map(reports.filter(({ refusal, inApp }) => refusal && !inApp).map((report) => [report.name, report])).values()];

@@ -7,7 +7,7 @@ struct BlockedChange: Sendable {
     /// The part of the instance's key between the application's name and the instance's ID.
     enum State: String { case stopped, stalled }
 
-    private static let maxCauseBytes: Int = 500
+    static let maxCauseBytes: Int = 500
 
     let application: String
     let state: State

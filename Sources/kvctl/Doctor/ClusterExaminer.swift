@@ -58,19 +58,22 @@ struct ClusterExaminer: Sendable {
             state.relatedClusters = clusters.filter { $0.id != own.id && $0.overlaps(own) }
             await addLeaderContact(to: &state.members, asking: own)
             if let serving = own.responders.first(where: { $0.response.readFailure == nil }) {
-                state.blockedChanges = await blockedChanges(at: serving.endpoint)
+                state.blockedChanges = await read(BlockedChange.readAll, at: serving.endpoint)
+                state.rejections = await read(RejectedValues.readAll, at: serving.endpoint)
             }
         }
         return state
     }
 
-    private func blockedChanges(at endpoint: Endpoint) async
-        -> Result<[BlockedChange], KVClientError>
+    private func read<Value>(
+        _ request: (KVClient) async throws(KVClientError) -> Value, at endpoint: Endpoint
+    ) async
+        -> Result<Value, KVClientError>
     {
         let client: KVClient = client(endpoint)
-        let result: Result<[BlockedChange], KVClientError>
+        let result: Result<Value, KVClientError>
         do throws(KVClientError) {
-            result = .success(try await BlockedChange.readAll(client))
+            result = .success(try await request(client))
         } catch {
             result = .failure(error)
         }

@@ -14,6 +14,7 @@ struct ClusterState: Sendable {
     /// Other clusters that have a member at one of its peer URLs.
     var relatedClusters: [ObservedCluster] = []
     var blockedChanges: Result<[BlockedChange], KVClientError> = .success([])
+    var rejections: Result<[RejectedValues], KVClientError> = .success([])
 }
 
 /// A member, and its response if it is reachable.

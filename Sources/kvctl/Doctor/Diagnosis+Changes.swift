@@ -2,18 +2,40 @@ import KVClient
 import MartletClientCommand
 import MartletSettings
 
-/// Rolling changes that have stopped or stalled.
+/// Rolling changes that have stopped or stalled, and values that subscribers reject.
 extension Diagnosis {
     var changes: [Finding] {
-        switch cluster.blockedChanges {
-        case .success(let changes): return changes.map(Self.finding)
+        Self.findings(
+            cluster.blockedChanges.map { $0.map(Self.finding) }, of: "rolling changes",
+            under: "martlet/apps/")
+            + Self.findings(
+                cluster.rejections.map { $0.map(Self.finding) }, of: "subscribers",
+                under: "martlet/instances/")
+    }
+
+    private static func findings(
+        _ result: Result<[Finding], KVClientError>, of subject: String, under prefix: String
+    ) -> [Finding] {
+        switch result {
+        case .success(let findings): return findings
         case .failure(let error):
             let text: String =
                 error.kind == .refused(.permissionDenied)
-                ? "rolling changes are not checked without read permission under martlet/apps/"
-                : "cannot read the rolling changes: \(error.cause)"
+                ? "\(subject) are not checked without read permission under \(prefix)"
+                : "cannot read the \(subject): \(error.cause)"
             return [Finding(check: .changes, verdict: .unknown, text: text)]
         }
+    }
+
+    private static func finding(_ rejected: RejectedValues) -> Finding {
+        let range: String = rejected.range.shellQuoted
+        let others: String = rejected.otherCount > 0 ? " and \(rejected.otherCount) more" : ""
+        return Finding(
+            check: .changes, verdict: .warning,
+            text:
+                "the values of \(range) have failed on \(rejected.subscriber.shellQuoted)\(others): "
+                + rejected.cause,
+            remedies: [Remedy("kvctl rollout status \(range)")])
     }
 
     private static func finding(_ change: BlockedChange) -> Finding {

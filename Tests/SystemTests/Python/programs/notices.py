@@ -48,10 +48,10 @@ def blocked_changes(martlet: Martlet) -> None:
     assert "\x1b" not in text and "\nforged" not in text and len(text) < 10_000, text
     martlet.kvctl("del", "--prefix", APPS + "big/")
 
-    enable_users(martlet, team=[APPS + "shop/"], other=["other/"])
+    enable_users(martlet, team=[APPS + "shop/", "martlet/instances/"], other=["other/"])
     assert counts() == {"stopped": "3", "stalled": "1"}
     assert len(findings("--user=team:secret")) == 2
-    assert [finding["result"] for finding in findings("--user=other:secret")] == ["unknown"]
+    assert [finding["result"] for finding in findings("--user=other:secret")] == ["unknown"] * 2
 
 
 def waits(martlet: Martlet) -> None:

@@ -193,7 +193,18 @@ def manages_a_rollout(page: Page) -> None:
     page.shows("dialog .warning", "No subscriber that you can see has applied")
     page.click("Cancel", within="dialog")
     revision = call("kv/range", {"key": b64("martlet/rollouts/to//canary/")})["kvs"][0]["mod_revision"]
-    put("martlet/instances/web-1//canary/", f'{{"revision": {revision}, "inRollout": true, "rollouts": [{revision}]}}')
+    status = {"revision": int(revision), "inRollout": True, "rollouts": [int(revision)]}
+    for fields, warning in (({"unready": True}, "Not ready with the staged values: web-1"),
+                            ({"unused": [b64("/canary/new")]}, "No effect on any canary so far: /canary/new."),
+                            ({"unaffectedBy": [int(revision)]}, "so far: /canary/limit")):
+        put("martlet/instances/web-1//canary/", json.dumps(status | fields))
+        page.click("Promote …")
+        page.shows("dialog .warning", warning)
+        page.click("Cancel", within="dialog")
+    put("martlet/instances/web-1//canary/", json.dumps(status | {"refusal": "<b>no number"}))
+    page.shows(".stopped-change", "have failed on web-1: <b>no number")
+    page.until("a badge", lambda: page.all('nav a[title*="1 failed subscriber"]'))
+    put("martlet/instances/web-1//canary/", json.dumps(status))
     page.click("Promote …")
     page.shows("dialog .effects", "Creates 1 key")
     assert not page.all("dialog .warning")

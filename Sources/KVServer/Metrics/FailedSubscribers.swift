@@ -1,0 +1,40 @@
+import EtcdWire
+import KVCore
+import MartletJSONCoding
+
+/// Counts the subscribers whose status, `martlet/instances/NAME/RANGE`, reports a failure. It leaves
+/// the instances of applications to `BlockedChangeCounts`.
+enum FailedSubscribers {
+    /// Statuses beyond either limit are not counted.
+    private static let maxStatuses: Int64 = 10_000
+    private static let maxBytes: Int = 2 << 20
+    private static let slash: UInt8 = UInt8(ascii: "/")
+
+    static func count(read: (_ start: [UInt8], _ end: [UInt8], _ limit: Int64) -> [KeyVersion])
+        -> UInt64
+    {
+        let root: [UInt8] = ReservedKeys.instances
+        var names: Set<ArraySlice<UInt8>> = []
+        var bytes: Int = 0
+        for status in read(root, root.dropLast() + [slash + 1], maxStatuses) {
+            bytes += status.byteCount
+            guard bytes <= maxBytes else { break }
+            guard reportsFailure(status.value) else { continue }
+            names.insert(status.key.dropFirst(root.count).prefix { $0 != slash })
+        }
+        return UInt64(names.count)
+    }
+
+    /// It must agree with `KVRollouts.SubscriberStatus`.
+    private static func reportsFailure(_ status: [UInt8]) -> Bool {
+        var hasFailed: Bool = false
+        var isInApplication: Bool = false
+        var reader = JSONReader(status, maxDepth: 8)
+        try? reader.readObject { (reader, name) throws(JSONReader.ParseError) in
+            if name.elementsEqual("refusal".utf8) { hasFailed = true }
+            if name.elementsEqual("inApp".utf8) { isInApplication = true }
+            try reader.skipValue()
+        }
+        return hasFailed && !isInApplication
+    }
+}
