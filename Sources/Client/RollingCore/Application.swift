@@ -144,6 +144,15 @@ package struct Application: Sendable {
         return proven[prefix].flatMap { $0.record.isOpen || isRead ? $0.record : nil }
     }
 
+    /// The same for a job, whose prefix may be narrower or wider than those of the instances.
+    package func startingPoint(ofJob prefix: Prefix) -> Proven? {
+        let related: [Prefix] = proven.filter {
+            prefix.starts(with: $0) || ($1.record.isOpen && $0.starts(with: prefix))
+        }.map(\.key)
+        return startingPoint(of: prefix)
+            ?? related.compactMap(startingPoint(of:)).min { $0.revision < $1.revision }
+    }
+
     /// Whether a new instance may start with staged values, because another one has proven them.
     package func hasProven(staged revisions: Set<Int64>, under prefix: Prefix) -> Bool {
         guard proven[prefix]?.record.isOpen != true else { return false }

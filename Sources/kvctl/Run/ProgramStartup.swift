@@ -77,7 +77,10 @@ struct ProgramStartup {
             ?? "a change is in progress"
         if let application,
             let proven = try? await source.provenState(
-                state, at: application.startingPoint, keepsStaged: application.hasProven)
+                state,
+                at: options.once
+                    ? application.startingPoint(ofJob:) : application.startingPoint(of:),
+                keepsStaged: application.hasProven)
         {
             guard let version = delivery.validVersion(of: proven),
                 version.values != newest.first?.values

@@ -318,10 +318,14 @@ def jobs(martlet: Martlet) -> None:
         return martlet.kvctl(*f"run app/ {flags} -- printenv V".split()).stdout.strip()
 
     martlet.kvctl("put", "app/v", "\ufeff1\r\n")
+    martlet.kvctl("put", "app/db/w", "1")
     start(martlet, "web", "1")
     settle(martlet)
     martlet.kvctl("put", "app/v", "crash")
+    martlet.kvctl("put", "app/db/w", "2")
     stopped(martlet)
+    for prefix, variable in ("app/db/", "W"), ("", "APP_DB_W"):
+        assert martlet.kvctl("run", prefix, "--once", "--app=shop", "--", "printenv", variable).stdout == "1\n"
     stop(martlet, "web")
     before = revision(martlet)
     assert (run("--once --app shop"), run("--once")) == ("1", "crash")
