@@ -1,3 +1,4 @@
+import Glibc
 import ArgumentParser
 import MartletClientCommand
 import MartletSettings
@@ -45,8 +46,10 @@ enum ProbeServer {
                     .bind(to: local).get()
             }
         } catch {
+            let cause: String =
+                (error as? IOError).map { String(cString: strerror($0.errnoCode)) } ?? "\(error)"
             throw CommandFailure(
-                "cannot listen on \(address.text): \(error); give --probes a free port of this machine"
+                "cannot listen on \(address.text): \(cause); give --probes a free port of this machine"
             )
         }
     }
