@@ -175,7 +175,8 @@ package struct ProgramState<Values: ProgramValues> {
         guard case .running(let run) = phase else { return nil }
         let deadlines: [Duration?] = [
             endOfMinimumUptime(run), timeToCache(run), endOfStartup(run),
-            endOfDrain, endOfRejoin, run.outage?.end,
+            endOfDrain, endOfRejoin, run.outage?.end, run.outage?.endOfRecovery,
+            run.outage?.timeToTest,
         ]
         let vacancies: [Duration] = rolling?.vacancies.deadlines ?? []
         return (deadlines.compactMap(\.self) + vacancies).filter { $0 > now }.min()
@@ -274,7 +275,7 @@ package struct ProgramState<Values: ProgramValues> {
             if hasPassed(endOfMinimumUptime(run)) { prove() }
         } else if earlier.isReady, !run.isReady {
             let isSuspected: Bool = mayBeOutage(run)
-            if isSuspected { setOutage(SuspectedOutage(until: now + policy.readyTimeout)) }
+            if isSuspected { setOutage(SuspectedOutage(at: now, timeout: policy.readyTimeout)) }
             if isSuspected, isChange {
                 note("\(unreadiness); waiting to see whether the other instances fail too")
             } else {
@@ -333,11 +334,17 @@ package struct ProgramState<Values: ProgramValues> {
     /// Lets the failure take its course, once it is known not to be an outage.
     private mutating func followOutage() {
         guard let run = currentRun, var outage = run.outage, let rolling else { return }
-        outage.observe(othersServe: rolling.othersServe, at: now)
-        let mayRestart: Bool = hasPassed(outage.end) && (!isChange || rolling.hasRoomToFallBack)
-        guard mayRestart || hasPossibleFix(run) else { return setOutage(outage) }
+        outage.observe(
+            othersServe: rolling.othersServe, failingAhead: rolling.failingAhead, at: now)
+        let mayRestart: Bool =
+            !isChange || rolling.hasRoomToFallBack || hasPassed(outage.endOfRecovery)
+        let isOwnFailure: Bool = hasPassed(outage.end) && mayRestart
+        guard isOwnFailure || hasPassed(outage.timeToTest) || hasPossibleFix(run) else {
+            return setOutage(outage)
+        }
         setOutage(nil)
         guard isChange else { return }
+        if !isOwnFailure { origin = .attempt }
         // It takes the fix as a sick instance, instead of falling back first.
         if hasPossibleFix(run) { origin = .known }
         fail(unreadiness)

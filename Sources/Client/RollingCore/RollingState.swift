@@ -303,6 +303,9 @@ package struct RollingState<Values: ProgramValues> {
         return ahead < maxUnavailable
     }
 
+    /// The instances with a `SuspectedOutage` that precede this one.
+    var failingAhead: Int { application.instances.count { $0 < id && $1.status.failing == true } }
+
     /// Whether the limit lets a starting program begin again with newer values (rule 5).
     var hasRoomToStartAgain: Bool {
         let ahead: Int = application.restartCount(
@@ -459,6 +462,8 @@ package struct RollingState<Values: ProgramValues> {
     }
 
     private func stall(of program: Program) -> String? {
+        let outage: String = "waiting for any instance to pass its readiness check"
+        if program.isFailing, !othersServe { return outage }
         guard program.isInChange else {
             let isAbandoned: Bool = !isSpreading && application.hasAbandonedChange
             return isAbandoned ? "an instance was lost during its turn, and has not returned" : nil
@@ -466,7 +471,7 @@ package struct RollingState<Values: ProgramValues> {
         guard program.health == .healthy else {
             if hasHealthyReader(of: program.target, since: program.good) { return nil }
             return mayBeFix(program.target, since: program.good)
-                ? "waiting for any instance to pass its readiness check"
+                ? outage
                 : "no instance is healthy, and one was lost with the new values"
         }
         guard case .waiting = turn, unreadyCount(program) >= maxUnavailable else { return nil }

@@ -15,13 +15,17 @@ struct HarmCase: FleetScenario {
         /// The old code crashes with the change, and the new code without it.
         case renamedKey
         /// Every program fails its check for some seconds.
-        case outage
+        case outage, longOutage
         /// After an outage, one instance recovers long before the others.
         case unevenRecovery
         /// Instances are added that are never ready without the change.
         case newKey
         /// The values from before the change stop working.
         case expiredPassword
+        /// The same while a sick instance stalls the change.
+        case expiredPasswordDuringStall
+        /// The change stops working everywhere while the last instance has its turn.
+        case sharedFailure
         /// A start takes longer than a kubelet's liveness probe allows.
         case slowStart
         /// The opposite cases, whose values are bad. A kubelet watches the last two.
@@ -91,6 +95,11 @@ struct HarmCase: FleetScenario {
     }
 
     private func judgeCapacity(_ run: HarmRun, beside control: HarmRun) {
+        if event == .sharedFailure || event == .expiredPasswordDuringStall {
+            let downtime: Int = run.capacity.count { $0 == 0 }
+            if downtime > 45 { run.model.violate("An end", "none serves for \(downtime) s") }
+            return
+        }
         // These values pass a trial, so nothing can keep them to one instance.
         guard event != .lateHang, event != .hangOnMostMachines else { return }
         // To an instance that still waits for the change, this looks like an expired password.
@@ -117,7 +126,8 @@ struct HarmCase: FleetScenario {
         let allServe: Bool = model.living.allSatisfy(\.isServing)
         let mayStop: Bool
         switch event {
-        case .hang, .lateHang:
+        case .expiredPasswordDuringStall: return
+        case .hang, .lateHang, .sharedFailure:
             if !hasStopped || !allServe || model.living.contains(where: model.runsNewest) {
                 model.violate("A verdict", "\(value) is not taken back")
             }
@@ -128,7 +138,7 @@ struct HarmCase: FleetScenario {
         case .slowStart where run.livenessKills > 0:
             if !allServe { model.violate("An end", "the kubelet still kills pods") }
             return
-        case .outage: mayStop = run.hasHitTrial
+        case .outage, .longOutage: mayStop = run.hasHitTrial
         case .unevenRecovery: mayStop = true
         case .scaleIn, .scaleInByKill, .codeDeploy: mayStop = !run.wasProvenAtEvent
         case .scaleOut, .routineExit, .renamedKey, .newKey, .expiredPassword, .slowStart:

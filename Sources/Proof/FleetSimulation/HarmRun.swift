@@ -40,9 +40,14 @@ final class HarmRun {
             }
         }
         model.run(milliseconds: 60_000)
+        if scenario.event == .expiredPasswordDuringStall {
+            for instance in model.living.prefix(scenario.limit) { instance.machine.isSick = true }
+            model.run(milliseconds: 10_000)
+        }
         if hasChange { model.change(to: scenario.value) }
         for second in 0..<scenario.seconds {
             if second == scenario.time { beginEvent() }
+            if scenario.event == .sharedFailure { failOnceAllAreUpdated() }
             pollReadiness(at: second)
             pollLiveness()
             sample()
@@ -125,16 +130,23 @@ final class HarmRun {
         case .routineExit:
             guard let worker = (updated + model.living).first(where: hasPassedTrial) else { return }
             model.exit(worker, status: 0)
-        case .outage, .unevenRecovery:
+        case .outage, .longOutage, .unevenRecovery:
             model.hasOutages = true
             for (index, machine) in machines.enumerated() {
                 let isLate: Bool = scenario.event == .unevenRecovery && index > 0
                 machine.isSick = true
-                model.after(isLate ? 20_000 : 8_000) { machine.isSick = false }
+                let length: Int = scenario.event == .longOutage ? 60_000 : 8_000
+                model.after(isLate ? 20_000 : length) { machine.isSick = false }
             }
-        case .expiredPassword: for machine in machines { machine.hangsWith = .initial }
-        case .slowStart, .lateHang, .hang, .hangOnMostMachines: break
+        case .expiredPassword, .expiredPasswordDuringStall:
+            for machine in machines { machine.hangsWith = .initial }
+        case .slowStart, .lateHang, .hang, .hangOnMostMachines, .sharedFailure: break
         }
+    }
+
+    private func failOnceAllAreUpdated() {
+        guard model.living.allSatisfy({ $0.program == scenario.value }) else { return }
+        for instance in model.living { instance.machine.hangsWith = scenario.value }
     }
 
     /// As a ReplicaSet, it prefers an instance that is out of service.
