@@ -35,6 +35,19 @@ struct RolloutProgressTests {
         #expect(progress(["web/c/": status]).isComplete == isComplete)
     }
 
+    @Test("a canary that leaves while it is unready is awaited until it is replaced")
+    func replacement() {
+        let done: String = #"{"revision":10,"inRollout":true}"#
+        let first = progress([
+            "a/c/": done, "b/c/": #"{"revision":10,"inRollout":true,"unready":true}"#,
+        ])
+        var second = progress(["a/c/": done])
+        second.keepPending(of: first)
+        var third = progress(["a/c/": done, "new/c/": done])
+        third.keepPending(of: second)
+        #expect(!second.isComplete && third.isComplete)
+    }
+
     @Test("every reader of a subscriber must apply the values, and one that vanishes is awaited")
     func pending() {
         let done: String = #"{"revision":10,"inRollout":true}"#

@@ -115,8 +115,9 @@ struct FileLayers: Sendable {
 
     // MARK: - Results
 
-    var appliedLayers: [(file: String, document: StoredDocument)] {
-        directories.values.flatMap { (try? $0.get())?.layers ?? [] }
+    /// The versions of the files that supply settings, by their path.
+    var appliedFiles: [(key: String, value: StoredValue)] {
+        directories.values.flatMap { (try? $0.get())?.files ?? [:] }
     }
 
     var hasOutdatedDirectory: Bool { !outdatedDirectories.isEmpty }

@@ -1,6 +1,7 @@
 import KVClient
 import KVRollouts
 import Logging
+import MartletTextDecoding
 
 /// The one way from the store to the program, at the start and later.
 extension KVConfigurationProvider {
@@ -10,6 +11,10 @@ extension KVConfigurationProvider {
     {
         if let objection = await crashes?.objection(to: staged) {
             return KVConfigurationError(place: prefix, cause: objection)
+        }
+        if !options.secrets.isEmpty, let key = candidate.redactedKeys.min() {
+            return .invalidDocument(
+                key.text, "its last valid version is cached without secrets; correct the value")
         }
         if removesAllKeys(candidate),
             try await origin?.isReplaced(for: .prefix(prefix), client) == true

@@ -4,7 +4,7 @@ import MartletTextDecoding
 
 extension KVConfigurationProvider {
     /// Bounds the search for valid versions. Each invalid version takes two reads.
-    private static let maxPastReads: Int = 24
+    static let maxPastReads: Int = 24
 
     /// The keys of the latest update whose values come from a rollout.
     var stagedKeys: StagedKeys {

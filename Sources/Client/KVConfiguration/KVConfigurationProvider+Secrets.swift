@@ -11,11 +11,8 @@ extension KVConfigurationProvider {
         var candidate: StoredConfiguration = current
         let omissions: ProviderCache.Omissions = try await omissions()
         if !omissions.keys.isEmpty {
-            let found: [StoredPair] = try await read(omissions)
-            let cached: [StoredPair] = candidate.cacheEntries(withSecrets: true).map(\.newestPair)
-            _ = candidate.load(cached.filter { !omissions.keys.contains($0.key.exact) } + found)
-            let missing: Set<ExactText> = omissions.keys.subtracting(found.map(\.key.exact))
-            if let key = missing.union(candidate.redactedKeys).min() {
+            let missing: Set<ExactText> = try await complete(&candidate, with: omissions)
+            if let key = missing.min() {
                 return KVConfigurationError(
                     place: key.text,
                     cause: "the cache file omits its secrets, and the store no longer has them")
@@ -26,6 +23,25 @@ extension KVConfigurationProvider {
         }
         publish(candidate)
         return nil
+    }
+
+    /// Returns the keys that still lack their secrets.
+    private func complete(
+        _ candidate: inout StoredConfiguration, with omissions: ProviderCache.Omissions
+    )
+        async throws(KVClientError) -> Set<ExactText>
+    {
+        let cached: [StoredPair] = candidate.cacheEntries(withSecrets: true).map(\.newestPair)
+            .filter { !omissions.keys.contains($0.key.exact) }
+        var found: [ExactText: Etcd.KeyValue] = try await read(omissions)
+        for _ in 0..<Self.maxPastReads {
+            _ = candidate.load(
+                cached + found.map { StoredPair(key: $0.text, value: Array($1.value)) })
+            // If a document was invalid at that revision, the program had an earlier version of it.
+            guard let key = candidate.redactedKeys.min(), let invalid = found[key] else { break }
+            found[key] = try await pastPair(of: key, at: invalid.modRevision - 1)
+        }
+        return omissions.keys.subtracting(found.keys).union(candidate.redactedKeys)
     }
 
     /// The file of an earlier release does not list them, so the newest secrets must do.
@@ -44,7 +60,7 @@ extension KVConfigurationProvider {
     }
 
     private func read(_ omissions: ProviderCache.Omissions) async throws(KVClientError)
-        -> [StoredPair]
+        -> [ExactText: Etcd.KeyValue]
     {
         var pairs: [Etcd.KeyValue] = []
         do throws(KVClientError) {
@@ -52,12 +68,21 @@ extension KVConfigurationProvider {
         } catch {
             guard error.kind == .refused(.outOfRange) else { throw error }
             for key in omissions.keys {
-                let past = try await client.pastValue(of: key.text, at: omissions.revision)
-                if case .value(let pair) = past { pairs.append(pair) }
+                let past = try await pastPair(of: key, at: omissions.revision)
+                if let past { pairs.append(past) }
             }
         }
-        return pairs.map { StoredPair(key: String(untrusted: $0.key), value: Array($0.value)) }
-            .filter { omissions.keys.contains($0.key.exact) }
+        return Dictionary(pairs.map { (String(untrusted: $0.key).exact, $0) }) { $1 }
+            .filter { omissions.keys.contains($0.key) }
+    }
+
+    private func pastPair(of key: ExactText, at revision: Int64) async throws(KVClientError) -> Etcd
+        .KeyValue?
+    {
+        guard case .value(let pair) = try await client.pastValue(of: key.text, at: revision) else {
+            return nil
+        }
+        return pair
     }
 
     private func state(at revision: Int64) async throws(KVClientError) -> [Etcd.KeyValue] {

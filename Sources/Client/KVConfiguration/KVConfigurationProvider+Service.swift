@@ -13,6 +13,7 @@ extension KVConfigurationProvider: Service {
         await cancelWhenGracefulShutdown {
             async let _: Void? = self.crashes?.renew()
             async let _: Void = self.reportReadiness()
+            async let _: Void = self.reportFirstReads()
             await self.follow()
         }
         // A service group cancels its services if one of them fails.
@@ -20,6 +21,17 @@ extension KVConfigurationProvider: Service {
         async let recorded: Void? = isGraceful ? crashes?.recordGracefulShutdown() : nil
         await reports?.setRetired(true)
         await recorded
+    }
+
+    /// A staged value begins to affect the program when that first reads its setting.
+    private func reportFirstReads() async {
+        guard let reports else { return }
+        var known: Int = 0
+        while (try? await Task.sleep(for: .seconds(1))) != nil {
+            let count: Int = current.reads.count
+            if count != known { await reports.refresh() }
+            known = count
+        }
     }
 
     private func reportReadiness() async {

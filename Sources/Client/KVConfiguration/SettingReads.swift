@@ -29,6 +29,8 @@ final class SettingReads: Sendable {
 
     var all: Set<Read> { state.withLock { $0.all } }
 
+    var count: Int { state.withLock { $0.all.count } }
+
     /// Opens when another read begins to fail.
     var nextFailure: Latch { state.withLock { $0.nextFailure } }
 

@@ -41,12 +41,15 @@ extension StoredConfiguration {
         return .init(keys: keys.subtracting(complete), revision: revision)
     }
 
-    /// The documents that come from the cache file, and lack their secrets.
+    /// The documents in use that come from the cache file, and lack their secrets.
     var redactedKeys: Set<ExactText> {
-        Set(
-            entries.filter { $1.lastValid?.isRedacted == true }.keys.map {
-                (prefix + $0.text).exact
-            })
+        var names: [String] = files.appliedFiles.filter { $1.lastValid?.isRedacted == true }.map(
+            \.key)
+        for (name, entry) in entries
+        where entry.format == nil && entry.lastValid?.isRedacted == true {
+            names.append(name.text)
+        }
+        return Set(names.map { (prefix + $0).exact })
     }
 
     /// The last valid version of a document.

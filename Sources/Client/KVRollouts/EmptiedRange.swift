@@ -9,8 +9,8 @@ package enum EmptiedRange {
         .refused(.aborted), cause: "no key is left besides the staged values of a rollout",
         remedy: "restore the keys, or abort the rollout")
 
-    /// Whether a range may have had keys at a revision. If it had none when a value was staged, the
-    /// rollout supplies its first keys.
+    /// Whether a range that is empty now is known to have had keys when a value was staged.
+    /// Otherwise the rollout supplies its first keys.
     package static func hadKeys(_ range: KeyRange, at revision: Int64, _ client: KVClient)
         async throws(KVClientError) -> Bool
     {
@@ -18,7 +18,11 @@ package enum EmptiedRange {
             return try await StoreOrigin.count(range, at: revision, client).count > 0
         } catch {
             guard error.kind == .refused(.outOfRange) else { throw error }
-            return true
         }
+        if try await !client.history(of: range).events.isEmpty { return true }
+        // etcd has no change history.
+        let changes: [Etcd.ChangeRecord] =
+            (try? await client.changeHistory(of: range))?.changes ?? []
+        return changes.contains { $0.kv.modRevision > revision }
     }
 }

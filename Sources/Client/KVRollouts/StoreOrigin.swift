@@ -30,7 +30,12 @@ package struct StoreOrigin: Equatable, Sendable {
         let newest: Etcd.ResponseHeader = try await Self.count(range, at: 0, client).header
         if newest.clusterID != clusterID || newest.revision < revision { return true }
         // Members that start empty with the same flags get the same ID, and their revision rises.
-        return try await !EmptiedRange.hadKeys(range, at: revision, client)
+        do throws(KVClientError) {
+            return try await Self.count(range, at: revision, client).count == 0
+        } catch {
+            guard error.kind == .refused(.outOfRange) else { throw error }
+            return false
+        }
     }
 
     static func count(_ range: KeyRange, at revision: Int64, _ client: KVClient)

@@ -17,7 +17,7 @@ public actor SubscriberStatusReporter {
     }
 
     /// The TTL of the lease.
-    private static let ttlSeconds: Int64 = 15
+    package static let ttlSeconds: Int64 = 15
 
     private let client: KVClient
     private var report: SubscriberStatus

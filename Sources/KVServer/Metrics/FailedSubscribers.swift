@@ -1,6 +1,6 @@
 import EtcdWire
+import Glibc
 import KVCore
-import MartletJSONCoding
 
 /// Counts the subscribers whose status, `martlet/instances/NAME/RANGE`, reports a failure. It leaves
 /// the instances of applications to `BlockedChangeCounts`.
@@ -25,16 +25,15 @@ enum FailedSubscribers {
         return UInt64(names.count)
     }
 
-    /// It must agree with `KVRollouts.SubscriberStatus`.
+    /// It relies on how `KVRollouts.SubscriberStatus` writes its JSON, with the labels last. Parsing
+    /// every status would hold up the event loop.
     private static func reportsFailure(_ status: [UInt8]) -> Bool {
-        var hasFailed: Bool = false
-        var isInApplication: Bool = false
-        var reader = JSONReader(status, maxDepth: 8)
-        try? reader.readObject { (reader, name) throws(JSONReader.ParseError) in
-            if name.elementsEqual("refusal".utf8) { hasFailed = true }
-            if name.elementsEqual("inApp".utf8) { isInApplication = true }
-            try reader.skipValue()
+        (status + [0]).withUnsafeBytes { bytes in
+            guard let text = bytes.assumingMemoryBound(to: CChar.self).baseAddress,
+                let failure = strstr(text, #""refusal":"#)
+            else { return false }
+            let isLabel: Bool = strstr(text, #""labels":"#).map { $0 < failure } ?? false
+            return !isLabel && strstr(text, #""inApp":true"#) == nil
         }
-        return hasFailed && !isInApplication
     }
 }

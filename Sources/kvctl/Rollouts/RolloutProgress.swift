@@ -21,7 +21,9 @@ struct RolloutProgress: Equatable {
     /// The staged keys that make a difference to no selected subscriber.
     private(set) var untestedKeys: [Data] = []
     /// If that is all of them, the other subscribers to which they would.
-    private var exposed: Set<String> = []
+    var exposed: Set<String> = []
+    /// The number of selected readers when a wait began.
+    private var firstCount: Int = 0
 
     /// Only subscribers that read one of the staged keys count.
     init(_ entry: Rollouts.Entry, _ reports: [SubscriberStatus]) {
@@ -49,12 +51,24 @@ struct RolloutProgress: Equatable {
         }
         if untested.count < staged.count { exposed = [] }
         if selectedCount > 0 { untestedKeys = untested }
+        firstCount = applied.count + pending.count
     }
 
     /// Keeps waiting for subscribers whose status has disappeared before they applied the values,
-    /// which may have crashed them.
+    /// which may have crashed them. One that has left while it was unready is awaited until
+    /// another has taken its place.
     mutating func keepPending(of earlier: RolloutProgress) {
-        pending.formUnion(earlier.pending.subtracting(applied))
+        firstCount = earlier.firstCount
+        var gone: Set<Reader> = earlier.pending.subtracting(applied).subtracting(pending)
+        if applied.count >= firstCount { gone.subtract(earlier.unready) }
+        pending.formUnion(gone)
+        unready.formUnion(gone.intersection(earlier.unready))
+    }
+
+    mutating func recordCrash(of reader: Reader) {
+        applied.remove(reader)
+        pending.insert(reader)
+        unready.insert(reader)
     }
 
     /// A rollout that reaches nobody has proved nothing. Nor has one that affects only others.

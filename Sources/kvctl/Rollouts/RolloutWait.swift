@@ -26,17 +26,41 @@ struct RolloutWait {
         self.rollouts = rollouts
         self.options = options
         (state, entry) = try await rollouts.find(prefix, isWaiting: options.wait, globals)
-        progress = RolloutProgress(entry, state.reports)
+        progress = await Self.progress(of: entry, state, rollouts)
+    }
+
+    private static func progress(
+        of entry: Rollouts.Entry, _ state: Rollouts.State, _ rollouts: Rollouts
+    ) async -> RolloutProgress {
+        var progress = RolloutProgress(entry, state.reports)
+        if !progress.exposed.isEmpty, await rollouts.changesOnlyComments(entry) {
+            progress.exposed = []
+        }
+        return progress
     }
 
     /// Waits, and reports the progress on stderr.
     mutating func run() async throws -> RolloutOutcome {
         let options: WaitOptions = options
         return try await options.poll {
-            let ending: RolloutOutcome? = try await refresh()
+            let appliedEarlier: Set<RolloutProgress.Reader> = progress.applied
+            var ending: RolloutOutcome? = try await refresh()
+            if ending == nil, entry.failures.isEmpty, progress.isComplete {
+                try await findCrashes(among: appliedEarlier)
+                ending = try await refresh()
+            }
             let success: RolloutOutcome? = progress.isComplete ? .applied : nil
             let outcome: RolloutOutcome? = entry.failures.isEmpty ? success : .failed
             return (ending ?? outcome, progress.summary)
+        }
+    }
+
+    private mutating func findCrashes(among readers: Set<RolloutProgress.Reader>) async throws {
+        let leases = state.leases.filter { readers.contains($0.key) }
+        let expired: Set<Int64> = try await LeaseRenewals.expired(
+            among: Set(leases.values), rollouts.client)
+        for (reader, lease) in leases where expired.contains(lease) {
+            progress.recordCrash(of: reader)
         }
     }
 
@@ -53,7 +77,7 @@ struct RolloutWait {
         }
         let earlier: RolloutProgress = progress
         entry = current
-        progress = RolloutProgress(current, state.reports)
+        progress = await Self.progress(of: current, state, rollouts)
         progress.keepPending(of: earlier)
         return nil
     }

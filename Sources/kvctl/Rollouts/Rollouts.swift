@@ -48,6 +48,7 @@ struct Rollouts {
     struct State {
         var entries: [Entry] = []
         var reports: [SubscriberStatus] = []
+        var leases: [RolloutProgress.Reader: Int64] = [:]
 
         /// The rollouts and statuses that overlap a prefix.
         func overlapping(_ prefix: [UInt8]) -> State {
@@ -92,8 +93,13 @@ struct Rollouts {
 
     func state() async throws -> State {
         let entries: [Entry] = try await entries()
-        let reports = try await client.state(of: .prefix(ReservedKeys.instances)).pairs
-        return State(entries: entries, reports: reports.compactMap { SubscriberStatus($0) })
+        var state = State(entries: entries)
+        for pair in try await client.state(of: .prefix(ReservedKeys.instances)).pairs {
+            guard let report = SubscriberStatus(pair) else { continue }
+            state.reports.append(report)
+            state.leases[.init(name: report.subscriber.name, label: report.label)] = pair.lease
+        }
+        return state
     }
 
     func entries() async throws -> [Entry] {

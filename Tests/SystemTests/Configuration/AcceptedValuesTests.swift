@@ -147,7 +147,9 @@ struct AcceptedValuesTests {
         }
     }
 
-    enum History: CaseIterable { case whole, compactedBefore, changesOnly, lost, earlierRelease }
+    enum History: CaseIterable {
+        case whole, compactedBefore, changesOnly, lost, earlierRelease, brokenDocument
+    }
 
     @Test(
         "a restart during a rejection has the accepted secrets, or throws",
@@ -170,9 +172,14 @@ struct AcceptedValuesTests {
         try await client.put("/app/token", "old")
         try await client.put("/app/db", "host: a\npassword: sesame")
         let accepted = try await restart()
+        if history == .brokenDocument {
+            try cluster.control("put", "/app/db", "host: [a\npassword: sesame")
+            #expect(try await restart() == accepted)
+        }
         let revision = try await client.put("/app/workers", "four").header.revision
         switch history {
         case .whole, .compactedBefore, .lost: try await client.put("/app/token", "new")
+        case .brokenDocument: try await client.put("/app/workers", "16")
         case .changesOnly: try cluster.control("put", "/app/token", "new")
         case .earlierRelease:
             try ProviderCache(path: path).write(ProviderCache(path: path).read() ?? [])

@@ -59,9 +59,11 @@ def effects(store):
     store.kvctl("put", "/local/password", "other")
     deliverers = start(store, KINDS, ["prod", "/app/", "/local/", "--expand", "--config-profile=prod"])
 
-    # Another profile's file, a setting that a profile overrides, and a key that a later prefix overrides.
+    # Another profile's file, a setting that a profile overrides, a key that a later prefix overrides,
+    # and one that the program does not read.
     for key, target, exposed in (("/app/app-prod.yaml", "group=canary", "prod"), (KEY, "name=prod", "agent-canary"),
-                                 ("/app/password", "name=prod", "agent-canary")):
+                                 ("/app/password", "name=prod", "agent-canary"),
+                                 ("/app/unread", "name=provider-canary", "prod")):
         store.kvctl("rollout", "start", key, "workers: 2", "--to", target)
         await_refusal(store, key, f"values; no effect on any selected subscriber: {key}; widen .*: {exposed}")
         store.kvctl("rollout", "abort", key)
@@ -78,8 +80,8 @@ def effects(store):
     store.kvctl("rollout", "abort", "/app/")
     assert wait_for(lambda: all(one.value() == "16" for one in deliverers))
 
-    store.kvctl("rollout", "start", "/app/app-prod.yaml", "workers: 1 # enough", "--to", "group=canary")
-    assert wait(store, "/app/app-prod.yaml") == 0
+    store.kvctl("rollout", "start", KEY, "# Tuned\nworkers: 16 # enough", "--to", "name=prod")
+    assert wait(store, KEY) == 0
 
 
 def readiness(store):
@@ -91,13 +93,18 @@ def readiness(store):
         assert wait_for(lambda: any(one.get("unready") for one in status(store)["instances"]))
         await_refusal(store, KEY, rf"pending: {name} \(not ready\)")
         Path(name + "-sick").unlink()
-    assert wait(store, KEY) == 0
+    assert wait_for(lambda: not any(one.get("unready") for one in status(store)["instances"]))
+    store.stop("web")
+    store.kill("provider-canary")
+    assert store.kvctl("rollout", "promote", KEY, "--wait", "--timeout=1s", check=False).returncode == 4
 
 
 def first_keys(store):
     start(store, [], ["plain", "/new/", "--allow-empty"], ["web", "/app/", "/new/", "--app=web"])
     store.kvctl("rollout", "start", "/new/limit", "1", "--to=100%")
     assert wait(store, "/new/limit") == 0
+    store.kvctl("compact", str(json.loads(store.kvctl("put", "other", "1", "-w", "json").stdout)["header"]["revision"]))
+    assert store.kvctl(*"run /app/ /new/ --as=job --once -- printenv LIMIT".split()).stdout == "1\n"
     store.kvctl("rollout", "promote", "/new/limit")
 
     store.kvctl("rollout", "start", KEY, "workers: 8", "--to=100%")

@@ -1,0 +1,34 @@
+import KVClient
+import KVRollouts
+
+/// Finds out whether subscribers are alive. A status outlives a crash until its lease expires, so
+/// only a renewal shows that.
+enum LeaseRenewals {
+    private static let pollInterval: Duration = .milliseconds(500)
+    /// Remaining times are whole seconds, and each response takes a while.
+    private static let imprecision: Duration = .seconds(2)
+    /// Of a larger fleet, a sample must do.
+    private static let maxLeases: Int = 100
+
+    /// Waits until each lease is renewed or has ended. Returns those that have expired, as opposed
+    /// to those that a shutdown has revoked.
+    static func expired(among leases: Set<Int64>, _ client: KVClient) async throws -> Set<Int64> {
+        var open: Set<Int64> = Set(leases.subtracting([0]).prefix(maxLeases))
+        var firstExpiries: [Int64: ContinuousClock.Instant] = [:]
+        var expired: Set<Int64> = []
+        while true {
+            for lease in open {
+                let ttl: Int64 = try await client.leaseTimeToLive(lease).ttl
+                let expiry: ContinuousClock.Instant = .now + .seconds(ttl)
+                let first: ContinuousClock.Instant = firstExpiries[lease] ?? expiry
+                firstExpiries[lease] = first
+                let hasEnded: Bool = ttl < 0
+                let isForeign: Bool = ttl > 2 * SubscriberStatusReporter.ttlSeconds
+                if hasEnded, .now > first - imprecision { expired.insert(lease) }
+                if hasEnded || isForeign || expiry > first + imprecision { open.remove(lease) }
+            }
+            if open.isEmpty { return expired }
+            try await Task.sleep(for: pollInterval)
+        }
+    }
+}
