@@ -67,6 +67,22 @@ import Testing
         #expect(render(template, keys) == "none 0")
     }
 
+    @Test(
+        "a denial of the key without a slash does not hide the one with it, and never looks like a missing key",
+        arguments: [
+            (#"{{key "/app/a"}} {{keyExists "/app/a"}} {{len (ls "/app/")}}"#, "1 true 1"),
+            (#"{{keyOrDefault "/app/b" "x"}}"#, "waiting"), (#"{{keyExists "/app/b"}}"#, "waiting"),
+            (#"{{len (ls "/app/b/")}}"#, "waiting"), (#"{{len (ls "app/")}}"#, "waiting"),
+        ])
+    func deniedWithoutSlash(template: String, expected: String) {
+        var keys = KeyCache()
+        _ = keys.apply(state(["/app/a": "1"]), of: Array("/app/".utf8))
+        #expect(render(template, keys) == "waiting")
+        let denial = RangeUpdate.interrupted(KVClientError(.refused(.permissionDenied), cause: ""))
+        for prefix in ["app/", "app/b/"] { _ = keys.apply(denial, of: Array(prefix.utf8)) }
+        #expect(render(template, keys) == expected)
+    }
+
     @Test("confd sees keys without trailing and doubled slashes")
     func confdSlashes() {
         let keys = store(["/p/sites/": "dir", "/p/sites/blog": "1", "/p/sites//shop": "2"])

@@ -76,6 +76,12 @@ final class TemplateView: TemplateData {
         return pair(at: [Self.slash] + key, shownAs: [Self.slash] + key, isOptional: true)
     }
 
+    func isDenied(key: [UInt8]) -> Bool { keys.isDenied(.key(base + key)) }
+
+    func isDenied(prefix: [UInt8]) -> Bool {
+        scope.prefixes(under: prefix).contains { keys.isDenied(.prefix(base + $0)) }
+    }
+
     /// - Parameter isOptional: whether a key that the agent has no permission to read is treated as
     ///   missing.
     private func pair(

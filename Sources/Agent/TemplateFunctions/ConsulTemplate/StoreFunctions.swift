@@ -19,10 +19,13 @@ struct StoreFunctions {
         guard !written.isEmpty else { return nil }
         let name = try name(written)
         let place = "the key \(String(decoding: name, as: UTF8.self))"
-        if let pair = try data.pair(under: name).get(place) { return pair }
+        let plain: LookupResult<StoredPair?> = data.pair(under: name)
         // Consul drops a leading slash, but etcd's keys usually have one.
-        guard written.first == UInt8(ascii: "/") else { return nil }
-        return try data.rootedPair(under: name).get(place)
+        guard written.first == UInt8(ascii: "/") else { return try plain.get(place) }
+        let isDenied: Bool = plain.isPending && data.isDenied(key: name)
+        if !isDenied, let pair = try plain.get(place) { return pair }
+        // Without the other spelling, a denial still makes the template wait.
+        return try data.rootedPair(under: name).get(place) ?? plain.get(place)
     }
 
     private func value(_ written: [UInt8]) throws -> Value {
@@ -41,11 +44,15 @@ struct StoreFunctions {
         let slash = UInt8(ascii: "/")
         var prefix = try name(written)
         let place = "the keys under \(String(decoding: prefix, as: UTF8.self))"
-        var all = try data.pairs(startingWith: prefix).get(place)
+        let plain: LookupResult<[StoredPair]> = data.pairs(startingWith: prefix)
+        let isDenied: Bool = plain.isPending && data.isDenied(prefix: prefix)
+        var all: [StoredPair] = isDenied ? [] : try plain.get(place)
         if all.isEmpty, written.first == slash {
             all = try data.rootedPairs(startingWith: prefix).get(place)
             prefix.insert(slash, at: 0)
         }
+        // A denial must not look like an empty list.
+        if all.isEmpty { all = try plain.get(place) }
         try call.meter.spend(all.count)
         let pairs = all.compactMap { pair -> Value? in
             let key = Array(pair.key.dropFirst(prefix.count).drop { $0 == slash })
@@ -82,4 +89,8 @@ extension TemplateData {
                 "unknown datacenter \(name); this is \(public: datacenter), so remove @\(name)")
         }
     }
+}
+
+extension LookupResult {
+    fileprivate var isPending: Bool { if case .notYet = self { true } else { false } }
 }

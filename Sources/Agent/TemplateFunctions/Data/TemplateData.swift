@@ -12,6 +12,10 @@ public protocol TemplateData {
     func rootedPair(under key: [UInt8]) -> LookupResult<StoredPair?>
     /// The pairs that are stored with a slash before the prefix. Their keys include that slash.
     func rootedPairs(startingWith prefix: [UInt8]) -> LookupResult<[StoredPair]>
+    /// Whether the permission to read a key is missing, so that waiting for it does not help.
+    func isDenied(key: [UInt8]) -> Bool
+    /// Whether the permission to read a key prefix is missing.
+    func isDenied(prefix: [UInt8]) -> Bool
 
     /// The names of all services with the tags of their instances.
     func services() -> LookupResult<[ServiceSummary]>
@@ -63,6 +67,11 @@ extension TemplateData {
     public func rootedPairs(startingWith prefix: [UInt8]) -> LookupResult<[StoredPair]> {
         .known([])
     }
+
+    /// The default suits stores without permissions.
+    public func isDenied(key: [UInt8]) -> Bool { false }
+    /// The default suits stores without permissions.
+    public func isDenied(prefix: [UInt8]) -> Bool { false }
 
     /// The default rejects the lookup.
     public func addresses(of host: String) -> LookupResult<[String]> { .refused(Self.noNames) }
