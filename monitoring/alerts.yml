@@ -320,3 +320,11 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.file }} on {{ $labels.instance }} is not up to date and loaded. Run kvagent status there."
+
+      - alert: MartletAgentDefinitionInvalid
+        expr: martlet_agent_definition_errors > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A service, template or port of {{ $labels.instance }} has an invalid definition. Run kvagent status there."

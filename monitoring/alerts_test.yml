@@ -394,7 +394,14 @@ tests:
       - {series: 'martlet_agent_service_registered{job="kvagent", instance="c", service="web", id="c"}', values: 0x10}
       - {series: 'martlet_agent_file_in_step{job="kvagent", instance="c", file="/f"}', values: 0x10}
       - {series: 'martlet_agent_file_in_step{job="kvagent", instance="c", file="/busy"}', values: 0 0 1 0 0 1 0 0}
+      - {series: 'martlet_agent_definition_errors{job="kvagent", instance="b"}', values: 0x10}
+      - {series: 'martlet_agent_definition_errors{job="kvagent", instance="c"}', values: 2x10}
     alert_rule_test:
+      - alertname: MartletAgentDefinitionInvalid
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kvagent, instance: c}
+            exp_annotations: {summary: "A service, template or port of c has an invalid definition. Run kvagent status there."}
       - {alertname: MartletNoQuorum, eval_time: 6m}
       - alertname: MartletAgentDown
         eval_time: 6m

@@ -231,14 +231,15 @@ package actor Agent {
 
     /// A snapshot of the agent's state.
     package func status() async -> AgentStatus {
-        let faults =
+        let invalidDefinitions: [DefinitionError] =
             await sources.serviceFiles.errors + sources.templateFiles.errors
-            + sources.proxyFiles.errors + instances.errors + registrar.errors
+            + sources.proxyFiles.errors
         return AgentStatus(
             machine: settings.machine, registrationFailure: registrar.status.failure,
             registered: registrar.registered, services: await monitor.state,
             templates: await templates.status, proxies: await proxies.status,
             interruption: instances.current.interruption,
-            errors: portErrors + faults)
+            errors: portErrors + invalidDefinitions + instances.errors + registrar.errors,
+            definitionErrorCount: invalidDefinitions.count)
     }
 }

@@ -45,6 +45,9 @@ extension AgentStatus {
             "port_instances", "Instances that a TCP proxy balances across.",
             zip(names, proxies).map { ($0, $1.instances) })
         add("mistakes", "Errors in definitions and instance records.", [("", errors.count)])
+        add(
+            "definition_errors", "Errors in the definitions of services, templates and ports.",
+            [("", definitionErrorCount)])
         return text
     }
 }

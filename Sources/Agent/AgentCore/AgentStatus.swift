@@ -12,6 +12,8 @@ package struct AgentStatus: Sendable {
     var proxies: [ProxyManager.Status]
     var interruption: KVClientError?
     var errors: [DefinitionError]
+    /// How many of the `errors` are in this node's definitions.
+    var definitionErrorCount: Int = 0
 
     /// Why the agent cannot register or watch instances; nil if it can.
     package var storeError: String? {
