@@ -35,4 +35,5 @@ files '*.swift' ':!*/Generated/*' | check swift format lint --strict --parallel 
 python3 Scripts/lint/check-imports.py
 python3 Scripts/lint/check-messages.py
 python3 Scripts/plant-bugs.py --check
+python3 Scripts/planner-mutants.py --check
 exit $status

@@ -16,10 +16,10 @@ MODULES = ["RaftCore", "Etcd/EtcdWire", "Store/KVCore", "Store/DurableLog", "Sto
 SWITCH = "isPlanted({})"
 
 
-def bugs():
+def bugs(directory="Tests/Mutants"):
     """All planted bugs: number, title, and (file, before, after) for each place."""
     found = {}
-    for text in sorted((ROOT / "Tests/Mutants").glob("*.txt")):
+    for text in sorted((ROOT / directory).glob("*.txt")):
         for part in re.split(r"^== ", text.read_text(), flags=re.M)[1:]:
             heading, body = part.split("\n", 1)
             number, title = heading.split(" ", 1)

@@ -18,29 +18,31 @@ extension FilePlanner {
             failAll(round, "an unchecked file is in place, and was not restored: \(reason)")
             return .stuck
         case (.takingBack, nil):
-            round.enter(.confirming, round.objections.keys.sorted().map(FileStep.check))
+            round.enter(.confirming, round.failedIndirectChecks.keys.sorted().map(FileStep.check))
         case (.confirming, _):
-            judgeObjections(&round)
+            confirmIndirectFailures(&round)
             round.enter(.reading, round.candidates.keys.sorted().map(FileStep.read))
         case (.reading, _): place(&round)
-        case (.placing, nil): round.enter(.checking, judges(of: round).map(FileStep.check))
+        case (.placing, nil): round.enter(.checking, filesToCheck(in: round).map(FileStep.check))
         case (.placing, _?):
             for (path, reason) in round.failures { reject(path, reason, in: &round) }
             takeBack(&round)
-        case (.checking, nil): accept(&round)
+        case (.checking, nil): continueSearch(&round)
         case (.checking, _?):
-            judgeFailedChecks(&round)
+            rejectFailedFiles(&round)
             takeBack(&round)
         case (.loadingNew, nil): return .loaded
         case (.loadingNew, let reason?):
             round.commandFailure = reason
             round.suspects = suspects(of: round)[...]
+            round.suspectedChanges = Set(
+                round.suspects.joined().compactMap { round.candidates[$0]?.change })
             restoreLoaded(&round)
             guard round.steps.isEmpty else { break }
             failAll(round, reason)
             return .stuck
         case (.restoring, _): round.enter(.loadingOld, commandSteps(of: round))
-        case (.loadingOld, nil): return .rolledBack
+        case (.loadingOld, nil): return .rolledBack(round.suspectedChanges)
         case (.loadingOld, _?):
             restoreLoaded(&round)
             if round.steps.isEmpty { keepNew(&round) }
@@ -54,7 +56,8 @@ extension FilePlanner {
     // MARK: - Checks
 
     func takeBack(_ round: inout Round) {
-        let steps: [FileStep] = round.members.compactMap { path in
+        let steps: [FileStep] = round.members.filter { round.passed[$0] == nil }.compactMap {
+            path in
             files[path]?.record.beforeCheck.map { .restore(path, $0) }
         }
         round.enter(.takingBack, steps)
@@ -68,14 +71,10 @@ extension FilePlanner {
         }
         // A single rename with nothing to follow needs no record.
         let isAtomic: Bool =
-            !round.group.hasCommand && round.candidates.count == 1 && judges(of: round).isEmpty
+            !round.group.hasCommand && round.candidates.count == 1
+            && filesToCheck(in: round).isEmpty
         for (path, candidate) in round.candidates where candidate.isChanged && !isAtomic {
-            update(path) { file in
-                file.record.beforeCheck = candidate.onDisk
-                guard file.version == candidate.version, let change = file.change else { return }
-                file.record.attempt = FileRecord.Attempt(
-                    digest: FileRecord.Attempt.digest(of: candidate.contents), change: change)
-            }
+            update(path) { $0.record.beforeCheck = candidate.onDisk }
         }
         // A check of a staged file may compare it with the others, so those are in place by then.
         let byPath = round.candidates.sorted { $0.key < $1.key }
@@ -87,12 +86,13 @@ extension FilePlanner {
 
     /// The files whose checks must pass once all are in place. For a file without a check, those
     /// are the checks of the unchanged files too: a key must still match its certificate.
-    private func judges(of round: Round) -> [String] {
+    private func filesToCheck(in round: Round) -> [String] {
         let changed: [String] = round.changed
         var paths: [String] = changed.filter { round.candidates[$0]?.settings.check != .staged }
         if changed.contains(where: { round.candidates[$0]?.settings.check == nil }) {
-            paths += round.members.filter {
-                round.candidates[$0]?.isChanged != true && files[$0]?.installed != .missing
+            paths += round.members.filter { path in
+                let exists: Bool = round.passed[path] != nil || files[path]?.installed != .missing
+                return exists && round.candidates[path]?.isChanged != true
             }
         }
         var seen: Set<FileSettings.Check> = []
@@ -103,31 +103,31 @@ extension FilePlanner {
         }
     }
 
-    /// A check rejects the changed files that have it. That of an unchanged file only objects.
-    private mutating func judgeFailedChecks(_ round: inout Round) {
+    /// A check rejects the changed files that have it. That of an unchanged file is repeated.
+    private mutating func rejectFailedFiles(_ round: inout Round) {
         let changed: [String: Round.Candidate] = round.candidates.filter(\.value.isChanged)
         let own: [String: String] = round.failures.filter { changed[$0.key] != nil }
-        if own.isEmpty { round.objections = round.failures }
-        for (judge, reason) in own {
-            for (path, file) in changed where file.settings.check == changed[judge]?.settings.check
-            {
+        if own.isEmpty { round.failedIndirectChecks = round.failures }
+        for (checked, reason) in own {
+            for (path, file) in changed
+            where file.settings.check == changed[checked]?.settings.check {
                 reject(path, reason, in: &round)
             }
         }
     }
 
-    /// An objection counts only if the check passes without the new files. Otherwise a certificate
-    /// that nears its expiry would freeze them.
-    private mutating func judgeObjections(_ round: inout Round) {
+    /// An unchanged file's check rejects the new files only if it passes without them. Otherwise a
+    /// certificate that nears its expiry would freeze them.
+    private mutating func confirmIndirectFailures(_ round: inout Round) {
         round.ignoredChecks.formUnion(round.failures.keys)
-        let objections: [String: String] = exchange(&round.objections, with: [:])
-        let upheld: [String: String] = objections.filter { round.failures[$0.key] == nil }
-        guard let (judge, reason) = upheld.min(by: { $0.key < $1.key }) else { return }
+        let failed: [String: String] = exchange(&round.failedIndirectChecks, with: [:])
+        let confirmed: [String: String] = failed.filter { round.failures[$0.key] == nil }
+        guard let (checked, reason) = confirmed.min(by: { $0.key < $1.key }) else { return }
         let unchecked: [String] = round.changed.filter {
             round.candidates[$0]?.settings.check == nil
         }
         for path in firstSuspects(among: unchecked) {
-            reject(path, "\(reason) (the check of \(judge))", in: &round)
+            reject(path, "\(reason) (the check of \(checked))", in: &round)
         }
     }
 
@@ -137,28 +137,46 @@ extension FilePlanner {
         return own.isEmpty ? paths : own
     }
 
-    /// Drops a file from the round, with the other files of its template.
+    /// Drops a file from the candidates, with the other files of its template.
     private mutating func reject(_ path: String, _ reason: String, in round: inout Round) {
         let template: String? = round.candidates[path]?.settings.template
         for (other, candidate) in round.candidates where candidate.settings.template == template {
-            blame(other, reason, in: round)
-            files[other]?.judgedVersion = candidate.version
+            // Among several changes the bad one is unknown, and a reported failure stops a rollout.
+            if round.search.current.count == 1 { blame(other, reason, in: round) }
             round.candidates[other] = nil
-            round.hasRejectedFiles = true
         }
     }
 
-    /// Among several changes the bad one is unknown, and a reported failure stops a rollout. Each
-    /// gets a round of its own next.
     private mutating func blame(_ path: String, _ reason: String, in round: Round) {
-        guard round.plan.changes.count == 1, files[path]?.version == round.candidates[path]?.version
-        else { return }
+        guard files[path]?.version == round.candidates[path]?.version else { return }
         update(path) { $0.failure = reason }
+    }
+
+    /// Keeps the candidates, which have passed, and checks the next ones or goes on to the command.
+    private mutating func continueSearch(_ round: inout Round) {
+        for (path, candidate) in round.candidates {
+            round.passed[path] = candidate
+            round.undecided[path] = nil
+        }
+        let current: [String: Round.Candidate] = round.undecided.filter {
+            files[$0]?.version == $1.version
+        }
+        // A search that has found nothing before must not delay new changes.
+        let yields: Bool =
+            round.plan.isRepeated && round.members.contains { files[$0]?.isNew == true }
+        guard !yields, round.search.advance(rejected: Set(current.values.map(\.change))) else {
+            return accept(&round)
+        }
+        let changes: Set<Int> = round.search.current
+        round.candidates = current.filter { changes.contains($1.change) }
+        round.enter(.reading, round.candidates.keys.sorted().map(FileStep.read))
     }
 
     // MARK: - The command
 
     private mutating func accept(_ round: inout Round) {
+        round.candidates = round.passed
+        for (path, rejected) in round.undecided { files[path]?.decidedVersion = rejected.version }
         // A first file is removed again only for the sake of others that the service has loaded.
         let hasOlderFiles: Bool = round.members.contains { path in
             guard let file = files[path], file.settings.command != nil else { return false }
@@ -169,7 +187,7 @@ extension FilePlanner {
         let hasOwnFiles: Bool = round.changed.contains {
             round.candidates[$0]?.settings.command != nil
         }
-        let needsLoad: Bool = round.group.hasCommand && (hasOwnFiles || !round.hasRejectedFiles)
+        let needsLoad: Bool = round.group.hasCommand && (hasOwnFiles || round.undecided.isEmpty)
         for (path, candidate) in round.candidates {
             update(path) { file in
                 if candidate.isChanged, needsLoad {
@@ -180,12 +198,14 @@ extension FilePlanner {
                 }
                 file.record.beforeCheck = nil
                 file.installed = .bytes(candidate.contents)
-                file.judgedVersion = candidate.version
-                if file.record.isLoaded, file.version == candidate.version { file.endChange() }
+                file.decidedVersion = candidate.version
+                if file.record.isLoaded, file.version == candidate.version {
+                    file.progress = .done
+                }
             }
         }
-        let needsCommand: Bool = round.members.contains { files[$0]?.record.isLoaded == false }
-        round.enter(.loadingNew, needsCommand ? commandSteps(of: round) : [])
+        let isCommandDue: Bool = round.members.contains { files[$0]?.record.isLoaded == false }
+        round.enter(.loadingNew, isCommandDue ? commandSteps(of: round) : [])
     }
 
     private func commandSteps(of round: Round) -> [FileStep] {
@@ -200,16 +220,18 @@ extension FilePlanner {
         }
         // Files that an earlier round has kept may be the bad ones, so a retry goes on without them.
         let others: [String] = unloaded.filter { round.candidates[$0] == nil }
-        let suspectsOthers: Bool = !round.plan.isNew && !others.isEmpty
+        let suspectsOthers: Bool = round.plan.new.isEmpty && !others.isEmpty
         let first: [String] = firstSuspects(among: suspectsOthers ? others : unloaded)
         return [first, unloaded.filter { !first.contains($0) }]
     }
 
     private mutating func restoreLoaded(_ round: inout Round) {
+        // The changes of a small batch are tried alone next, which tells the bad one.
+        let isDivisible: Bool = RoundSchedule.divisibleSizes.contains(round.suspectedChanges.count)
         var steps: [FileStep] = []
         for path in round.suspects.popFirst() ?? [] {
             guard let file = files[path], let old = file.record.fallback else { continue }
-            blame(path, round.commandFailure, in: round)
+            if !isDivisible { blame(path, round.commandFailure, in: round) }
             round.withdrawn[path] = file.installed
             steps.append(.restore(path, old))
         }
@@ -234,7 +256,7 @@ extension FilePlanner {
             if !file.record.isFinished || file.failure == nil {
                 update(path) { $0.failure = reason }
             }
-            files[path]?.judgedVersion = file.version
+            files[path]?.decidedVersion = file.version
         }
     }
 
@@ -243,35 +265,35 @@ extension FilePlanner {
     private mutating func end(
         _ round: Round, _ outcome: RoundSchedule.Outcome, at now: ContinuousClock.Instant
     ) {
-        let hasSucceeded: Bool = outcome == .loaded || outcome == .rolledBack
+        let hasSucceeded: Bool = outcome != .down && outcome != .stuck
         let wasDown: Bool = schedules[round.group]?.isDown == true
         for path in round.members {
             files[path]?.isInRound = false
             guard let file = files[path], !file.record.isLoaded, group(of: file) == round.group
             else { continue }
             // Further retries would flip a file that may be another program's between its versions.
-            let isExonerated: Bool = file.record.fallback == nil || (wasDown && !round.plan.isNew)
-            let isIndependent: Bool = file.settings.command == nil && isExonerated
+            let isUnsuspected: Bool =
+                file.record.fallback == nil || (wasDown && round.plan.new.isEmpty)
+            let isIndependent: Bool = file.settings.command == nil && isUnsuspected
             guard hasSucceeded || isIndependent else { continue }
             update(path) { file in
                 file.record.isLoaded = true
                 file.record.fallback = nil
-                if file.holdsDesired, file.judgedVersion == file.version { file.endChange() }
+                if file.holdsDesired, file.decidedVersion == file.version { file.progress = .done }
             }
         }
         if outcome == .loaded { retryOthers(after: round, at: now) }
-        let hasLeftFiles: Bool = round.members.contains {
-            files[$0]?.change.map(round.plan.changes.contains) == true
-        }
-        schedules[round.group]?.record(outcome, of: round.plan, hasLeftFiles: hasLeftFiles, at: now)
+        let held: Set<Int> = round.plan.changes.intersection(
+            round.members.compactMap { files[$0]?.change })
+        schedules[round.group]?.record(outcome, of: round.plan, held: held, at: now)
         for path in round.members where files[path]?.isRemoved == true { remove(path) }
     }
 
     /// A file without a command may belong to any service.
     private mutating func retryOthers(after round: Round, at now: ContinuousClock.Instant) {
-        let failed: [PlannedFile] = unsettled.compactMap { files[$0] }.filter { $0.failure != nil }
-        for group in Set(failed.map(group(of:)))
-        where group == round.group || !round.group.hasCommand {
+        let readers: [String] = round.group.hasCommand ? round.members : Array(unsettled)
+        let failed: [PlannedFile] = readers.compactMap { files[$0] }.filter { $0.failure != nil }
+        for group in Set(failed.map(group(of:))) {
             schedules[group]?.noteLoad(of: round.changed, at: now)
         }
     }

@@ -11,9 +11,10 @@ extension FilePlanner {
         var work = Work()
         // A round without any step ends at once, and makes room for another.
         while beginRounds(at: now, wakeTime: &work.wakeTime) {}
-        for (group, round) in rounds.sorted(by: { $0.key < $1.key })
-        where !round.isExecuting && !mustWait(round) {
-            guard let step = round.steps.first else { preconditionFailure("a round is idle") }
+        for group in groupsThatMayProceed() {
+            guard let step = rounds[group]?.steps.first else {
+                preconditionFailure("a round is idle")
+            }
             rounds[group]?.isExecuting = true
             work.steps.append((group, step))
         }
@@ -100,22 +101,60 @@ extension FilePlanner {
         let settled: [String] = (definedGroups[group] ?? []).filter {
             !unsettled.contains($0) && files[$0]?.isInRound == false
         }
-        var round = Round(
-            group: group, plan: plan, members: (paths + settled).sorted(), candidates: [:])
-        for path in round.members { files[path]?.isInRound = true }
+        var candidates: [String: Round.Candidate] = [:]
+        var turn: CommandTurn?
         for path in paths {
-            guard let file = files[path], let contents = file.desired,
-                file.change.map(plan.changes.contains) == true
-            else { continue }
-            files[path]?.isNew = false
-            round.candidates[path] = Round.Candidate(
-                contents: contents, version: file.version, settings: file.settings)
+            guard let file = files[path] else { continue }
+            if let change = file.change {
+                guard plan.changes.contains(change), let contents = file.desired else { continue }
+                files[path]?.progress = .tried(change)
+                candidates[path] = Round.Candidate(
+                    contents: contents, version: file.version, change: change,
+                    settings: file.settings)
+            }
+            turn = commandTurn(of: file)?.merging(turn) ?? turn
+            files[path]?.passes = nil
         }
+        var round = Round(
+            group: group, plan: plan, members: (paths + settled).sorted(), candidates: candidates)
+        round.turn = turn
+        for path in round.members { files[path]?.isInRound = true }
         takeBack(&round)
         return round
     }
 
     // MARK: - Order
+
+    /// Nil unless the file waits for the first run of its command.
+    private func commandTurn(of file: PlannedFile) -> CommandTurn? {
+        guard let passes = file.passes, file.settings.command != nil else { return nil }
+        if file.holdsDesired, file.record.isLoaded { return nil }
+        return CommandTurn(position: positions[file.settings.template] ?? .max, passes: passes)
+    }
+
+    /// The groups whose next step waits for nothing.
+    private func groupsThatMayProceed() -> [FileGroup] {
+        // A busy group's next round follows at once, so it keeps its place for those passes too.
+        var laterTurns: [FileGroup: CommandTurn] = [:]
+        for path in unsettled {
+            guard let file = files[path], let turn = commandTurn(of: file) else { continue }
+            laterTurns[file.settings.group] = turn.merging(laterTurns[file.settings.group])
+        }
+        let ordered: [(position: Int, group: FileGroup)] =
+            rounds.map { (($1.turn ?? laterTurns[$0])?.position ?? .max, $0) }.sorted { $0 < $1 }
+        var queue = CommandQueue()
+        var groups: [FileGroup] = []
+        for (_, group) in ordered {
+            guard let round = rounds[group] else { continue }
+            let isQueued: Bool = round.phase == .loadingNew && round.turn.map(queue.blocks) == true
+            if !round.isExecuting, !isQueued, !awaitsFiles(round) { groups.append(group) }
+            let isFailing: Bool = round.phase > .loadingNew || schedules[group]?.isDown == true
+            if isFailing { continue }
+            if let turn = round.turn { queue.occupy(turn.passes) }
+            if let turn = laterTurns[group] { queue.occupy(turn.passes) }
+        }
+        return groups
+    }
 
     /// The due files without a command, and those of the rounds that begin together. A group that
     /// is busy is not awaited: its own command follows its files, and a hung one must block no other.
@@ -132,14 +171,15 @@ extension FilePlanner {
         return versions
     }
 
-    private func mustWait(_ round: Round) -> Bool {
+    private func awaitsFiles(_ round: Round) -> Bool {
         guard round.phase == .reading || round.phase == .loadingNew else { return false }
         return round.awaited.contains { path, version in
-            guard let file = files[path], file.change != nil, file.judgedVersion < version else {
+            guard let file = files[path], let change = file.change, file.decidedVersion < version
+            else {
                 return false
             }
             let other: FileGroup = group(of: file)
-            guard let current = rounds[other], current.candidates[path] != nil else {
+            guard let current = rounds[other], current.plan.changes.contains(change) else {
                 return !other.hasCommand && !file.isInRound
             }
             // Checks may read the files without a command, so those come before everything.

@@ -1,16 +1,19 @@
 /// Decides how rendered files reach their services. It does no I/O: its caller saves the records of
 /// `takeRecords`, executes the steps of `next`, and reports each result to `finish`.
 ///
-/// It keeps four promises, which `FilePlanningTests` checks against a model service:
+/// It keeps five promises, which `FilePlanningTests` checks against a model service:
 ///
 /// 1. Order. A command runs only after the files of the same pass are in place or rejected.
-///    Otherwise a service would load a new certificate with its old key.
+///    Otherwise a service would load a new certificate with its old key. `CommandQueue` orders
+///    the commands of a pass.
 /// 2. Truth. A file is up to date only if its current command has succeeded since it was written.
 ///    A `FileRecord` carries that over a kill.
 /// 3. Isolation. The files of a group that one write alters are a *change*. New changes are tried
 ///    without those that have failed, so that a bad value does not freeze a list of servers.
 /// 4. Recovery. A failed command proves nothing about either version of a file, so each `Round`
 ///    can try both. `RoundSchedule` spaces the rounds, and ends them if the service runs.
+/// 5. Economy. Many files cost no more runs of their command than one. A round finds the good
+///    changes with a `CheckSearch`, and then runs the command once.
 package struct FilePlanner: Sendable {
     /// What makes files one change. A pass does not: at the start, it covers every missed write.
     private enum Cause: Hashable {
@@ -26,17 +29,22 @@ package struct FilePlanner: Sendable {
     /// The paths by the group that their definitions name.
     private(set) var definedGroups: [FileGroup: Set<String>] = [:]
     private var unsaved: [String: FileRecord] = [:]
-    private var lastChange: Int
+    private var lastChange: Int = 0
+    private var passCount: Int = 0
+    /// The position of each template among the definitions.
+    private(set) var positions: [String: Int] = [:]
     var roundCount: Int = 0
 
-    /// - Parameter records: all that earlier runs have saved.
-    package init(after records: some Sequence<FileRecord>) {
-        lastChange = records.compactMap(\.attempt?.change).max() ?? 0
-    }
+    package init() {}
 
     // MARK: - Definitions
 
     package func manages(_ path: String) -> Bool { files[path] != nil }
+
+    /// Sets the order in which the templates' commands run.
+    package mutating func setOrder(_ templates: [String]) {
+        positions = Dictionary(zip(templates, 0...), uniquingKeysWith: min)
+    }
 
     /// Begins to manage a file. One without a record counts as loaded, so that neither an upgrade
     /// nor a lost state directory restarts any service.
@@ -56,8 +64,10 @@ package struct FilePlanner: Sendable {
     package mutating func define(_ path: String, _ settings: FileSettings) {
         leaveDefinedGroup(path)
         definedGroups[settings.group, default: []].insert(path)
+        let nextPass: Int = passCount + 1
         update(path) { file in
             if file.record.command != settings.command { file.record.isLoaded = false }
+            if !file.record.isLoaded { file.passes = (nextPass...nextPass).spanning(file.passes) }
             file.record.command = settings.command
             file.record.template = settings.template
             file.settings = settings
@@ -69,7 +79,7 @@ package struct FilePlanner: Sendable {
     package mutating func remove(_ path: String) {
         files[path]?.isRemoved = true
         guard let file = files[path], !file.isInRound else { return }
-        // The definition may come back, so the record stays, but without old secrets.
+        // The definition may come back, so a due command stays recorded, but without old secrets.
         update(path) { $0.record.fallback = nil }
         leaveDefinedGroup(path)
         files[path] = nil
@@ -86,7 +96,8 @@ package struct FilePlanner: Sendable {
     // MARK: - Contents
 
     /// Takes the managed files that were rendered together, by path.
-    package mutating func render(_ pass: [String: RenderedFile]) {
+    package mutating func render(_ pass: [String: RenderedFile], at now: ContinuousClock.Instant) {
+        passCount += 1
         var changes: [Cause: Int] = [:]
         var changed: [String] = []
         for (path, rendered) in pass.sorted(by: { $0.key < $1.key }) {
@@ -96,39 +107,41 @@ package struct FilePlanner: Sendable {
                 ? .unknown(template: template) : .writes(rendered.revisions)
             let change: Int = changes[cause] ?? (lastChange + changes.count + 1)
             changes[cause] = change
-            if setDesired(rendered, at: path, in: change) { changed.append(path) }
+            if setDesired(rendered, at: path, in: change, now: now) { changed.append(path) }
         }
         lastChange += changes.count
         let withCommand: [String] = changed.filter { files[$0]?.settings.command != nil }
         for path in changed where files[path]?.settings.command == nil {
-            chooseLeader(of: path, among: withCommand)
+            chooseCompanion(of: path, among: withCommand)
         }
     }
 
     /// Returns whether the file now has something to load that it did not have before.
-    private mutating func setDesired(_ rendered: RenderedFile, at path: String, in newChange: Int)
-        -> Bool
-    {
+    private mutating func setDesired(
+        _ rendered: RenderedFile, at path: String, in newChange: Int, now: ContinuousClock.Instant
+    ) -> Bool {
         guard let old = files[path] else { preconditionFailure("the file is not managed") }
         let isSame: Bool = old.desired == rendered.contents
         guard !isSame || rendered.isForced else { return false }
-        // The other files of its change may work now.
-        if let change = old.change { schedules[group(of: old)]?.forgetFailures(of: change) }
+        if let change = old.change {
+            schedules[group(of: old)]?.noteReplacement(in: change, at: now)
+        }
         if isSame, old.change != nil, !old.isInRound { return false }
 
         let isLoaded: Bool = old.installed == .bytes(rendered.contents) && old.record.isLoaded
         let isReverted: Bool = isLoaded && old.desired != nil && !rendered.isForced
-        let earlierChange: Int? = isSame ? old.change : old.savedChange(of: rendered.contents)
-        let change: Int = earlierChange ?? newChange
+        let pass: ClosedRange<Int> = passCount...passCount
         update(path) { file in
             file.desired = rendered.contents
             file.version += 1
             file.revisions = rendered.revisions
             file.failure = nil
             file.isEdited = false
-            file.change = change
-            file.isNew = earlierChange == nil || old.isNew
-            if isReverted, !file.isInRound { file.endChange() }
+            if !isSame || file.progress == .done {
+                file.progress = .new(newChange)
+                file.passes = pass.spanning(file.passes)
+            }
+            if isReverted, !file.isInRound { file.progress = .done }
         }
         return !isLoaded
     }
@@ -136,7 +149,7 @@ package struct FilePlanner: Sendable {
     /// Often only one of a service's templates has the command. A file without one therefore shares
     /// the round of those that changed with it, or a failure would restore half of a pair. Among
     /// several commands, nothing tells which service reads it.
-    private mutating func chooseLeader(of path: String, among changed: [String]) {
+    private mutating func chooseCompanion(of path: String, among changed: [String]) {
         guard let file = files[path] else { return }
         var candidates: [String] = changed
         if candidates.isEmpty, !file.revisions.isEmpty {
@@ -147,11 +160,11 @@ package struct FilePlanner: Sendable {
             }
         }
         if Set(candidates.map { files[$0]?.settings.command }).count == 1 {
-            update(path) { $0.record.leader = candidates.min() }
+            update(path) { $0.record.companion = candidates.min() }
         }
         // It may as well be another program's file, which a stopped service must not hold up.
         if let current = files[path], schedules[group(of: current)]?.isDown == true {
-            update(path) { $0.record.leader = nil }
+            update(path) { $0.record.companion = nil }
         }
     }
 
@@ -163,13 +176,13 @@ package struct FilePlanner: Sendable {
             file.installed = .bytes(contents)
             file.record.fallback = nil
             file.record.beforeCheck = nil
-            file.endChange()
+            file.progress = .done
         }
     }
 
     /// Tries all failed changes again, also those whose retries have ended.
-    package mutating func retryAll() {
-        for group in Array(schedules.keys) { schedules[group]?.forgetFailures() }
+    package mutating func retryAll(at now: ContinuousClock.Instant) {
+        for group in Array(schedules.keys) { schedules[group]?.restartRetries(at: now) }
     }
 
     // MARK: - State
@@ -185,12 +198,18 @@ package struct FilePlanner: Sendable {
         return schedules[group(of: file)]?.hasGivenUp(on: change) == true
     }
 
+    /// Whether a file may be good, and only a check could tell it from others that are held back.
+    package func needsCheck(toIsolate path: String) -> Bool {
+        guard let file = files[path], let change = file.change else { return false }
+        return schedules[group(of: file)]?.needsCheck(toIsolate: change) == true
+    }
+
     /// The files that a group's current round can have on disk.
     package func members(ofRound group: FileGroup) -> [String] { rounds[group]?.members ?? [] }
 
     func group(of file: PlannedFile) -> FileGroup {
-        let leader: PlannedFile? = file.record.leader.flatMap { files[$0] }
-        let command: String? = file.settings.command ?? leader?.settings.command
+        let companion: PlannedFile? = file.record.companion.flatMap { files[$0] }
+        let command: String? = file.settings.command ?? companion?.settings.command
         return command.map(FileGroup.command) ?? file.settings.group
     }
 
@@ -199,8 +218,10 @@ package struct FilePlanner: Sendable {
         guard var file = files[path] else { return }
         let saved: FileRecord = file.record
         change(&file)
+        file.checkInvariants()
         if file.isSettled {
-            file.record.leader = nil
+            file.record.companion = nil
+            file.passes = nil
             if !file.isEdited { file.failure = nil }
             unsettled.remove(path)
         } else {

@@ -11,6 +11,16 @@ package struct PlannedFile: Sendable {
         case failed(String)
     }
 
+    /// How far `desired` has got. The numbers identify its change.
+    enum Progress: Equatable {
+        /// It is loaded, or an operator has replaced it, or there is none.
+        case done
+        /// No round has begun with it.
+        case new(Int)
+        /// It is in its first round, or has failed.
+        case tried(Int)
+    }
+
     package internal(set) var settings: FileSettings
     package internal(set) var record: FileRecord
     /// What the disk holds between rounds, unless another program has written it.
@@ -22,12 +32,11 @@ package struct PlannedFile: Sendable {
     /// Whether someone has repaired it by hand after a failure.
     package internal(set) var isEdited: Bool = false
     /// The latest version that has been installed or rejected.
-    var judgedVersion: Int = 0
+    var decidedVersion: Int = 0
     var revisions: Set<Int64> = []
-    /// The change that `desired` belongs to, until it is loaded.
-    var change: Int?
-    /// Whether no round has begun with `desired`.
-    var isNew: Bool = false
+    var progress: Progress = .done
+    /// The passes for which no round has begun.
+    var passes: ClosedRange<Int>?
     var failure: String?
     var isRemoved: Bool = false
 
@@ -38,22 +47,26 @@ package struct PlannedFile: Sendable {
         return holdsDesired && !record.isLoaded ? .installed : .due
     }
 
+    /// The change that `desired` belongs to, until it is loaded.
+    var change: Int? {
+        switch progress {
+        case .done: nil
+        case .new(let change), .tried(let change): change
+        }
+    }
+
+    var isNew: Bool { if case .new = progress { true } else { false } }
+
     var holdsDesired: Bool { installed == desired.map(FileContents.bytes) }
 
-    var isSettled: Bool { change == nil && record.isFinished }
+    var isSettled: Bool { progress == .done && record.isFinished }
 
     /// Whether the disk may differ from `installed` because of the agent itself.
     package var mayBeWritten: Bool { (isInRound && !isSettled) || record.beforeCheck != nil }
 
-    /// The change in which an earlier run of the agent tried these contents.
-    func savedChange(of contents: [UInt8]) -> Int? {
-        guard desired == nil, let attempt = record.attempt else { return nil }
-        return attempt.digest == FileRecord.Attempt.digest(of: contents) ? attempt.change : nil
-    }
-
-    mutating func endChange() {
-        change = nil
-        isNew = false
-        record.attempt = nil
+    func checkInvariants() {
+        precondition(desired != nil || progress == .done, "a change has no contents")
+        precondition(!isEdited || progress == .done, "a round could overwrite a repair")
+        precondition(decidedVersion <= version, "a version is decided before it is rendered")
     }
 }

@@ -28,12 +28,23 @@ package enum FileStep: Equatable, Sendable {
 }
 
 /// One attempt to make a group's service load some changes.
+///
+/// A reload that fails, step by step:
+///
+/// 1. The round reads the old files, records them, and puts the new ones in place.
+/// 2. It runs the checks. If they reject files, it takes those back, and `CheckSearch` chooses which
+///    of them to check next. The files that have passed stay in place.
+/// 3. It records the old files as the fallback, and runs the command, which fails.
+/// 4. It restores the old files, and runs the command again. If that succeeds, the round is
+///    *rolled back*.
+/// 5. Otherwise the service is *down*, and neither version is to blame. The disk gets the new files
+///    if they have passed a check, so that the service can be started by hand.
 struct Round: Sendable {
     /// A rejection leads back to the first phase, with fewer files.
     enum Phase: Comparable {
         /// Takes back contents that have not passed the checks, also those of an earlier run.
         case takingBack
-        /// Runs the `objections` again, without the new files.
+        /// Repeats the `failedIndirectChecks` without the new files.
         case confirming
         case reading
         case placing
@@ -50,6 +61,7 @@ struct Round: Sendable {
     struct Candidate {
         let contents: [UInt8]
         let version: Int
+        let change: Int
         let settings: FileSettings
         var onDisk: FileContents = .missing
         var isChanged: Bool = false
@@ -59,7 +71,15 @@ struct Round: Sendable {
     let plan: RoundSchedule.Plan
     /// The paths of all files of the group, in order.
     let members: [String]
+    /// The files that are being checked, and afterwards all that have passed.
     var candidates: [String: Candidate]
+    /// The files that have not passed the checks yet.
+    var undecided: [String: Candidate]
+    /// The files that have passed the checks, and stay in place while others are checked.
+    var passed: [String: Candidate] = [:]
+    var search: CheckSearch
+    /// Nil for a retry, which neither waits for other commands nor delays them.
+    var turn: CommandTurn?
     /// The versions of other groups' files that must be installed or rejected first, by path.
     var awaited: [String: Int] = [:]
 
@@ -70,17 +90,30 @@ struct Round: Sendable {
     /// The failures of this phase, by the step's subject.
     var failures: [String: String] = [:]
 
-    /// The failed checks of unchanged files, by path.
-    var objections: [String: String] = [:]
+    /// The failed checks of unchanged files, by path. A new file without a check may be the cause.
+    var failedIndirectChecks: [String: String] = [:]
     /// The unchanged files whose checks fail without the new files too.
     var ignoredChecks: Set<String> = []
-    var hasRejectedFiles: Bool = false
     /// The remaining stages of files to restore until the command succeeds.
     var suspects: ArraySlice<[String]> = []
+    /// The changes of those files.
+    var suspectedChanges: Set<Int> = []
     /// Why the command failed with the new files.
     var commandFailure: String = ""
     /// The new contents that `restoring` has replaced, by path.
     var withdrawn: [String: FileContents] = [:]
+
+    init(
+        group: FileGroup, plan: RoundSchedule.Plan, members: [String],
+        candidates: [String: Candidate]
+    ) {
+        self.group = group
+        self.plan = plan
+        self.members = members
+        self.candidates = candidates
+        undecided = candidates
+        search = CheckSearch(plan.changes)
+    }
 
     var changed: [String] { members.filter { candidates[$0]?.isChanged == true } }
 

@@ -1,48 +1,74 @@
 /// Decides which changes of a group the next round tries, and when.
 ///
-/// New changes are tried together, and without those that have failed. Failed ones are tried all
-/// together, each alone and in pairs, because a certificate and its key can arrive in two writes,
-/// and beside a bad value. Each such combination has its own backoff.
+/// New changes are tried together, and without those that have failed. If they fail, they are one
+/// *batch*, which is retried as a whole, so the number of its files does not matter. While the
+/// service is down, all changes are tried together, because it may need all of them to start.
 struct RoundSchedule: Sendable {
     typealias Instant = ContinuousClock.Instant
 
     struct Plan {
         let changes: Set<Int>
         var time: Instant
-        var isNew: Bool = false
+        /// The changes that no round has tried.
+        var new: Set<Int> = []
+        /// Whether an earlier round has tried exactly these changes.
+        var isRepeated: Bool = false
     }
 
-    enum Outcome {
+    enum Outcome: Equatable {
         /// The service has loaded whatever passed the checks.
         case loaded
-        /// The command succeeded only with the old files.
-        case rolledBack
+        /// The command succeeded only without these changes.
+        case rolledBack(Set<Int>)
         /// The command failed with both versions.
         case down
         /// The command failed, and there is no other version; or a file could not be taken back.
         case stuck
     }
 
-    private struct Failures {
+    /// Failed changes that are tried together.
+    private struct Retry {
+        enum Kind {
+            /// The changes that were new in one round.
+            case batch
+            /// One change of a small batch, which may be good.
+            case part
+            /// Several batches, because a certificate and its key can arrive in two writes.
+            case union
+        }
+
+        let kind: Kind
+        var changes: Set<Int>
+        /// Nil once the retries have ended.
+        var time: Instant?
         var pause: Duration = .zero
         var rollbacks: Int = 0
-        /// Nil once the retries have ended.
-        var retryTime: Instant?
+
+        /// How often these changes may disturb a running service.
+        var maxRollbacks: Int {
+            switch kind {
+            case .batch: 1 + RoundSchedule.maxRetries
+            case .part: 1
+            case .union: 2
+            }
+        }
     }
+
+    /// The sizes of a batch whose changes are also tried alone. Each costs a reload.
+    static let divisibleSizes: ClosedRange<Int> = 2...3
 
     private static let minPause: Duration = .seconds(1)
     private static let maxPause: Duration = .seconds(60)
     /// How often the same contents may disturb a running service again: as time passes, and as many
     /// times because another file has changed.
     private static let maxRetries: Int = 5
-    /// Only the latest failed changes are tried in pairs, whose number grows quadratically.
-    private static let maxPairedChanges: Int = 12
     /// systemd's defaults of `StartLimitBurst=` and `StartLimitIntervalSec=`.
     private static let startLimit: Int = 5
     private static let startLimitInterval: Duration = .seconds(10)
     private static let maxRunsPerRound: Int = 3
 
-    private var failures: [Set<Int>: Failures] = [:]
+    /// Of those that are due, the first goes next.
+    private var retries: [Retry] = []
     /// The other files whose changes have caused a retry.
     private var retryCauses: Set<String> = []
     /// The pause of all retries while the command fails with any contents.
@@ -50,14 +76,21 @@ struct RoundSchedule: Sendable {
     /// When the latest runs of the command ended.
     private var runs: [Instant] = []
     private var lastFailedRun: Instant?
-    private var wasLastRoundNew: Bool = false
+    /// Whether a due retry goes first, so that a list that changes all the time cannot starve it.
+    private var isTurnOfRetry: Bool = false
     /// The position of its last round among those of all groups.
     var lastRoundNumber: Int = 0
 
     var isDown: Bool { outage != nil }
 
     func hasGivenUp(on change: Int) -> Bool {
-        failures[[change]].map { $0.retryTime == nil } ?? false
+        let own: [Retry] = retries.filter { $0.changes.contains(change) }
+        return !isDown && !own.isEmpty && own.allSatisfy { $0.time == nil }
+    }
+
+    /// Whether a change was rolled back with others, so that it may be held without being bad.
+    func needsCheck(toIsolate change: Int) -> Bool {
+        retries.contains { $0.rollbacks > 0 && $0.changes.count > 1 && $0.changes.contains(change) }
     }
 
     // MARK: - The next round
@@ -66,41 +99,48 @@ struct RoundSchedule: Sendable {
     mutating func plan(new: Set<Int>, failed: Set<Int>, isUnfinished: Bool, at now: Instant)
         -> Plan?
     {
-        failures = failures.filter { $0.key.isSubset(of: failed) }
-        var retry: Plan? = nextRetry(of: failed, isUnfinished: isUnfinished, at: now)
-        // They take turns, so that a list that changes all the time cannot starve a retry.
-        let hasTurn: Bool = wasLastRoundNew && retry.map { $0.time <= now } == true
+        updateRetries(for: failed, at: now)
         let room: Instant = roomForRound ?? now
         // Without a recent failure nothing waits: most commands are reloads, which have no limit.
         let start: Instant = min(room, lastFailedRun.map { $0 + Self.startLimitInterval } ?? now)
-        if !new.isEmpty, !hasTurn { return Plan(changes: new, time: start, isNew: true) }
-        let expectsFailure: Bool = isDown || failures.values.contains { $0.rollbacks > 0 }
-        if let time = retry?.time { retry?.time = max(time, expectsFailure ? room : start) }
-        return retry
+        let expectsFailure: Bool = isDown || retries.contains { $0.rollbacks > 0 }
+        func plan(_ retry: Retry, at time: Instant) -> Plan {
+            Plan(
+                changes: retry.changes, time: max(time, expectsFailure ? room : start),
+                isRepeated: retry.pause > .zero)
+        }
+
+        let due: Retry? = retries.first { retry in
+            let equalsOutageRound: Bool = isDown && retry.changes == failed
+            return retry.time.map { $0 <= now } == true && !equalsOutageRound
+        }
+        if let due, isTurnOfRetry { return plan(due, at: now) }
+        if !new.isEmpty {
+            return Plan(changes: isDown ? new.union(failed) : new, time: start, new: new)
+        }
+        if let outage { return Plan(changes: failed, time: max(outage.end, room)) }
+        if let due { return plan(due, at: now) }
+        if isUnfinished { return Plan(changes: [], time: expectsFailure ? room : start) }
+        return retries.compactMap { retry in retry.time.map { plan(retry, at: $0) } }
+            .min { $0.time < $1.time }
     }
 
-    private func nextRetry(of failed: Set<Int>, isUnfinished: Bool, at now: Instant) -> Plan? {
-        let earliest: Instant = max(now, outage?.end ?? now)
-        let combinations: [Set<Int>] = Self.combinations(of: failed)
-        if let untried = combinations.first(where: { failures[$0] == nil }) {
-            return Plan(changes: untried, time: earliest)
+    /// Drops the changes that have been loaded or replaced.
+    private mutating func updateRetries(for failed: Set<Int>, at now: Instant) {
+        for index in retries.indices { retries[index].changes.formIntersection(failed) }
+        let batches: [Set<Int>] = batches
+        retries.removeAll { retry in
+            let isRedundant: Bool =
+                retry.kind == .union && batches.contains(where: retry.changes.isSubset)
+            let isUsedUp: Bool = retry.kind == .part && retry.time == nil
+            return retry.changes.isEmpty || isRedundant || isUsedUp
         }
-        let first: Plan? = combinations.compactMap { changes in
-            failures[changes]?.retryTime.map { Plan(changes: changes, time: $0) }
-        }.min { $0.time < $1.time }
-        if let first, first.time <= earliest { return Plan(changes: first.changes, time: earliest) }
-        return isUnfinished ? Plan(changes: [], time: earliest) : first
+        // These have failed in another group, such as that of a command before its edit.
+        let inherited: Set<Int> = failed.subtracting(batches.joined())
+        if !inherited.isEmpty { retries.append(Retry(kind: .batch, changes: inherited, time: now)) }
     }
 
-    private static func combinations(of changes: Set<Int>) -> [Set<Int>] {
-        guard !changes.isEmpty else { return [] }
-        let newestFirst: [Int] = changes.sorted(by: >)
-        let paired: ArraySlice<Int> = newestFirst.prefix(maxPairedChanges)
-        let pairs: [Set<Int>] = paired.flatMap { later in
-            paired.filter { $0 < later }.map { Set([later, $0]) }
-        }
-        return [changes] + newestFirst.map { [$0] } + pairs
-    }
+    private var batches: [Set<Int>] { retries.filter { $0.kind == .batch }.map(\.changes) }
 
     /// When the start limit has room for all runs of a round; nil if there were too few to matter.
     private var roomForRound: Instant? {
@@ -115,50 +155,102 @@ struct RoundSchedule: Sendable {
         if hasFailed { lastFailedRun = now }
     }
 
-    /// The next `plan` drops the entry again if all of these changes are loaded.
-    mutating func record(_ outcome: Outcome, of plan: Plan, hasLeftFiles: Bool, at now: Instant) {
-        wasLastRoundNew = plan.isNew
-        if plan.isNew, hasLeftFiles { retryCauses = [] }
+    /// - Parameter held: the changes of the plan that are still not loaded.
+    mutating func record(_ outcome: Outcome, of plan: Plan, held: Set<Int>, at now: Instant) {
+        let isRetryOfAll: Bool = isDown && batches.allSatisfy(plan.changes.isSuperset)
+        isTurnOfRetry = !plan.new.isEmpty || isRetryOfAll
+        if !held.isDisjoint(with: plan.new) {
+            retryCauses = []
+            retries.append(Retry(kind: .batch, changes: plan.new, time: now))
+            uniteBatches(at: now)
+        }
         // systemd counts its own restarts of the service too, so wait for a whole interval.
-        let hasRunTwice: Bool = outcome == .rolledBack || outcome == .down
+        let hasRunTwice: Bool = outcome != .loaded && outcome != .stuck
         let shortest: Duration = hasRunTwice ? Self.startLimitInterval : Self.minPause
         func doubled(_ pause: Duration) -> Duration { min(max(pause * 2, shortest), Self.maxPause) }
 
-        var entry: Failures = failures[plan.changes] ?? Failures()
+        let tried: [Retry] = retries.filter { $0.changes == plan.changes }
+        retries.removeAll { $0.changes == plan.changes }
         switch outcome {
         case .loaded, .rolledBack:
             outage = nil
-            if outcome == .rolledBack { entry.rollbacks += 1 }
-            entry.pause = doubled(entry.pause)
-            entry.retryTime = entry.rollbacks > Self.maxRetries ? nil : now + entry.pause
+            for retry in tried {
+                postpone(retry, by: doubled(retry.pause), after: outcome, at: now)
+            }
         case .down, .stuck:
-            if plan.isNew {
-                // New changes shorten the pause, and never extend it.
-                outage = (shortest, min(now + shortest, outage?.end ?? now + shortest))
-            } else {
+            // The changes are not at fault, so they stay due.
+            retries += tried
+            if isRetryOfAll, plan.new.isEmpty {
                 let pause: Duration = doubled(outage?.pause ?? .zero)
                 outage = (pause, now + pause)
+                for batch in batches { divide(batch, at: now) }
+            } else if outage == nil || !plan.new.isEmpty {
+                // New changes shorten the pause, and never extend it.
+                outage = (shortest, min(now + shortest, outage?.end ?? now + shortest))
             }
-            entry.retryTime = now
         }
-        if !plan.changes.isEmpty { failures[plan.changes] = entry }
     }
 
-    /// Retries at once, because a failed file may have needed one of these.
+    private mutating func postpone(
+        _ tried: Retry, by pause: Duration, after outcome: Outcome, at now: Instant
+    ) {
+        var retry: Retry = tried
+        if case .rolledBack(let suspects) = outcome {
+            retry.rollbacks += 1
+            let isFirstOfBatch: Bool = retry.kind == .batch && retry.rollbacks == 1
+            if isFirstOfBatch { divide(suspects, at: now) }
+        }
+        retry.pause = pause
+        retry.time = retry.rollbacks < retry.maxRollbacks ? now + pause : nil
+        retries.append(retry)
+    }
+
+    /// Schedules each change of a small batch alone.
+    private mutating func divide(_ changes: Set<Int>, at now: Instant) {
+        guard Self.divisibleSizes.contains(changes.count) else { return }
+        for change in changes.sorted() {
+            let isScheduled: Bool = retries.contains { $0.kind == .part && $0.changes == [change] }
+            if !isScheduled {
+                retries.insert(Retry(kind: .part, changes: [change], time: now), at: 0)
+            }
+        }
+    }
+
+    /// Schedules the two latest batches together, and then all.
+    private mutating func uniteBatches(at now: Instant) {
+        let ordered: [Set<Int>] = batches.sorted { ($0.max() ?? 0) < ($1.max() ?? 0) }
+        let latest: Set<Int> = Set(ordered.suffix(2).joined())
+        let all: Set<Int> = Set(ordered.joined())
+        let unions: [Set<Int>] = latest == all ? [all] : [latest, all]
+        retries.removeAll { $0.kind == .union }
+        retries.insert(
+            contentsOf: unions.map { Retry(kind: .union, changes: $0, time: now) }, at: 0)
+    }
+
+    // MARK: - Reasons for an early retry
+
+    /// Retries all batches once, because a failed file may have needed one of these.
     mutating func noteLoad(of paths: [String], at now: Instant) {
         guard retryCauses.count < Self.maxRetries,
             let cause = paths.first(where: { !retryCauses.contains($0) })
         else { return }
         retryCauses.insert(cause)
-        for changes in Array(failures.keys) { failures[changes]?.retryTime = now }
+        for index in retries.indices where retries[index].kind == .batch {
+            retries[index].time = now
+        }
     }
 
-    mutating func forgetFailures(of change: Int) {
-        failures = failures.filter { !$0.key.contains(change) }
+    /// Retries the rest of a change's batch once, because the replaced file may have been the bad one.
+    mutating func noteReplacement(in change: Int, at now: Instant) {
+        for index in retries.indices
+        where retries[index].kind == .batch && retries[index].changes.contains(change) {
+            retries[index].time = now
+        }
     }
 
-    mutating func forgetFailures() {
-        failures = [:]
+    mutating func restartRetries(at now: Instant) {
+        retries = batches.map { Retry(kind: .batch, changes: $0, time: now) }
+        uniteBatches(at: now)
         retryCauses = []
         outage = nil
     }

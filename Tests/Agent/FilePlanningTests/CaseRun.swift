@@ -1,8 +1,20 @@
-/// Plays a case, and judges the four promises by the disk, the service and the status alone.
+/// Plays a case, and judges the promises by the disk, the service and the status alone.
 struct CaseRun {
+    /// Why a promise is not judged in full.
+    enum Excuse: String, CaseIterable {
+        case loneKey = "a key without a command changed alone"
+        case noCheck = "only a check could find the good files"
+        case noUsableFiles = "neither the old nor the new files work"
+        case unknownStarts = "the agent could not count the starts"
+    }
+
     let machine: ModelMachine
     /// The first broken promise.
     private(set) var violation: String?
+
+    private(set) var excuses: Set<Excuse> = []
+    /// How many runs of a command were judged for Order.
+    private(set) var orderedRuns = 0
 
     private let scenario: FileCase
     private var agent: ModelAgent
@@ -14,6 +26,12 @@ struct CaseRun {
     private var revision: Int64 = 0
     /// Whether a key without a command was rendered alone. Nothing can check or restore that.
     private var hasLoneKey = false
+    /// When the agent lost its count of starts, or made quick reloads that had no reason to wait.
+    private var uncountedStarts: [ContinuousClock.Instant] = []
+    /// The passes with several files that no command has found yet.
+    private var unseenPasses: [[String: [UInt8]]] = []
+    private var judgedRunCount = 0
+    private var hasRenderedBadFiles = false
 
     init(_ scenario: FileCase, isTracing: Bool = false) {
         self.scenario = scenario
@@ -58,12 +76,16 @@ struct CaseRun {
             render(half("key", other: "cert"))
         case .badPair: render(["cert": ModelMachine.bad, "key": new])
         case .badLimits: render(["limits": ModelMachine.bad])
+        case .movedDatabase:
+            machine.minimums["limits"] = new[0]
+            render(["limits": new])
         case .goodLimits: render(["limits": new])
         case .list: render(["list": new])
         case .limitsAndList: render(["limits": new, "list": new])
         case .badLimitsAndList: render(["limits": ModelMachine.bad, "list": new])
         case .missedWrites:
             desired["limits"] = ModelMachine.bad
+            hasRenderedBadFiles = true
             passes["limits"] = nil
             apply(.listDuringRestart)
         case .pairWithWait:
@@ -73,12 +95,14 @@ struct CaseRun {
         case .deployment:
             for _ in 1...6 {
                 apply(.list)
+                uncountedStarts.append(machine.now)
                 run(for: .seconds(1))
             }
         case .oneFailure: machine.transientFailures = 1
         case .twoFailures: machine.transientFailures = 2
         case .mistypedCommand, .editedCommand:
             command = event == .editedCommand ? "reload \(revision)" : ModelMachine.mistypedCommand
+            uncountedStarts.append(machine.now)
             defineAll()
         case .restart: restart()
         case .listDuringRestart:
@@ -97,6 +121,8 @@ struct CaseRun {
         }
         for path in changed.keys { passes[path] = passCount }
         desired.merge(files) { $1 }
+        if !ModelMachine.isUsable(desired) { hasRenderedBadFiles = true }
+        if changed.count > 1 { unseenPasses.append(changed) }
         agent.render(files, revisions: [revision], isForced: false)
     }
 
@@ -108,6 +134,7 @@ struct CaseRun {
     }
 
     private mutating func restart() {
+        uncountedStarts.append(machine.now)
         agent.restart()
         defineAll()
     }
@@ -118,10 +145,12 @@ struct CaseRun {
             do {
                 let next = try agent.step()
                 judgeStatus()
+                judgeOrder()
                 machine.now = min(next ?? end, end)
                 if machine.now == end { return }
             } catch {
                 machine.note("<kill>")
+                judgeOrder()
                 restart()
             }
         }
@@ -143,13 +172,13 @@ struct CaseRun {
 
     private mutating func judgeEnd() {
         run(for: .seconds(500))
-        judgeOrder()
+        judgeStartLimit()
         // During an outage of the service, the key cannot be told from another program's file.
         let hadOutage = machine.hadOutage || scenario.events.contains(.mistypedCommand)
         if hadOutage, scenario.layout == .keyWithoutCommand { hasLoneKey = true }
         let pair = ["cert", "key"]
         let isPairBad = desired["cert"] != desired["key"]
-        if hasLoneKey, isPairBad { return }
+        if hasLoneKey, isPairBad { return excuse(.loneKey) }
 
         var bad = Set(isPairBad ? pair : [])
         if desired["limits"] == ModelMachine.bad { bad.insert("limits") }
@@ -161,22 +190,26 @@ struct CaseRun {
         if [.listWithoutCommand, .listWithOtherCommand].contains(scenario.layout) {
             held.remove("list")
         }
-        if hasLoneKey, held.contains("cert") { return }
-        for path in FileCase.paths {
-            expect(agent.isUpToDate(path) || held.contains(path), "isolation: \(path) is held back")
-            expect(agent.isUpToDate(path) || agent.hasFailed(path), "truth: \(path) has no verdict")
+        if hasLoneKey, held.contains("cert") { return excuse(.loneKey) }
+        let stuck = FileCase.paths.filter { !agent.isUpToDate($0) }
+        for path in stuck { expect(agent.hasFailed(path), "truth: \(path) has no verdict") }
+
+        let oldFilesWork = machine.loaded.contains {
+            $0 != ModelMachine.otherCommand && machine.canStart(with: $1)
+        }
+        // Changes that come far apart are also tried without each other.
+        let separable = scenario.gap == .allRetries ? disk(of: held) : [:]
+        let newFilesWork = machine.canStart(with: desired.merging(separable) { $1 })
+        guard oldFilesWork || newFilesWork else { return excuse(.noUsableFiles) }
+        for path in stuck where !held.contains(path) {
+            // Two files are always told apart, and so are any that a check can judge.
+            let yields = stuck.count > 2 && !checksFindBadFiles && agent.advisesCheck(path)
+            expect(yields, "isolation: \(path) is held back")
+            excuse(.noCheck)
         }
 
         expect(machine.isRunning, "recovery: the service is down")
-        expect(ModelMachine.isUsable(machine.disk), "recovery: the service cannot start again")
-        let forgetsStarts: Set<FileCase.Event> = [
-            .restart, .listDuringRestart, .missedWrites, .editedCommand, .mistypedCommand,
-        ]
-        if scenario.killStep == nil, forgetsStarts.isDisjoint(with: scenario.events),
-            !scenario.events.contains(.deployment)
-        {
-            expect(machine.refusedStarts == 0, "recovery: retries exceed the start limit")
-        }
+        expect(machine.canStart(with: machine.disk), "recovery: the service cannot start again")
         let runCount = machine.runs.count
         run(for: .seconds(130))
         expect(machine.runs.count == runCount, "recovery: a running service is still disturbed")
@@ -187,45 +220,84 @@ struct CaseRun {
         expect(machine.runs.count == runCount, "truth: a restart has run a command")
     }
 
-    /// If files only ever change together, no command finds them different.
+    private mutating func excuse(_ excuse: Excuse) { excuses.insert(excuse) }
+
+    /// The first contents of these files, which stand for any that work.
+    private func disk(of paths: Set<String>) -> [String: [UInt8]] {
+        Dictionary(uniqueKeysWithValues: paths.map { ($0, ModelMachine.first) })
+    }
+
+    private var checksFindBadFiles: Bool {
+        let hasCommandForKey = scenario.layout != .keyWithoutCommand
+        return hasCommandForKey && [.wholeOnAll, .wholeOnCertificate].contains(scenario.checks)
+    }
+
+    private mutating func judgeStartLimit() {
+        for run in machine.runs where run.isRefused {
+            let isUncounted = uncountedStarts.contains {
+                (Duration.zero ... .seconds(11)).contains(run.time - $0)
+            }
+            expect(isUncounted, "recovery: retries exceed the start limit")
+            excuse(.unknownStarts)
+        }
+    }
+
+    /// The first command that finds a file of a pass must find the others too, unless they have
+    /// been replaced or may have failed a check.
     private mutating func judgeOrder() {
-        guard scenario.killStep == nil else { return }
-        let events = Set(scenario.events)
-        var harmless: Set<FileCase.Event> = [.pair, .goodLimits, .editedCommand]
-        // A rollback first tries whether a file without a command can stay.
-        if scenario.layout != .keyWithoutCommand { harmless.formUnion([.oneFailure, .badLimits]) }
-        if events.isSubset(of: harmless) {
-            expect(machine.runs.allSatisfy { $0["cert"] == $0["key"] }, "order: half of a pair")
+        let canReject = ![.none, .blind].contains(scenario.checks)
+        for run in machine.runs[judgedRunCount...] {
+            let isOwn = { [scenario, command] (path: String) in
+                scenario.settings(of: path, command: command).command == run.command
+            }
+            let found = unseenPasses.filter { $0.contains { isOwn($0) && run.disk[$0] == $1 } }
+            unseenPasses.removeAll(where: found.contains)
+            let mayBeRejected = canReject && (hasRenderedBadFiles || scenario.checks == .expiry)
+            // A command does not wait for the files of another that may be busy.
+            let isOtherBusy = scenario.layout == .listWithOtherCommand && revision > 1
+            for pass in found where !mayBeRejected && !isOtherBusy {
+                orderedRuns += 1
+                for (path, contents) in pass where desired[path] == contents {
+                    expect(run.disk[path] == contents, "order: \(path) is late")
+                }
+            }
         }
-        if events.isSubset(of: [.limitsAndList, .pair]), scenario.gap != .threeSteps {
-            expect(machine.runs.allSatisfy { $0["limits"] == $0["list"] }, "order: half of a pass")
-        }
+        judgedRunCount = machine.runs.count
     }
 }
 
 extension CaseRun {
-    /// Runs every `stride`th case, and returns the number of runs and the cases that fail.
-    static func enumerate(events: Int, withKills: Bool, stride step: Int)
-        -> (count: Int, failures: [(scenario: FileCase, violation: String)])
-    {
+    struct Summary {
         var count = 0
-        var failures: [(FileCase, String)] = []
+        var orderedRuns = 0
+        var excuses: [Excuse: Int] = [:]
+        var failures: [(scenario: FileCase, violation: String)] = []
+    }
+
+    /// Runs every `stride`th case.
+    static func enumerate(events: Int, withKills: Bool, stride step: Int) -> Summary {
+        var summary = Summary()
         for number in stride(from: 0, to: FileCase.count(events: events), by: step) {
             var scenario = FileCase(number: number, events: events)
             let whole = CaseRun(scenario)
             for kill in 0...(withKills ? whole.machine.stepCount : 0) {
                 scenario.killStep = kill == 0 ? nil : kill
-                count += 1
                 let result = kill == 0 ? whole : CaseRun(scenario)
-                if let violation = result.violation { failures.append((scenario, violation)) }
+                summary.count += 1
+                summary.orderedRuns += result.orderedRuns
+                for excuse in result.excuses { summary.excuses[excuse, default: 0] += 1 }
+                if let violation = result.violation {
+                    summary.failures.append((scenario, violation))
+                }
             }
         }
-        return (count, failures)
+        return summary
     }
 
     static func describe(_ scenario: FileCase) -> String {
         let trace = CaseRun(scenario, isTracing: true).machine.trace.prefix(70)
         return "\(scenario.layout), checks: \(scenario.checks), restarts: \(scenario.restarts), "
-            + "\(scenario.gap), kill: \(scenario.killStep ?? 0): \(trace.joined(separator: ", "))"
+            + "\(scenario.gap), kill: \(scenario.killStep ?? 0), \(scenario.events.map { "\($0)" }): "
+            + "\(trace.joined(separator: ", "))"
     }
 }

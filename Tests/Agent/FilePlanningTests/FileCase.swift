@@ -30,6 +30,8 @@ struct FileCase {
         case pairWithWait
         /// Six changes of the list in six seconds, which exceed the start limit.
         case deployment
+        /// New limits, after which the earlier ones stop working. No check notices that.
+        case movedDatabase
         /// The next one or two runs of the command fail.
         case oneFailure, twoFailures
         case mistypedCommand, editedCommand, restart, listDuringRestart

@@ -10,12 +10,17 @@ import Testing
         let factor = Int(ProcessInfo.processInfo.environment["MARTLET_FILE_CASES"] ?? "") ?? 1
         // A stride with a factor of 2, 3 or 5 would skip whole kinds of cases.
         let step = (max(stride / factor, 1)...).first { $0 % 2 != 0 && $0 % 3 != 0 && $0 % 5 != 0 }!
-        let (count, failures) = CaseRun.enumerate(
-            events: events, withKills: withKills, stride: step)
-        #expect(count > 100)
-        for (scenario, violation) in failures.prefix(3) {
-            Issue.record(
-                "\(failures.count) of \(count): \(violation): \(CaseRun.describe(scenario))")
+        let summary = CaseRun.enumerate(events: events, withKills: withKills, stride: step)
+        #expect(summary.count > 100)
+        #expect(summary.orderedRuns > 20)
+        print(
+            "\(summary.count) cases of \(events) events; Order judged \(summary.orderedRuns) times")
+        for excuse in CaseRun.Excuse.allCases {
+            print("  excused in \(summary.excuses[excuse] ?? 0): \(excuse.rawValue)")
+        }
+        let share = "\(summary.failures.count) of \(summary.count)"
+        for (scenario, violation) in summary.failures.prefix(3) {
+            Issue.record("\(share): \(violation): \(CaseRun.describe(scenario))")
         }
     }
 

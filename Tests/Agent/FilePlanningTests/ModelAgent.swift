@@ -4,14 +4,14 @@ import MartletFilePlanning
 struct ModelAgent {
     private let machine: ModelMachine
     private var records: [String: FileRecord] = [:]
-    var planner = FilePlanner(after: [])
+    var planner = FilePlanner()
     private var steps: [(group: FileGroup, step: FileStep)] = []
 
     init(on machine: ModelMachine) { self.machine = machine }
 
     /// Loses everything but the records.
     mutating func restart() {
-        planner = FilePlanner(after: records.values)
+        planner = FilePlanner()
         steps = []
     }
 
@@ -24,13 +24,22 @@ struct ModelAgent {
 
     mutating func render(_ files: [String: [UInt8]], revisions: Set<Int64>, isForced: Bool) {
         planner.render(
-            files.mapValues { RenderedFile($0, revisions: revisions, isForced: isForced) })
+            files.mapValues { RenderedFile($0, revisions: revisions, isForced: isForced) },
+            at: machine.now)
     }
 
     func isUpToDate(_ path: String) -> Bool { planner[path]?.condition == .upToDate }
 
     func hasFailed(_ path: String) -> Bool {
         if case .failed = planner[path]?.condition { true } else { false }
+    }
+
+    func advisesCheck(_ path: String) -> Bool { planner.needsCheck(toIsolate: path) }
+
+    /// Executes all steps that are due within this time.
+    mutating func run(for duration: Duration) throws(ModelMachine.Kill) {
+        let end = machine.now + duration
+        while machine.now < end { machine.now = min(try step() ?? end, end) }
     }
 
     /// Executes at most one step, and returns when to go on; nil if there is nothing to do.

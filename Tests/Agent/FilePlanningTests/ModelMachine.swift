@@ -7,6 +7,16 @@ final class ModelMachine {
     static let mistypedCommand = "mistyped"
     static let otherCommand = "other"
 
+    /// One run of a command.
+    struct Run {
+        let command: String
+        let disk: [String: [UInt8]]
+        let time: ContinuousClock.Instant
+        let hasSucceeded: Bool
+        /// Whether systemd's start limit has refused it.
+        let isRefused: Bool
+    }
+
     let scenario: FileCase
     var now: ContinuousClock.Instant
     private(set) var disk: [String: [UInt8]]
@@ -14,28 +24,41 @@ final class ModelMachine {
     private(set) var loaded: [String: [String: [UInt8]]]
     private(set) var isRunning = true
     private(set) var stepCount = 0
-    /// The files that each run of a command has found.
-    private(set) var runs: [[String: [UInt8]]] = []
-    private(set) var refusedStarts = 0
+    private(set) var runs: [Run] = []
+    private(set) var checkCount = 0
     private(set) var trace: [String] = []
     /// Whether the command has failed although the files were usable.
     private(set) var hadOutage = false
     var transientFailures = 0
+    /// The command fails until then, whatever the files hold.
+    var outageEnd: ContinuousClock.Instant?
+    /// The service cannot start with lower values in these files.
+    var minimums: [String: UInt8] = [:]
+    /// The service cannot start unless these files are equal.
+    var matchingPaths: [String] = []
     var isCounting = false
     private var starts: (begin: ContinuousClock.Instant, count: Int)
     private let isTracing: Bool
 
-    init(_ scenario: FileCase, command: String, isTracing: Bool) {
+    init(
+        _ scenario: FileCase, command: String, isTracing: Bool, paths: [String] = FileCase.paths
+    ) {
         self.scenario = scenario
         self.isTracing = isTracing
         now = .now
         starts = (now - .seconds(60), 0)
-        disk = Dictionary(uniqueKeysWithValues: FileCase.paths.map { ($0, Self.first) })
+        disk = Dictionary(uniqueKeysWithValues: paths.map { ($0, Self.first) })
         loaded = [command: disk, Self.otherCommand: disk]
     }
 
     static func isUsable(_ files: [String: [UInt8]]) -> Bool {
         files["cert"] == files["key"] && !files.values.contains(bad)
+    }
+
+    func canStart(with files: [String: [UInt8]]) -> Bool {
+        let isCurrent = minimums.allSatisfy { files[$0]?.first ?? 0 >= $1 }
+        let isMatching = matchingPaths.allSatisfy { files[$0] == files[matchingPaths[0]] }
+        return Self.isUsable(files) && isCurrent && isMatching
     }
 
     func note(_ text: @autoclosure () -> String) {
@@ -57,6 +80,7 @@ final class ModelMachine {
     }
 
     func check(_ path: String, _ contents: [UInt8]?) throws(Kill) -> Bool {
+        checkCount += 1
         try step()
         switch scenario.checks {
         case .none, .blind: return true
@@ -67,8 +91,12 @@ final class ModelMachine {
     }
 
     func run(_ command: String) throws(Kill) -> Bool {
-        runs.append(disk)
         let succeeds = command == Self.otherCommand || (command != Self.mistypedCommand && load())
+        let isRefused = !succeeds && command != Self.mistypedCommand && starts.count > 5
+        runs.append(
+            Run(
+                command: command, disk: disk, time: now, hasSucceeded: succeeds,
+                isRefused: isRefused))
         if succeeds { loaded[command] = disk }
         if !succeeds, Self.isUsable(disk) { hadOutage = true }
         note("\(command) \(succeeds ? "succeeds" : "fails")")
@@ -77,13 +105,12 @@ final class ModelMachine {
     }
 
     private func load() -> Bool {
-        let succeeds = transientFailures == 0 && Self.isUsable(disk)
+        let succeeds = transientFailures == 0 && outageEnd ?? now <= now && canStart(with: disk)
         transientFailures = max(transientFailures - 1, 0)
         guard scenario.restarts else { return succeeds }
         // As in systemd, the interval begins with a start, and refused starts count.
         if now - starts.begin > .seconds(10) { starts = (now, 0) }
         starts.count += 1
-        if starts.count > 5 { refusedStarts += 1 }
         isRunning = succeeds && starts.count <= 5
         return isRunning
     }

@@ -47,7 +47,7 @@ struct DefinitionSources: Sendable {
                 trust.limit(
                     TemplateFile(bytes, path: name).unresolvedContent, of: name, \.trustReason)
             },
-            use: { items, _, _ in await templates.replace(items) })
+            use: { items, _, progress in await templates.replace(items, progress) })
         proxyFiles = DefinitionLoader(
             client,
             directories: settings.proxyDirectories.map {

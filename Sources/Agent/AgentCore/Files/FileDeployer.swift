@@ -12,6 +12,17 @@ actor FileDeployer {
         /// Identifies the contents that a failure refers to.
         var version: Int = 0
         var hasGivenUp: Bool = false
+        /// Whether it is held back with other files, of which only some may be bad.
+        var needsCheck: Bool = false
+
+        /// What to add to the reason for a failure.
+        var advice: String {
+            let isolation: String =
+                "; other files are held back with this one, and a `check` in their templates "
+                + "would find the bad ones"
+            let retry: String = "; correct the value, or send the agent SIGHUP to try again"
+            return (needsCheck ? isolation : "") + (hasGivenUp ? retry : "")
+        }
     }
 
     private struct File {
@@ -29,7 +40,7 @@ actor FileDeployer {
 
     private let log: Logger
     private var store: FileRecordStore
-    private var planner: FilePlanner
+    private var planner = FilePlanner()
     private var files: [String: File] = [:]
     /// The paths of each template's `writeToFile`.
     private var sideFiles: [String: Set<String>] = [:]
@@ -46,7 +57,6 @@ actor FileDeployer {
     init(_ store: FileRecordStore, log: Logger) {
         self.store = store
         self.log = log
-        planner = FilePlanner(after: store.records.values)
     }
 
     /// Retries until the task is cancelled, and then takes back the files whose check it interrupts.
@@ -55,6 +65,7 @@ actor FileDeployer {
         isStopping = true
         for task in running.values { task.cancel() }
         for task in running.values { await task.value }
+        save(planner.takeRecords())
         for path in files.keys {
             guard var record = planner[path]?.record, let previous = record.beforeCheck.take(),
                 case .succeeded = restore(previous, at: path)
@@ -70,6 +81,7 @@ actor FileDeployer {
         for (template, definition) in pass.definitions {
             if let definition { define(definition) } else { remove(template: template) }
         }
+        if let order = pass.order { planner.setOrder(order) }
         var rendered: [String: RenderedFile] = [:]
         for (template, rendering) in pass.renderings.sorted(by: { $0.key < $1.key }) {
             var contents: [String: [UInt8]] = replaceSideFiles(of: template, with: rendering.files)
@@ -78,9 +90,13 @@ actor FileDeployer {
                 rendered[path] = take(bytes, at: path, from: rendering)
             }
         }
-        planner.render(rendered)
-        if pass.retriesFailures { planner.retryAll() }
+        planner.render(rendered, at: .now)
+        if pass.retriesFailures { planner.retryAll(at: .now) }
         advance()
+        // These templates were removed while the agent was stopped.
+        if pass.isOrderComplete {
+            deleteRecords(store.records.filter { sideFiles[$1.template] == nil }.map(\.key))
+        }
     }
 
     private func define(_ definition: TemplateDefinition) {
@@ -178,6 +194,7 @@ actor FileDeployer {
             if case .failed(let reason) = file.condition {
                 status.condition = .failed(path == template ? reason : "\(path): \(reason)")
                 status.hasGivenUp = planner.hasGivenUp(on: path)
+                status.needsCheck = planner.needsCheck(toIsolate: path)
             } else if status.condition == .upToDate {
                 status.condition = file.condition
             }
@@ -227,17 +244,28 @@ actor FileDeployer {
             running[group] = Task { finish(group, await execute(step, of: group)) }
         }
         if let time = work.wakeTime { wakeups.wake(at: time) }
-        for path in removed where !planner.manages(path) {
+        let released: [String] = removed.filter { !planner.manages($0) }
+        for path in released {
             files[path] = nil
             stampsAfterFailure[path] = nil
             removed.remove(path)
         }
+        deleteRecords(released)
+    }
+
+    /// A file that was never loaded keeps its record while it exists, because its template may return.
+    private func deleteRecords(_ paths: [String]) {
+        let obsolete: [String] = paths.filter { path in
+            guard let record = store.records[path], !planner.manages(path) else { return false }
+            return record.isFinished || FileStamp(path) == .missing
+        }
+        save([:], removing: obsolete)
     }
 
     /// A failure stops nothing, because the records matter only after a restart.
-    private func save(_ records: [String: FileRecord]) {
+    private func save(_ records: [String: FileRecord], removing removed: [String] = []) {
         do throws(FileError) {
-            try store.save(records)
+            try store.save(records, removing: removed)
         } catch {
             log.warning(
                 "cannot record the state of the rendered files, so a restart may skip a reload; check --state",
@@ -252,7 +280,10 @@ actor FileDeployer {
         let members: [String] = planner.members(ofRound: group)
         planner.finish(group, result, at: .now)
         if isStopping { save(planner.takeRecords()) }
-        if planner.members(ofRound: group).isEmpty { stampFailures(among: members) }
+        // Steps that end together are followed by one save. The end of a round is saved before
+        // the status can show it.
+        guard planner.members(ofRound: group).isEmpty else { return wakeups.wake() }
+        stampFailures(among: members)
         advance()
     }
 

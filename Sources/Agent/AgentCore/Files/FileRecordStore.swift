@@ -1,32 +1,29 @@
 import Glibc
-import MartletByteCoding
 import MartletFileAccess
 import MartletFilePlanning
 
 /// Keeps each destination's `FileRecord` under `--state`.
 ///
-/// All share one file, so that a kill cannot record half of a pair as loaded. Each line has a
-/// destination, and fields of the form `NAME=BASE64`. Contents without `=` stand for a missing file.
+/// `files` lists the records at rest, so it changes only with the definitions. 0.8.0 kept unfinished
+/// work there too. That is now in `files-unfinished`, a `FileJournal`, whose records take precedence.
 struct FileRecordStore {
-    private let file: LocalCacheFile
+    private let list: LocalCacheFile
+    private var journal: FileJournal
     private var released: ReleasedFileRecords
     /// Whether another process owns the directory.
     private let isReadOnly: Bool
     private(set) var records: [String: FileRecord] = [:]
-    private var lines: [String: [UInt8]] = [:]
+    /// Whether both files have the `records`. Otherwise the next save writes all of them.
+    private var isSaved: Bool = false
 
     init(directory: String, isReadOnly: Bool) {
-        file = LocalCacheFile(path: directory + "/files", isPrivate: true)
+        list = LocalCacheFile(path: directory + "/files", isPrivate: true)
+        journal = FileJournal(path: directory + "/files-unfinished")
         released = ReleasedFileRecords(directory: directory)
         self.isReadOnly = isReadOnly
-        for (path, line) in file.read() ?? [] {
-            guard let record = Self.decode(line) else { continue }
-            let isObsolete: Bool = record.isFinished && access(path, F_OK) != 0
-            if !isObsolete {
-                records[path] = record
-                lines[path] = line
-            }
-        }
+        for (path, line) in list.read() ?? [] { records[path] = FileRecord(encoded: line) }
+        records.merge(journal.read()) { $1 }
+        records = records.filter { !$1.isFinished || access($0, F_OK) == 0 }
     }
 
     /// The record with which to adopt a file.
@@ -37,56 +34,24 @@ struct FileRecordStore {
         return record
     }
 
-    mutating func save(_ changes: [String: FileRecord]) throws(FileError) {
-        let changed: [String: FileRecord] = changes.filter { records[$0] != $1 }
-        for (path, record) in changed {
-            records[path] = record
-            lines[path] = Self.encode(record)
+    /// Saves these records atomically, and deletes those of the `removed` paths.
+    mutating func save(_ changes: [String: FileRecord], removing removed: [String] = [])
+        throws(FileError)
+    {
+        var changed: [String: FileRecord] = changes.filter { records[$0] != $1 }
+        guard !changed.isEmpty || !removed.isEmpty else { return }
+        let isListCurrent: Bool =
+            removed.isEmpty && changed.allSatisfy { records[$0]?.atRest == $1.atRest }
+        records.merge(changed) { $1 }
+        for path in removed { changed[path] = records.removeValue(forKey: path)?.atRest }
+        guard !isReadOnly else { return }
+        let wasSaved: Bool = exchange(&isSaved, with: false)
+        // The journal goes first, or a kill could leave an edited command listed as having run.
+        try journal.save(wasSaved ? changed : records.merging(changed) { $1 })
+        if !isListCurrent || !wasSaved {
+            try list.write(records.map { (key: $0, payload: $1.atRest.encoded) })
         }
-        guard !changed.isEmpty, !isReadOnly else { return }
-        try file.write(lines.map { (key: $0.key, payload: $0.value) })
+        isSaved = true
         released.removeTaken()
-    }
-
-    private static func encode(_ record: FileRecord) -> [UInt8] {
-        func text(_ value: String?) -> FileContents? { value.map { .bytes(Array($0.utf8)) } }
-        let fields: KeyValuePairs<String, FileContents?> = [
-            "template": text(record.template), "command": text(record.command),
-            "loaded": text("\(record.isLoaded)"), "leader": text(record.leader),
-            "digest": text(record.attempt?.digest.description),
-            "change": text(record.attempt?.change.description),
-            "beforeCheck": record.beforeCheck, "fallback": record.fallback,
-        ]
-        let words: [String] = fields.compactMap { name, value in
-            switch value {
-            case .bytes(let bytes): "\(name)=\(Base64.encode(bytes))"
-            case .missing: name
-            case nil: nil
-            }
-        }
-        return Array(words.joined(separator: " ").utf8)
-    }
-
-    private static func decode(_ line: [UInt8]) -> FileRecord? {
-        var fields: [String: FileContents] = [:]
-        for word in line.split(separator: UInt8(ascii: " ")) {
-            let parts: [ArraySlice<UInt8>] = word.split(
-                separator: UInt8(ascii: "="), maxSplits: 1, omittingEmptySubsequences: false)
-            fields[String(decoding: parts[0], as: UTF8.self)] =
-                parts.count == 1 ? .missing : Base64.decode(Array(parts[1])).map(FileContents.bytes)
-        }
-        func text(_ name: String) -> String? {
-            fields[name]?.bytes.map { String(decoding: $0, as: UTF8.self) }
-        }
-        guard let template = text("template") else { return nil }
-        var record = FileRecord(template: template, command: text("command"))
-        record.isLoaded = text("loaded") == "true"
-        record.leader = text("leader")
-        record.beforeCheck = fields["beforeCheck"]
-        record.fallback = fields["fallback"]
-        if let digest = UInt64(text("digest") ?? ""), let change = Int(text("change") ?? "") {
-            record.attempt = FileRecord.Attempt(digest: digest, change: change)
-        }
-        return record
     }
 }

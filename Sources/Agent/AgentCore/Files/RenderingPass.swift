@@ -15,11 +15,15 @@ struct RenderingPass {
 
     /// The new and edited definitions, and nil for the removed ones.
     var definitions: [String: TemplateDefinition?] = [:]
+    /// The destinations of all templates in the order of their definitions, if those have changed.
+    var order: [String]?
+    /// Whether no definition can be missing from `order`.
+    var isOrderComplete: Bool = false
     var renderings: [String: Rendering] = [:]
     /// Whether an operator has asked to try failed contents again.
     var retriesFailures: Bool = false
 
-    var isEmpty: Bool { definitions.isEmpty && renderings.isEmpty && !retriesFailures }
+    var isEmpty: Bool { order == nil && renderings.isEmpty && !retriesFailures }
 }
 
 extension TemplateDefinition.Action {

@@ -134,7 +134,10 @@ package actor TemplateEngine {
     // MARK: - Definitions and changes
 
     /// Replaces the templates. The files of removed templates stay on disk.
-    package func replace(_ definitions: [TemplateDefinition]) {
+    package func replace(_ definitions: [TemplateDefinition], _ progress: LoadProgress) {
+        pass.order = definitions.map(\.destination)
+        pass.isOrderComplete = progress == .complete
+        wakeups.wake()
         let wanted = Dictionary(
             definitions.map { ($0.destination, $0) }, uniquingKeysWith: { first, _ in first })
         for path in Array(templates.keys) where wanted[path] == nil {
@@ -143,7 +146,6 @@ package actor TemplateEngine {
             guardedFiles?.save(EmptyServiceGuard(), of: path)
             pass.definitions.updateValue(nil, forKey: path)
             pass.renderings[path] = nil
-            wakeups.wake()
         }
         for (path, definition) in wanted where templates[path]?.definition != definition {
             pass.definitions[path] = definition
@@ -526,9 +528,7 @@ package actor TemplateEngine {
                 case .installed: text = "installed; waiting for the reload command"
                 case .failed(let reason) where isOverwritten:
                     text = "\(reason); \(FileDeployer.overwrittenText)"
-                case .failed(let reason) where file?.hasGivenUp == true:
-                    text = "\(reason); correct the value, or send the agent SIGHUP to try again"
-                case .failed(let reason): text = reason
+                case .failed(let reason): text = reason + (file?.advice ?? "")
                 }
                 let isUpToDate: Bool = condition == .upToDate && caveat == nil
                 status.append(Status(path: path, isUpToDate: isUpToDate, text: text))

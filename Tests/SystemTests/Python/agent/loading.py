@@ -108,4 +108,43 @@ def node_drains(martlet: Martlet) -> None:
         assert martlet.kvctl("service", "drain", *words, check=False).returncode != 0, words
 
 
-run_scenario(one_command, edited_command, failed_restore, node_drains)
+def ordered_commands(martlet: Martlet) -> None:
+    """The second command loads what the first has built, although its destination sorts first."""
+    home = martlet.directory
+    define(martlet, "a/templates/all.json", {"templates": [
+        {"contents": '{{key "pem"}}', "destination": f"{home}/key",
+         "command": f"cd {home}; touch joining; until [ -e go ]; do sleep 0.05; done; cat key cert >bundle"},
+        {"contents": '{{key "pem"}}', "destination": f"{home}/cert", "command": f"cd {home}; cat bundle >>loaded"}]})
+    martlet.kvctl("put", "pem", "1")
+    martlet.start_agent("a")
+    assert wait_for(lambda: (home / "joining").exists())
+    assert states(martlet) == ["installed; waiting for the reload command"] * 2
+    (home / "go").touch()
+    assert wait_for(lambda: states(martlet) == ["up to date"] * 2)
+    assert (home / "loaded").read_text() == "11"
+
+
+def edited_definitions(martlet: Martlet) -> None:
+    """An invalid definition shows in a metric, and a removed one leaves no record."""
+    def has_errors(count: int) -> bool:
+        return f"martlet_agent_definition_errors {count}\n".encode() in martlet.api("a").get("/metrics").body
+
+    def has_record(name: str) -> bool:
+        return f'/{name}"' in (home / "a/state/files").read_text()
+
+    home = martlet.directory
+    for name in "live", "offline", "kept":
+        define(martlet, f"a/templates/{name}.json", {"template": {"contents": "x", "destination": f"{home}/{name}"}})
+    martlet.start_agent("a")
+    assert wait_for(lambda: states(martlet) == ["up to date"] * 3) and has_errors(0)
+    (home / "a/templates/live.json").unlink()
+    assert wait_for(lambda: not has_record("live")) and has_record("offline")
+    martlet.stop("a")
+    (home / "a/templates/offline.json").unlink()
+    martlet.start_agent("a")
+    assert wait_for(lambda: not has_record("offline")) and has_record("kept")
+    define(martlet, "a/templates/typo.json", {"template": {"contents": "x", "destination": "x", "comand": "true"}})
+    assert wait_for(lambda: has_errors(1))
+
+
+run_scenario(one_command, edited_command, failed_restore, node_drains, ordered_commands, edited_definitions)
