@@ -43,7 +43,10 @@ extension KVConfigurationProvider {
     private func startFromStore() async throws(KVClientError) -> KVConfigurationError? {
         var updates = followed.makeAsyncIterator()
         switch try await updates.next() {
-        case .interrupted(let error): throw error
+        case .interrupted(let error):
+            // Unlike in an outage, the store can supply the secrets that the cache file omits.
+            guard error == EmptiedRange.interruption else { throw error }
+            return KVConfigurationError(place: prefix, cause: "\(error)")
         case nil: throw KVClientError(.cancelled, cause: "the start was cancelled")
         case .changes, .resumed: preconditionFailure("the first update must be the initial state")
         case .state(let pairs, let revision):

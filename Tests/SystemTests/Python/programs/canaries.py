@@ -117,6 +117,18 @@ def first_keys(store):
     assert wait(store, KEY) == 0 and store.log("web").count("restarting") == restarts
 
 
+def emptied_prefix(store: Martlet) -> None:
+    [canary] = start(store, ["provider"])
+    store.kvctl("rollout", "start", KEY, "workers: 8", "--to=100%")
+    assert wait_for(lambda: canary.value() == "8" and canary.has_saved("8"))
+    canary.stop()
+    store.kvctl("del", "--prefix", "/app/")
+    canary.start()
+    assert wait_for(canary.value) == "8"
+    store.kvctl("put", "/app/password", "sesame")
+    assert wait(store, KEY) == 0
+
+
 def rejections(store):
     def count():
         with urllib.request.urlopen(store.endpoint + "/metrics") as response:
@@ -136,4 +148,5 @@ def rejections(store):
 if __name__ == "__main__":
     with Martlet(sys.argv[2]) as cluster:
         cluster.start_store()
-        {one.__name__: one for one in (effects, readiness, first_keys, rejections)}[sys.argv[1]](cluster)
+        scenarios = effects, readiness, first_keys, emptied_prefix, rejections
+        {one.__name__: one for one in scenarios}[sys.argv[1]](cluster)
