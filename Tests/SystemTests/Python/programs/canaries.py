@@ -94,7 +94,8 @@ def readiness(store):
         await_refusal(store, KEY, rf"pending: {name} \(not ready\)")
         Path(name + "-sick").unlink()
     assert wait_for(lambda: not any(one.get("unready") for one in status(store)["instances"]))
-    store.stop("web")
+    store.processes["web"].terminate()
+    store.processes["web"].wait()
     store.kill("provider-canary")
     assert store.kvctl("rollout", "promote", KEY, "--wait", "--timeout=1s", check=False).returncode == 4
 
