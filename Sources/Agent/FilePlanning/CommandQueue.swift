@@ -1,8 +1,8 @@
-/// A round's place in the order of commands.
+/// A place in the order of commands.
 struct CommandTurn: Sendable {
-    /// The position of its first changed template among the definitions.
+    /// The position of the first changed template among the definitions.
     let position: Int
-    /// The passes that have changed its files.
+    /// The passes that have changed the files.
     let passes: ClosedRange<Int>
 
     func merging(_ other: CommandTurn?) -> CommandTurn {
@@ -14,16 +14,67 @@ struct CommandTurn: Sendable {
 
 /// Lets the commands of one pass run one after another, in the order of their templates.
 ///
-/// One command may build a bundle that the next one loads. The rounds join in the order of their
-/// positions, and wait only for those before them, so there is no deadlock.
+/// One command may build a bundle that the next one loads. A command therefore waits for the commands
+/// before it, and for the files of those after it. That could be a cycle:
+///
+/// 1. The loader's round waits for the builder's.
+/// 2. The builder's round covers one more pass, and waits for the loader's file of that pass.
+/// 3. That file needs the loader's next round.
+///
+/// The loader then goes first. Its next round follows the builder, so it loads the right bundle.
 struct CommandQueue {
-    private var occupied: Set<ClosedRange<Int>> = []
+    struct Entry {
+        enum Stage {
+            /// It has no round, or one that is past the first run of its command.
+            case idle
+            case placing
+            /// Its next step is the command.
+            case ready
+            case running
+        }
 
-    /// Whether a command must run before that of a round with this turn.
-    func blocks(_ turn: CommandTurn) -> Bool { occupied.contains(where: turn.passes.overlaps) }
+        let group: FileGroup
+        var stage: Stage = .idle
+        /// The turn of its round, until the command has succeeded or failed.
+        var current: CommandTurn?
+        /// The turn of its files that wait for a round, because the group is busy or pausing.
+        var later: CommandTurn?
+        /// Whether its service is down, or its next round cannot begin. It then delays no other.
+        var isStalled: Bool = false
 
-    /// Records that a command has yet to run for these passes.
-    mutating func occupy(_ passes: ClosedRange<Int>) { occupied.insert(passes) }
+        var position: Int { (current ?? later)?.position ?? .max }
+
+        /// Whether it has yet to install files of these passes.
+        func lacksFiles(of passes: ClosedRange<Int>) -> Bool {
+            let isPlacing: Bool = stage == .placing && current?.passes.overlaps(passes) == true
+            return isPlacing || (!isStalled && later?.passes.overlaps(passes) == true)
+        }
+    }
+
+    /// The groups whose command must not start yet.
+    private(set) var waiting: Set<FileGroup> = []
+
+    init(_ entries: [Entry]) {
+        let ordered: [Entry] = entries.sorted { ($0.position, $0.group) < ($1.position, $1.group) }
+        var occupied: Set<ClosedRange<Int>> = []
+        var awaited: Set<Int> = []
+        for (index, entry) in ordered.enumerated() {
+            if entry.stage == .ready, let passes = entry.current?.passes {
+                if occupied.contains(where: passes.overlaps), !awaited.contains(index) {
+                    waiting.insert(entry.group)
+                } else {
+                    let late: [Int] = ordered.indices.dropFirst(index + 1).filter {
+                        ordered[$0].lacksFiles(of: passes)
+                    }
+                    awaited.formUnion(late)
+                    if !late.isEmpty { waiting.insert(entry.group) }
+                }
+            }
+            if entry.isStalled, entry.stage != .placing { continue }
+            if let turn = entry.current { occupied.insert(turn.passes) }
+            if let turn = entry.later { occupied.insert(turn.passes) }
+        }
+    }
 }
 
 extension ClosedRange<Int> {

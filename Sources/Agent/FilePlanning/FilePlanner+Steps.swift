@@ -70,7 +70,7 @@ extension FilePlanner {
             begun.append(begin(group, plan, unsettled: waiting[group] ?? []))
             if !group.hasCommand { isTemplateBusy = true }
         }
-        let awaited: [String: Int] = awaitedVersions(by: begun)
+        let awaited: [String: Int] = begun.isEmpty ? [:] : versionsWithoutCommand()
         for var round in begun {
             if round.group.hasCommand { round.awaited = awaited }
             proceed(round, at: now)
@@ -134,57 +134,48 @@ extension FilePlanner {
 
     /// The groups whose next step waits for nothing.
     private func groupsThatMayProceed() -> [FileGroup] {
-        // A busy group's next round follows at once, so it keeps its place for those passes too.
-        var laterTurns: [FileGroup: CommandTurn] = [:]
-        for path in unsettled {
-            guard let file = files[path], let turn = commandTurn(of: file) else { continue }
-            laterTurns[file.settings.group] = turn.merging(laterTurns[file.settings.group])
+        var entries: [FileGroup: CommandQueue.Entry] = [:]
+        var idle: [FileGroup] = []
+        for (group, round) in rounds {
+            let stage: CommandQueue.Entry.Stage = round.queueStage
+            entries[group] = CommandQueue.Entry(
+                group: group, stage: stage, current: stage == .idle ? nil : round.turn,
+                isStalled: schedules[group]?.isDown == true)
+            if !round.isExecuting, !awaitsFiles(round) { idle.append(group) }
         }
-        let ordered: [(position: Int, group: FileGroup)] =
-            rounds.map { (($1.turn ?? laterTurns[$0])?.position ?? .max, $0) }.sorted { $0 < $1 }
-        var queue = CommandQueue()
-        var groups: [FileGroup] = []
-        for (_, group) in ordered {
-            guard let round = rounds[group] else { continue }
-            let isQueued: Bool = round.phase == .loadingNew && round.turn.map(queue.blocks) == true
-            if !round.isExecuting, !isQueued, !awaitsFiles(round) { groups.append(group) }
-            let isFailing: Bool = round.phase > .loadingNew || schedules[group]?.isDown == true
-            if isFailing { continue }
-            if let turn = round.turn { queue.occupy(turn.passes) }
-            if let turn = laterTurns[group] { queue.occupy(turn.passes) }
+        for path in unsettled where files[path]?.passes != nil {
+            guard let file = files[path], file.isNew || file.change == nil else { continue }
+            let group: FileGroup = group(of: file)
+            var entry: CommandQueue.Entry =
+                entries[group]
+                ?? CommandQueue.Entry(group: group, isStalled: schedules[group]?.isDown == true)
+            entry.later = commandTurn(of: file)?.merging(entry.later) ?? entry.later
+            // The round of its former group may be waiting in the queue.
+            if file.isInRound, rounds[group] == nil { entry.isStalled = true }
+            entries[group] = entry
         }
-        return groups
+        let queue = CommandQueue(Array(entries.values))
+        return idle.filter { !queue.waiting.contains($0) }.sorted()
     }
 
-    /// The due files without a command, and those of the rounds that begin together. A group that
-    /// is busy is not awaited: its own command follows its files, and a hung one must block no other.
-    private func awaitedVersions(by begun: [Round]) -> [String: Int] {
-        guard begun.contains(where: \.group.hasCommand) else { return [:] }
-        let beginning: Set<String> = Set(begun.flatMap(\.candidates.keys))
+    /// The due files that share no command's round.
+    private func versionsWithoutCommand() -> [String: Int] {
         var versions: [String: Int] = [:]
         for path in unsettled {
-            guard let file = files[path] else { continue }
-            if beginning.contains(path) || !group(of: file).hasCommand {
-                versions[path] = file.version
-            }
+            guard let file = files[path], !group(of: file).hasCommand else { continue }
+            versions[path] = file.version
         }
         return versions
     }
 
+    /// Checks and commands may read the files without a command, so those come before everything.
     private func awaitsFiles(_ round: Round) -> Bool {
         guard round.phase == .reading || round.phase == .loadingNew else { return false }
         return round.awaited.contains { path, version in
-            guard let file = files[path], let change = file.change, file.decidedVersion < version
-            else {
-                return false
-            }
+            guard let file = files[path], let change = file.change else { return false }
             let other: FileGroup = group(of: file)
-            guard let current = rounds[other], current.plan.changes.contains(change) else {
-                return !other.hasCommand && !file.isInRound
-            }
-            // Checks may read the files without a command, so those come before everything.
-            if !other.hasCommand { return true }
-            return round.phase == .loadingNew && current.phase < .loadingNew
+            guard file.decidedVersion < version, !other.hasCommand else { return false }
+            return !file.isInRound || rounds[other]?.plan.changes.contains(change) == true
         }
     }
 }

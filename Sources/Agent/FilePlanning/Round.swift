@@ -80,7 +80,7 @@ struct Round: Sendable {
     var search: CheckSearch
     /// Nil for a retry, which neither waits for other commands nor delays them.
     var turn: CommandTurn?
-    /// The versions of other groups' files that must be installed or rejected first, by path.
+    /// The versions of the files without a command that must be installed or rejected first, by path.
     var awaited: [String: Int] = [:]
 
     private(set) var phase: Phase = .takingBack
@@ -113,6 +113,12 @@ struct Round: Sendable {
         self.candidates = candidates
         undecided = candidates
         search = CheckSearch(plan.changes)
+    }
+
+    var queueStage: CommandQueue.Entry.Stage {
+        if phase < .loadingNew { return .placing }
+        if phase > .loadingNew { return .idle }
+        return isExecuting ? .running : .ready
     }
 
     var changed: [String] { members.filter { candidates[$0]?.isChanged == true } }

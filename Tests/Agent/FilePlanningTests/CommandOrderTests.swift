@@ -2,16 +2,18 @@ import MartletFilePlanning
 import Testing
 
 @Suite("The order of the agent's commands") struct CommandOrderTests {
-    /// Finishes every step at once, except for commands.
+    /// Finishes every step at once, except for commands and the installation of the file `slow`.
     private struct Agent {
         private var planner = FilePlanner()
-        private var disk: [String: FileContents] = [:]
+        private(set) var disk: [String: FileContents] = [:]
         private var value: UInt8 = 0
-        private let now = ContinuousClock.now
-        private(set) var running: Set<String> = []
+        private var now = ContinuousClock.now
+        private var groups: [String: FileGroup] = [:]
+
+        var running: Set<String> { Set(groups.keys) }
 
         /// - Parameter templates: the paths and their commands, in the order of the definitions.
-        init(_ templates: KeyValuePairs<String, String>, areDue: Bool = false) {
+        init(_ templates: KeyValuePairs<String, String?>, areDue: Bool = false) {
             planner.setOrder(templates.map(\.key))
             for (path, command) in templates {
                 var record = FileRecord(template: path, command: command)
@@ -34,10 +36,15 @@ import Testing
         /// Returns the commands that run afterwards.
         mutating func end(_ command: String, _ result: FileStep.Result = .succeeded) -> Set<String>
         {
-            guard running.remove(command) != nil else { return ["\(command) is not running"] }
-            planner.finish(.command(command), result, at: now)
+            guard let group = groups.removeValue(forKey: command) else { return ["not running"] }
+            planner.finish(group, result, at: now)
             advance()
             return running
+        }
+
+        mutating func wait(seconds: Int) {
+            now += .seconds(seconds)
+            advance()
         }
 
         private mutating func advance() {
@@ -46,7 +53,10 @@ import Testing
                     var result = FileStep.Result.succeeded
                     switch step {
                     case .run(let command):
-                        running.insert(command)
+                        groups[command] = group
+                        continue
+                    case .install("slow", _):
+                        groups["installation"] = group
                         continue
                     case .read(let path): result = .read(disk[path] ?? .missing)
                     case .install(let path, let contents): disk[path] = .bytes(contents)
@@ -79,6 +89,53 @@ import Testing
         #expect(agent.running == ["x-join"])
         #expect(agent.end("x-join") == ["x-join"])
         #expect(agent.end("x-join") == ["load"])
+    }
+
+    @Test("a command waits for the file of a later one that is busy")
+    func busyLoader() {
+        var agent = Agent(["key": "x-join", "cert": "load", "list": "load"])
+        agent.change("list")
+        agent.change("key", "cert")
+        #expect(agent.running == ["load"])
+        #expect(agent.end("load") == ["x-join"])
+        #expect(agent.disk["cert"] == agent.disk["key"])
+        #expect(agent.end("x-join") == ["load"])
+    }
+
+    @Test("a command waits for the file of a later one that keeps to the start limit")
+    func pausingLoader() {
+        var agent = Agent(["key": "x-join", "cert": "load", "list": "load"])
+        agent.change("list")
+        #expect(agent.end("load") == [])
+        agent.change("list")
+        #expect(agent.end("load", .failed("exit code 1")) == ["load"])
+        #expect(agent.end("load").isEmpty)
+        agent.change("key", "cert")
+        #expect(agent.running.isEmpty)
+        agent.wait(seconds: 10)
+        for _ in 0..<2 where agent.running == ["load"] { _ = agent.end("load") }
+        #expect(agent.running == ["x-join"] && agent.disk["cert"] == agent.disk["key"])
+    }
+
+    @Test("two commands that wait for each other end in the right order")
+    func cycle() {
+        var agent = Agent(["key": "x-join", "cert": "load"])
+        agent.change("key")
+        agent.change("key", "cert")
+        agent.change("key", "cert")
+        #expect(agent.end("x-join") == ["load"])
+        #expect(agent.end("load") == ["x-join"])
+        #expect(agent.disk["cert"] == agent.disk["key"])
+        #expect(agent.end("x-join") == ["load"])
+        #expect(agent.end("load").isEmpty)
+    }
+
+    @Test("a command waits for the other files of its pass", arguments: ["other", nil])
+    func slowFile(command: String?) {
+        var agent = Agent(["main": "load", "slow": command])
+        agent.change("main", "slow")
+        #expect(agent.running == ["installation"])
+        #expect(agent.end("installation") == ["load"])
     }
 
     @Test("commands that were due at a kill keep their order")

@@ -199,7 +199,7 @@ import Testing
     func lateDependency(isRequested: Bool) throws {
         let service = try ModelService(files: 2)
         service.render([service.paths[0]], as: [1])
-        while !service.agent.planner.hasGivenUp(on: service.paths[0]) {
+        for _ in 0..<1_000 where !service.agent.planner.hasGivenUp(on: service.paths[0]) {
             service.machine.transientFailures = service.machine.runs.count.isMultiple(of: 2) ? 1 : 0
             service.machine.now = try service.agent.step() ?? service.machine.now
         }

@@ -18,8 +18,8 @@ actor FileDeployer {
         /// What to add to the reason for a failure.
         var advice: String {
             let isolation: String =
-                "; other files are held back with this one, and a `check` in their templates "
-                + "would find the bad ones"
+                "; other files are held back with this one, so add a `check` that rejects the bad "
+                + "contents"
             let retry: String = "; correct the value, or send the agent SIGHUP to try again"
             return (needsCheck ? isolation : "") + (hasGivenUp ? retry : "")
         }
@@ -255,11 +255,19 @@ actor FileDeployer {
 
     /// A file that was never loaded keeps its record while it exists, because its template may return.
     private func deleteRecords(_ paths: [String]) {
-        let obsolete: [String] = paths.filter { path in
-            guard let record = store.records[path], !planner.manages(path) else { return false }
-            return record.isFinished || FileStamp(path) == .missing
+        var kept: [String: FileRecord] = [:]
+        var obsolete: [String] = []
+        for path in paths where !planner.manages(path) {
+            guard var record = store.records[path] else { continue }
+            if record.isFinished || FileStamp(path) == .missing {
+                obsolete.append(path)
+            } else {
+                // The old contents may be secret.
+                record.fallback = nil
+                kept[path] = record
+            }
         }
-        save([:], removing: obsolete)
+        save(kept, removing: obsolete)
     }
 
     /// A failure stops nothing, because the records matter only after a restart.

@@ -51,6 +51,8 @@ package actor TemplateEngine {
     /// together.
     private static let batchWindow = Duration.milliseconds(20)
     private static let filePollInterval = Duration.seconds(5)
+    /// A scan looks at all files, and a busy directory would otherwise cause one for each write.
+    private static let minFileScanInterval: Duration = .milliseconds(250)
     /// How long a pass waits for the first read of a prefix or of the catalog.
     private static let firstReadWait: Duration = .seconds(5)
 
@@ -241,6 +243,7 @@ package actor TemplateEngine {
             for path in templates.keys where !isOneShot {
                 await deployer?.detectOverwrite(of: path)
             }
+            try? await Task.sleep(for: Self.minFileScanInterval)
         }
     }
 
