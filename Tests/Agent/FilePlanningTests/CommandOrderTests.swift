@@ -138,6 +138,15 @@ import Testing
         #expect(agent.end("installation") == ["load"])
     }
 
+    @Test("a command waits for a file without a command that was rendered before")
+    func earlierFile() {
+        var agent = Agent(["main": "load", "slow": nil])
+        agent.change("slow")
+        agent.change("main")
+        #expect(agent.running == ["installation"])
+        #expect(agent.end("installation") == ["load"])
+    }
+
     @Test("commands that were due at a kill keep their order")
     func afterKill() {
         var agent = Agent(["key": "x-join", "cert": "load"], areDue: true)
