@@ -144,13 +144,18 @@ package struct Application: Sendable {
         return proven[prefix].flatMap { $0.record.isOpen || isRead ? $0.record : nil }
     }
 
-    /// The same for a job, whose prefix may be narrower or wider than those of the instances.
+    /// The same for a job, whose prefix may be narrower than those of the instances.
     package func startingPoint(ofJob prefix: Prefix) -> Proven? {
-        let related: [Prefix] = proven.filter {
-            prefix.starts(with: $0) || ($1.record.isOpen && $0.starts(with: prefix))
-        }.map(\.key)
+        let enclosing: [Prefix] = proven.keys.filter { prefix.starts(with: $0) }
         return startingPoint(of: prefix)
-            ?? related.compactMap(startingPoint(of:)).min { $0.revision < $1.revision }
+            ?? enclosing.compactMap(startingPoint(of:)).min { $0.revision < $1.revision }
+    }
+
+    /// The parts of a job's prefix that instances read, widest first. A record says nothing about
+    /// the other keys, which may have changed long after its revision.
+    package func provenParts(ofJob prefix: Prefix) -> [Prefix] {
+        guard startingPoint(ofJob: prefix) == nil else { return [prefix] }
+        return proven.keys.filter { $0.starts(with: prefix) }.sorted { $0.count < $1.count }
     }
 
     /// Whether a new instance may start with staged values, because another one has proven them.

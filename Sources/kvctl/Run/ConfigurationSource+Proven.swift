@@ -17,16 +17,22 @@ extension ConfigurationSource {
 
     /// The newest state, with each prefix that has a record taken back to it. Nil if the store no
     /// longer has those values.
+    ///
+    /// - Parameter parts: the prefixes, within one of this source, whose records apply.
     func provenState(
         _ newest: ConfigurationState, at records: (Application.Prefix) -> Application.Proven?,
-        keepsStaged: (Set<Int64>, Application.Prefix) -> Bool = { _, _ in false }
+        keepsStaged: (Set<Int64>, Application.Prefix) -> Bool = { _, _ in false },
+        parts: (Application.Prefix) -> [Application.Prefix] = { [$0] }
     ) async throws(KVClientError) -> ConfigurationState? {
         var state: ConfigurationState = newest
         var mayLackDeletions: Bool = false
-        for (index, present) in newest.prefixes.enumerated() {
-            let prefix = Application.Prefix(present.prefix)
+        let selected: [(Int, Application.Prefix)] = newest.prefixes.indices.flatMap { index in
+            parts(Application.Prefix(newest.prefixes[index].prefix)).map { (index, $0) }
+        }
+        for (index, prefix) in selected {
             guard let record = records(prefix) else { continue }
-            let range: KeyRange = .prefix(present.prefix)
+            let present: PrefixValues = state.prefixes[index]
+            let range: KeyRange = .prefix([UInt8](prefix))
             guard record.revision > 0 else { return nil }
             var pairs: [Etcd.KeyValue]
             do throws(KVClientError) {
@@ -49,6 +55,9 @@ extension ConfigurationSource {
                 state.staged[prefix] = nil
             }
             state.prefixes[index].replace(with: pairs)
+            for (key, value) in present.values where !key.starts(with: prefix) {
+                state.prefixes[index].values[key] = value
+            }
             guard state.prefixes[index] != present else { continue }
             state.revision = min(state.revision, record.revision)
             state.modified = min(state.revision, pairs.map(\.modRevision).max() ?? 0)

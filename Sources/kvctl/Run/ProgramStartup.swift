@@ -80,7 +80,8 @@ struct ProgramStartup {
                 state,
                 at: options.once
                     ? application.startingPoint(ofJob:) : application.startingPoint(of:),
-                keepsStaged: application.hasProven)
+                keepsStaged: application.hasProven,
+                parts: options.once ? application.provenParts(ofJob:) : { [$0] })
         {
             guard let version = delivery.validVersion(of: proven),
                 version.values != newest.first?.values

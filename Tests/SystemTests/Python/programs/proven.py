@@ -318,14 +318,18 @@ def jobs(martlet: Martlet) -> None:
         return martlet.kvctl(*f"run app/ {flags} -- printenv V".split()).stdout.strip()
 
     martlet.kvctl("put", "app/v", "\ufeff1\r\n")
-    martlet.kvctl("put", "app/db/w", "1")
-    start(martlet, "web", "1")
+    for key in "app/db/w", "team/web/x", "team/password":
+        martlet.kvctl("put", key, "1")
+    start(martlet, "web", "1", "team/web/")
     settle(martlet)
+    martlet.kvctl("put", "team/password", "2")
     martlet.kvctl("put", "app/v", "crash")
-    martlet.kvctl("put", "app/db/w", "2")
+    for key in "app/db/w", "team/web/x":
+        martlet.kvctl("put", key, "2")
     stopped(martlet)
-    for prefix, variable in ("app/db/", "W"), ("", "APP_DB_W"):
-        assert martlet.kvctl("run", prefix, "--once", "--app=shop", "--", "printenv", variable).stdout == "1\n"
+    # No instance reads the password, so the proven revision does not apply to it.
+    for prefix, variable, value in ("app/db/", "W", "1"), ("team/", "WEB_X", "1"), ("team/", "PASSWORD", "2"):
+        assert martlet.kvctl("run", prefix, "--once", "--app=shop", "--", "printenv", variable).stdout.strip() == value
     stop(martlet, "web")
     before = revision(martlet)
     assert (run("--once --app shop"), run("--once")) == ("1", "crash")
