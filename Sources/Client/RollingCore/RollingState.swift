@@ -193,10 +193,16 @@ package struct RollingState<Values: ProgramValues> {
     /// If lost turns stop these values, the revision of one of them (rule 4).
     private func lossOfTurns(_ target: Target, since good: Version) -> Int64? {
         let change: Int64 = target.version.changedAt
-        guard provenChange == change || isProven(target, since: good) else {
+        guard hasWorkedElsewhere(target, since: good) else {
             return application.lossOfTurns(since: change)
         }
         return others.compactMap(\.repeatedLoss).first { $0 > max(change, application.retry) }
+    }
+
+    /// Whether another instance has proven these values, even if it has left or moved on since.
+    private func hasWorkedElsewhere(_ target: Target, since good: Version) -> Bool {
+        provenChange == target.version.changedAt || isProven(target, since: good)
+            || isCatchUp(from: good, to: target.values)
     }
 
     /// Like `allows`, for values that are the proven version. A stored failure stops them only if
@@ -514,7 +520,8 @@ package struct RollingState<Values: ProgramValues> {
         guard program.isBehind, status.reason == nil,
             let loss = lossOfTurns(program.target, since: program.good)
         else { return nil }
-        let count: String = provenChange == target.changedAt ? "several" : "two"
+        let count: String =
+            hasWorkedElsewhere(program.target, since: program.good) ? "several" : "two"
         return failureRecord(
             "\(count) instances were lost during their turns", of: target, good: program.good,
             at: max(target.revision, loss))

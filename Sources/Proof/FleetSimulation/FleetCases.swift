@@ -16,6 +16,7 @@ package enum FleetExcuse: String, CaseIterable, Sendable {
     case unreadyTakesValue = "an unready instance takes unproven values besides another"
     case goodValueFailed = "a good value stays stopped, because it has failed in a turn"
     case recentTurn = "an instance does not serve, but a turn was recent"
+    case revertedValue = "a new instance gets a short grace, but a revert may be on trial"
     case advisedRetry = "a good change needs the retry that the status advises"
 }
 

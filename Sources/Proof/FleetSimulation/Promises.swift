@@ -88,6 +88,15 @@ final class Promises {
             && !isExcused(.provenVersionFailed, if: condemned.contains(provenEverywhere))
     }
 
+    /// Whether a write has brought this value back after an instance proved another. That one may
+    /// have become the proven version, and a new instance then has this one on trial.
+    private func isRevert(_ value: FleetValue) -> Bool {
+        let history: [FleetValue] = [.initial] + model.store.writes.map(\.value)
+        guard let first = history.firstIndex(of: value), let last = history.lastIndex(of: value)
+        else { return false }
+        return history[first...last].contains { $0 != value && provenSomewhere.contains($0) }
+    }
+
     /// Counts an excuse. Call it only where a check would otherwise fail.
     private func isExcused(_ excuse: FleetExcuse, if applies: Bool) -> Bool {
         if applies { model.excuses.insert(excuse) }
@@ -233,7 +242,8 @@ final class Promises {
     }
 
     func noteShortGrace(of instance: FleetInstance) {
-        guard instance.program == instance.observation.ownValue else { return }
+        guard let value = instance.program, value == instance.observation.ownValue else { return }
+        if isExcused(.revertedValue, if: instance.history.count == 1 && isRevert(value)) { return }
         model.violate("Grace", "\(instance.id) loses its grace with values that are not on trial")
     }
 

@@ -158,6 +158,14 @@ import Testing
         #expect(model.provenValue == .good(0) && model.addInstance().history == [.good(1)])
     }
 
+    @Test("the turns that a canary loses do not stop another instance's catch-up")
+    func catchUpBesideCanary() throws {
+        let fleet = FleetCases[41840]
+        let situation = "oldCache + oldCache + oldCache, a canary of hangs, a supervisor, limit 2"
+        try #require(fleet.description == situation, "the cases were renumbered")
+        #expect(fleet.run(listener: nil).violation == nil)
+    }
+
     @Test("the last available instance waits for one that left during its turn")
     func lastInstance() throws {
         let model = try fleet(3, size: 2)
