@@ -1,6 +1,6 @@
 // The Swift service of Tests/SystemTests/Python/programs/delivery.py.
 // Usage: ProviderProbe ENDPOINT NAME,LABELS. It keeps its settings in the file NAME/value, and is
-// unready while the file NAME-sick exists.
+// unready while the file NAME-sick exists. Only its validation reads `pool` after the start.
 
 import Configuration
 import FoundationEssentials
@@ -29,7 +29,10 @@ struct ProviderProbe {
         var connection = KVClientConfiguration(endpoints: try Endpoint.list(endpoint), user: user)
         connection.commandTimeout = .seconds(20)
         var options = KVConfigurationProvider.Options()
-        options.validate = { _ = $0.int(forKey: "workers") }
+        options.validate = { snapshot in
+            _ = snapshot.int(forKey: "workers")
+            _ = snapshot.int(forKey: "pool")
+        }
         options.secrets = ["password"]
         options.isReady = { access(name + "-sick", F_OK) != 0 }
         options.subscriber = subscriber
@@ -38,6 +41,7 @@ struct ProviderProbe {
         options.expandsDocuments = true
         let stored = try await KVConfigurationProvider(
             KVClient(connection), prefix: "/app/", options: options)
+        _ = ConfigReader(provider: stored).int(forKey: "pool")
         async let _: Void = stored.run()
         try await ConfigReader(provider: stored).watchSnapshot { snapshots in
             for await snapshot in snapshots {

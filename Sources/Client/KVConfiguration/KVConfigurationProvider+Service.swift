@@ -13,7 +13,7 @@ extension KVConfigurationProvider: Service {
         await cancelWhenGracefulShutdown {
             async let _: Void? = self.crashes?.renew()
             async let _: Void = self.reportReadiness()
-            async let _: Void = self.reportFirstReads()
+            async let _: Void = self.reportReads()
             await self.follow()
         }
         // A service group cancels its services if one of them fails.
@@ -23,14 +23,14 @@ extension KVConfigurationProvider: Service {
         await recorded
     }
 
-    /// A staged value begins to affect the program when that first reads its setting.
-    private func reportFirstReads() async {
+    /// A staged value begins to affect the program when that reads its setting.
+    private func reportReads() async {
         guard let reports else { return }
         var known: Int = 0
         while (try? await Task.sleep(for: .seconds(1))) != nil {
-            let count: Int = current.reads.count
-            if count != known { await reports.refresh() }
-            known = count
+            let version: Int = current.reads.version
+            if version != known { await reports.refresh() }
+            known = version
         }
     }
 

@@ -3,7 +3,7 @@ import KVClient
 import Logging
 import Synchronization
 
-/// Records the types with which the program reads its settings, and logs each failure once.
+/// Records how the program reads its settings and what it gets, and logs each failure once.
 ///
 /// A reader with a default swallows the error, so the program itself cannot notice a bad value.
 final class SettingReads: Sendable {
@@ -12,11 +12,20 @@ final class SettingReads: Sendable {
         let type: ConfigType
     }
 
+    typealias Outcome = Result<ConfigValue?, KVConfigurationError>
+
     private struct State {
-        var all: Set<Read> = []
+        /// What the program last got; nil while only its validation has read the setting.
+        var outcomes: [Read: Outcome?] = [:]
+        var version: Int = 0
         var failing: Set<Read> = []
         var unlogged: [KVConfigurationError] = []
         var nextFailure: Latch = .init()
+
+        mutating func store(_ outcome: Outcome?, of read: Read) {
+            outcomes.updateValue(outcome, forKey: read)
+            version += 1
+        }
     }
 
     /// Further settings count as unread.
@@ -27,17 +36,26 @@ final class SettingReads: Sendable {
 
     init(logger: Logger?) { self.logger = logger }
 
-    var all: Set<Read> { state.withLock { $0.all } }
+    var all: [Read] { state.withLock { Array($0.outcomes.keys) } }
 
-    var count: Int { state.withLock { $0.all.count } }
+    /// The results that the program has at present.
+    var inUse: [Read: Outcome] { state.withLock { $0.outcomes.compactMapValues { $0 } } }
+
+    /// Rises whenever `all` or `inUse` changes.
+    var version: Int { state.withLock { $0.version } }
 
     /// Opens when another read begins to fail.
     var nextFailure: Latch { state.withLock { $0.nextFailure } }
 
-    func record(_ read: Read, failure: KVConfigurationError?) {
+    /// - Parameter outcome: nil if the result does not reach the program.
+    func record(_ read: Read, outcome: Outcome?, failure: KVConfigurationError?) {
         let news: Latch? = state.withLock { state in
-            guard state.all.count < Self.maxReads || state.all.contains(read) else { return nil }
-            state.all.insert(read)
+            if let previous: Outcome? = state.outcomes[read] {
+                if let outcome, outcome != previous { state.store(outcome, of: read) }
+            } else {
+                guard state.outcomes.count < Self.maxReads else { return nil }
+                state.store(outcome, of: read)
+            }
             guard let failure, state.failing.insert(read).inserted else { return nil }
             state.unlogged.append(failure)
             return exchange(&state.nextFailure, with: Latch())

@@ -7,7 +7,11 @@ final class SnapshotValidation: Sendable {
     private let candidate: StoredConfiguration
     private let firstFailure: Mutex<KVConfigurationError?> = Mutex(nil)
 
-    private init(_ candidate: StoredConfiguration) { self.candidate = candidate }
+    private init(_ candidate: StoredConfiguration) {
+        var copy: StoredConfiguration = candidate
+        copy.isBeingValidated = true
+        self.candidate = copy
+    }
 
     /// Why the program must not get a snapshot; nil if it may.
     static func rejection(

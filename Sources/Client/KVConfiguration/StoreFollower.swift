@@ -57,7 +57,10 @@ struct StoreFollower {
     private mutating func offer(_ revision: Int64, _ staged: StagedKeys, isNewTrial: Bool) async {
         await verdicts?.stopObserving()
         stored.revision = revision
-        provider.reports?.describeProgram { [stored] in $0.comparison = stored.comparison }
+        provider.reports?.describeProgram { [stored] program in
+            program.comparison = stored.comparison
+            program.observedComparison = stored.observedComparison
+        }
         var backoff = Backoff.afterRejection
         while true {
             do throws(KVClientError) {

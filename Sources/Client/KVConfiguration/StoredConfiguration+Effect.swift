@@ -4,12 +4,24 @@ import KVRollouts
 /// Whether staged values change a setting that the program has read.
 extension StoredConfiguration {
     var comparison: StagedChange.Comparison {
-        { [self] in overridden(by: $0).differs(from: overridden(by: $1)) }
+        { [self] in overridden(by: $0).differs(from: overridden(by: $1), in: reads.all) }
     }
 
-    private func differs(from other: StoredConfiguration) -> Bool {
+    /// Counts only the settings that the program has read again with the second variant's values.
+    /// It may read others only at its start.
+    var observedComparison: StagedChange.Comparison {
+        { [self] in
+            let staged: StoredConfiguration = overridden(by: $1)
+            let current = reads.inUse.filter { read, outcome in staged.outcome(of: read) == outcome
+            }
+            return overridden(by: $0).differs(from: staged, in: Array(current.keys))
+        }
+    }
+
+    private func differs(from other: StoredConfiguration, in settings: [SettingReads.Read]) -> Bool
+    {
         guard errors() == other.errors() else { return true }
-        return reads.all.contains { read in
+        return settings.contains { read in
             let own: FoundValue? = try? find(read.name)
             let others: FoundValue? = try? other.find(read.name)
             return own?.bytes != others?.bytes || own?.document != others?.document

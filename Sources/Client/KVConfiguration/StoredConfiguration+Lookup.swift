@@ -12,20 +12,20 @@ extension StoredConfiguration: ConfigSnapshot {
     func lookUp(
         _ key: AbsoluteConfigKey, _ type: ConfigType
     ) -> Result<LookupResult, KVConfigurationError> {
-        let result = Result { () throws(KVConfigurationError) -> LookupResult in
-            let found = try find(key.components)
-            var value: ConfigValue?
-            if let found {
-                value = ConfigValue(try found.content(as: type), isSecret: found.isSecret)
-            }
-            return LookupResult(encodedKey: self.key(of: key.components), value: value)
-        }
         let read = SettingReads.Read(name: key.components, type: type)
-        switch result {
-        case .success: reads.record(read, failure: nil)
-        case .failure: reads.record(read, failure: failure(of: read))
+        let outcome: SettingReads.Outcome = outcome(of: read)
+        let hasFailed: Bool = if case .failure = outcome { true } else { false }
+        reads.record(
+            read, outcome: isBeingValidated ? nil : outcome,
+            failure: hasFailed ? failure(of: read) : nil)
+        return outcome.map { LookupResult(encodedKey: self.key(of: key.components), value: $0) }
+    }
+
+    func outcome(of read: SettingReads.Read) -> SettingReads.Outcome {
+        Result { () throws(KVConfigurationError) -> ConfigValue? in
+            guard let found = try find(read.name) else { return nil }
+            return ConfigValue(try found.content(as: read.type), isSecret: found.isSecret)
         }
-        return result
     }
 
     /// Why a read fails, without the value's text; nil if it succeeds.

@@ -29,6 +29,8 @@ struct StoredConfiguration: Sendable {
     let uses: KeyUses = .init()
     /// Shared by all snapshots.
     let reads: SettingReads
+    /// Whether this copy serves the program's validation, whose reads put no value into use.
+    var isBeingValidated: Bool = false
     /// The errors at the last update.
     private var knownErrors: [KVConfigurationError] = []
     /// False while the entries come from the cache file.

@@ -27,7 +27,7 @@ public struct SubscriberStatus: Equatable, Sendable {
     /// The record revisions of the rollouts that alter nothing for its program, whether or not they
     /// select it. Subscribers before 0.9.0 omit them.
     package var unaffectedBy: [Int64]?
-    /// The staged keys without an effect, in the other rollouts that select it.
+    /// The staged keys without an effect so far, in the other rollouts that select it.
     var unusedKeys: [[UInt8]] = []
     /// Whether it has staged values, and does not serve with them at present.
     package var isUnready: Bool = false

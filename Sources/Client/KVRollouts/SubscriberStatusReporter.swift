@@ -14,6 +14,8 @@ public actor SubscriberStatusReporter {
         package var isReady: Bool = true
         package var isInApplication: Bool = false
         package var comparison: StagedChange.Comparison = { $0 != $1 }
+        /// Whether it has noticed the difference yet. Nil if it gets each value at once.
+        package var observedComparison: StagedChange.Comparison?
     }
 
     /// The TTL of the lease.
@@ -107,7 +109,7 @@ public actor SubscriberStatusReporter {
         var unusedKeys: [[UInt8]] = []
         for change in changes {
             if program.comparison(change.stable, change.staged) {
-                unusedKeys += change.unusedKeys(program.comparison)
+                unusedKeys += change.unusedKeys(program.observedComparison ?? program.comparison)
             } else {
                 unaffectedBy.append(change.rollout)
             }

@@ -22,6 +22,8 @@ struct RolloutProgress: Equatable {
     private(set) var untestedKeys: [Data] = []
     /// If that is all of them, the other subscribers to which they would.
     var exposed: Set<String> = []
+    /// If that is all of them, the selected subscribers that have yet to read their settings again.
+    private var idle: Set<String> = []
     /// The number of selected readers when a wait began.
     private var firstCount: Int = 0
 
@@ -34,11 +36,12 @@ struct RolloutProgress: Equatable {
             guard let stagedAt = staged.filter({ report.reads($0.key) }).map(\.revision).max()
             else { continue }
             let reader = Reader(name: report.subscriber.name, label: report.label)
+            let isAffected: Bool = report.unaffectedBy?.contains(entry.revision) == false
             guard rollout.target.includes(report.subscriber, salt: rollout.salt) else {
-                let isAffected: Bool = report.unaffectedBy?.contains(entry.revision) == false
                 if isAffected { exposed.insert(reader.name) }
                 continue
             }
+            if isAffected { idle.insert(reader.name) }
             untested.removeAll { report.uses($0, of: entry.revision) }
             if !report.hasApplied(rollout: entry.revision, stagedAt: stagedAt) {
                 pending.insert(reader)
@@ -49,7 +52,10 @@ struct RolloutProgress: Equatable {
                 applied.insert(reader)
             }
         }
-        if untested.count < staged.count { exposed = [] }
+        if untested.count < staged.count {
+            exposed = []
+            idle = []
+        }
         if selectedCount > 0 { untestedKeys = untested }
         firstCount = applied.count + pending.count
     }
@@ -71,8 +77,9 @@ struct RolloutProgress: Equatable {
         unready.insert(reader)
     }
 
-    /// A rollout that reaches nobody has proved nothing. Nor has one that affects only others.
-    var isComplete: Bool { pending.isEmpty && !applied.isEmpty && exposed.isEmpty }
+    /// A rollout that reaches nobody has proved nothing. Nor has one that affects only others, or
+    /// whose values no program has read.
+    var isComplete: Bool { pending.isEmpty && !applied.isEmpty && exposed.isEmpty && idle.isEmpty }
 
     var selectedCount: Int { Set(applied.union(pending).map(\.name)).count }
 
@@ -93,9 +100,16 @@ struct RolloutProgress: Equatable {
     var gap: String? {
         guard !untestedKeys.isEmpty else { return nil }
         let keys: String = Self.list(untestedKeys.map { String(rawBytes: $0).shellQuoted })
-        let advice: String =
-            exposed.isEmpty ? "" : "; widen the rollout to one of: " + Self.list(Array(exposed))
         return "no effect on any selected subscriber: " + keys + advice
+    }
+
+    private var advice: String {
+        guard idle.isEmpty else {
+            return
+                "; not read since the change by: \(Self.list(Array(idle))); send it requests, or "
+                + "restart it if it reads these settings only at its start"
+        }
+        return exposed.isEmpty ? "" : "; widen the rollout to one of: " + Self.list(Array(exposed))
     }
 
     private static func list(_ items: [String]) -> String {

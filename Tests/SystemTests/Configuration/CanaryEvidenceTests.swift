@@ -5,7 +5,9 @@ import Testing
 struct CanaryEvidenceTests {
     @Test(
         "a wait needs ready canaries that got the values, and rejections are reported",
-        arguments: ["effects", "readiness", "first_keys", "emptied_prefix", "rejections"])
+        arguments: [
+            "effects", "start_only", "readiness", "first_keys", "emptied_prefix", "rejections",
+        ])
     func scenario(name: String) throws {
         let probe: String = programOfThisBuild("ProviderProbe").path
         try PythonScript.check("programs/canaries.py", [name, PythonScript.programs, probe])

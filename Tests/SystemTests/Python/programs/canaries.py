@@ -84,6 +84,23 @@ def effects(store):
     assert wait(store, KEY) == 0
 
 
+def start_only(store):
+    store.kvctl("put", "/app/pool", "1")
+    [canary] = start(store, ["provider"])
+    store.kvctl("rollout", "start", "/app/pool", "0", "--to=100%")
+    await_refusal(store, "/app/pool", "1 of 1 .*: /app/pool; not read since the change by: provider-canary; .*restart")
+    canary.stop()
+    canary.start()
+    assert wait(store, "/app/pool") == 0
+    store.kvctl("rollout", "promote", "/app/pool")
+
+    Path("new").mkdir()
+    Path("new/app.yaml").write_text("workers: 3")
+    Path("new/pool").write_text("2")
+    store.kvctl("rollout", "start", "/app/", "--from=new", "--to=100%")
+    assert wait(store, "/app/") == 0 and untested(store) == ["/app/pool"]
+
+
 def readiness(store):
     start(store, ["provider"], ["web", "/app/", "--app=web", "--ready-command=test ! -e web-sick"])
     store.kvctl("rollout", "start", KEY, "workers: 8", "--to=100%")
@@ -149,5 +166,5 @@ def rejections(store):
 if __name__ == "__main__":
     with Martlet(sys.argv[2]) as cluster:
         cluster.start_store()
-        scenarios = effects, readiness, first_keys, emptied_prefix, rejections
+        scenarios = effects, start_only, readiness, first_keys, emptied_prefix, rejections
         {one.__name__: one for one in scenarios}[sys.argv[1]](cluster)
