@@ -12,6 +12,15 @@ struct CommandTurn: Sendable {
     }
 }
 
+/// The commands that come after a file's own in the pass that has last changed it.
+struct Followers: Sendable {
+    /// With the first of its files.
+    typealias Command = (group: FileGroup, path: String)
+
+    let pass: Int
+    let commands: ArraySlice<Command>
+}
+
 /// Lets the commands of one pass run one after another, in the order of their templates.
 ///
 /// One command may build a bundle that the next one loads. A command therefore waits for the commands
@@ -22,6 +31,9 @@ struct CommandTurn: Sendable {
 /// 3. That file needs the loader's next round.
 ///
 /// The loader then goes first. Its next round follows the builder, so it loads the right bundle.
+///
+/// A command also goes out of turn if one before it has failed, or seems to hang while later changes
+/// wait. `FilePlanner.repeatFollowers` then restores the order.
 struct CommandQueue {
     struct Entry {
         enum Stage {
@@ -31,6 +43,8 @@ struct CommandQueue {
             /// Its next step is the command.
             case ready
             case running
+            /// Its command has been running for so long that it may hang.
+            case overdue
         }
 
         let group: FileGroup
@@ -57,10 +71,14 @@ struct CommandQueue {
     init(_ entries: [Entry]) {
         let ordered: [Entry] = entries.sorted { ($0.position, $0.group) < ($1.position, $1.group) }
         var occupied: Set<ClosedRange<Int>> = []
+        var overdue: [ClosedRange<Int>] = []
         var awaited: Set<Int> = []
         for (index, entry) in ordered.enumerated() {
             if entry.stage == .ready, let passes = entry.current?.passes {
-                if occupied.contains(where: passes.overlaps), !awaited.contains(index) {
+                let overtakes: Bool =
+                    awaited.contains(index)
+                    || (entry.later != nil && overdue.contains(where: passes.overlaps))
+                if occupied.contains(where: passes.overlaps), !overtakes {
                     waiting.insert(entry.group)
                 } else {
                     let late: [Int] = ordered.indices.dropFirst(index + 1).filter {
@@ -71,6 +89,7 @@ struct CommandQueue {
                 }
             }
             if entry.isStalled, entry.stage != .placing { continue }
+            if entry.stage == .overdue, let turn = entry.current { overdue.append(turn.passes) }
             if let turn = entry.current { occupied.insert(turn.passes) }
             if let turn = entry.later { occupied.insert(turn.passes) }
         }

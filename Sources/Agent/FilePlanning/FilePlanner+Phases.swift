@@ -282,7 +282,11 @@ extension FilePlanner {
                 if file.holdsDesired, file.decidedVersion == file.version { file.progress = .done }
             }
         }
-        if outcome == .loaded { retryOthers(after: round, at: now) }
+        for (path, pass) in round.repeats { repeatCommand(of: path, in: pass) }
+        if outcome == .loaded {
+            retryOthers(after: round, at: now)
+            repeatFollowers(of: round)
+        }
         let held: Set<Int> = round.plan.changes.intersection(
             round.members.compactMap { files[$0]?.change })
         schedules[round.group]?.record(outcome, of: round.plan, held: held, at: now)

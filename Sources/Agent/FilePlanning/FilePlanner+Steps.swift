@@ -5,17 +5,22 @@ extension FilePlanner {
         package var steps: [(group: FileGroup, step: FileStep)] = []
         /// When to call `next` again, if nothing happens before.
         package var wakeTime: ContinuousClock.Instant?
+
+        mutating func wake(at time: ContinuousClock.Instant) {
+            wakeTime = min(wakeTime ?? time, time)
+        }
     }
 
     package mutating func next(at now: ContinuousClock.Instant) -> Work {
         var work = Work()
         // A round without any step ends at once, and makes room for another.
-        while beginRounds(at: now, wakeTime: &work.wakeTime) {}
-        for group in groupsThatMayProceed() {
+        while beginRounds(at: now, for: &work) {}
+        for group in groupsThatMayProceed(at: now, for: &work) {
             guard let step = rounds[group]?.steps.first else {
                 preconditionFailure("a round is idle")
             }
-            rounds[group]?.isExecuting = true
+            rounds[group]?.executingSince = now
+            if case .run = step { schedules[group]?.passAtLastRun = passCount }
             work.steps.append((group, step))
         }
         return work
@@ -28,7 +33,7 @@ extension FilePlanner {
         guard var round = rounds.removeValue(forKey: group), round.isExecuting else {
             preconditionFailure("no step was requested")
         }
-        round.isExecuting = false
+        round.executingSince = nil
         let step: FileStep = round.steps.removeFirst()
         switch (step, result) {
         case (_, .failed(let reason)): round.failures[step.subject] = reason
@@ -45,9 +50,8 @@ extension FilePlanner {
     }
 
     /// Returns whether a round has begun and ended.
-    private mutating func beginRounds(
-        at now: ContinuousClock.Instant, wakeTime: inout ContinuousClock.Instant?
-    ) -> Bool {
+    private mutating func beginRounds(at now: ContinuousClock.Instant, for work: inout Work) -> Bool
+    {
         // Templates without a command take turns, or a thousand checks could run at once.
         var isTemplateBusy: Bool = rounds.keys.contains { !$0.hasCommand }
         var waiting: [FileGroup: [String]] = [:]
@@ -61,7 +65,7 @@ extension FilePlanner {
             if plan.time <= now {
                 due.append((group, plan))
             } else {
-                wakeTime = min(wakeTime ?? plan.time, plan.time)
+                work.wake(at: plan.time)
             }
         }
         due.sort { (rank(of: $0.group), $0.group) < (rank(of: $1.group), $1.group) }
@@ -110,7 +114,7 @@ extension FilePlanner {
                 files[path]?.progress = .tried(change)
                 candidates[path] = Round.Candidate(
                     contents: contents, version: file.version, change: change,
-                    settings: file.settings)
+                    settings: file.settings, followers: file.followers)
             }
             turn = commandTurn(of: file)?.merging(turn) ?? turn
             files[path]?.passes = nil
@@ -121,61 +125,5 @@ extension FilePlanner {
         for path in round.members { files[path]?.isInRound = true }
         takeBack(&round)
         return round
-    }
-
-    // MARK: - Order
-
-    /// Nil unless the file waits for the first run of its command.
-    private func commandTurn(of file: PlannedFile) -> CommandTurn? {
-        guard let passes = file.passes, file.settings.command != nil else { return nil }
-        if file.holdsDesired, file.record.isLoaded { return nil }
-        return CommandTurn(position: positions[file.settings.template] ?? .max, passes: passes)
-    }
-
-    /// The groups whose next step waits for nothing.
-    private func groupsThatMayProceed() -> [FileGroup] {
-        var entries: [FileGroup: CommandQueue.Entry] = [:]
-        var idle: [FileGroup] = []
-        for (group, round) in rounds {
-            let stage: CommandQueue.Entry.Stage = round.queueStage
-            entries[group] = CommandQueue.Entry(
-                group: group, stage: stage, current: stage == .idle ? nil : round.turn,
-                isStalled: schedules[group]?.isDown == true)
-            if !round.isExecuting, !awaitsFiles(round) { idle.append(group) }
-        }
-        for path in unsettled where files[path]?.passes != nil {
-            guard let file = files[path], file.isNew || file.change == nil else { continue }
-            let group: FileGroup = group(of: file)
-            var entry: CommandQueue.Entry =
-                entries[group]
-                ?? CommandQueue.Entry(group: group, isStalled: schedules[group]?.isDown == true)
-            entry.later = commandTurn(of: file)?.merging(entry.later) ?? entry.later
-            // The round of its former group may be waiting in the queue.
-            if file.isInRound, rounds[group] == nil { entry.isStalled = true }
-            entries[group] = entry
-        }
-        let queue = CommandQueue(Array(entries.values))
-        return idle.filter { !queue.waiting.contains($0) }.sorted()
-    }
-
-    /// The due files that share no command's round.
-    private func versionsWithoutCommand() -> [String: Int] {
-        var versions: [String: Int] = [:]
-        for path in unsettled {
-            guard let file = files[path], !group(of: file).hasCommand else { continue }
-            versions[path] = file.version
-        }
-        return versions
-    }
-
-    /// Checks and commands may read the files without a command, so those come before everything.
-    private func awaitsFiles(_ round: Round) -> Bool {
-        guard round.phase == .reading || round.phase == .loadingNew else { return false }
-        return round.awaited.contains { path, version in
-            guard let file = files[path], let change = file.change else { return false }
-            let other: FileGroup = group(of: file)
-            guard file.decidedVersion < version, !other.hasCommand else { return false }
-            return !file.isInRound || rounds[other]?.plan.changes.contains(change) == true
-        }
     }
 }

@@ -30,7 +30,7 @@ package struct FilePlanner: Sendable {
     private(set) var definedGroups: [FileGroup: Set<String>] = [:]
     private var unsaved: [String: FileRecord] = [:]
     private var lastChange: Int = 0
-    private var passCount: Int = 0
+    private(set) var passCount: Int = 0
     /// The position of each template among the definitions.
     private(set) var positions: [String: Int] = [:]
     var roundCount: Int = 0
@@ -111,6 +111,7 @@ package struct FilePlanner: Sendable {
         }
         lastChange += changes.count
         let withCommand: [String] = changed.filter { files[$0]?.settings.command != nil }
+        noteFollowers(among: withCommand)
         for path in changed where files[path]?.settings.command == nil {
             chooseCompanion(of: path, among: withCommand)
         }
@@ -222,6 +223,7 @@ package struct FilePlanner: Sendable {
         if file.isSettled {
             file.record.companion = nil
             file.passes = nil
+            file.followers = nil
             if !file.isEdited { file.failure = nil }
             unsettled.remove(path)
         } else {

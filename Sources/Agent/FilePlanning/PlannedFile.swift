@@ -37,6 +37,7 @@ package struct PlannedFile: Sendable {
     var progress: Progress = .done
     /// The passes for which no round has begun.
     var passes: ClosedRange<Int>?
+    var followers: Followers?
     var failure: String?
     var isRemoved: Bool = false
 

@@ -63,6 +63,7 @@ struct Round: Sendable {
         let version: Int
         let change: Int
         let settings: FileSettings
+        let followers: Followers?
         var onDisk: FileContents = .missing
         var isChanged: Bool = false
     }
@@ -82,11 +83,13 @@ struct Round: Sendable {
     var turn: CommandTurn?
     /// The versions of the files without a command that must be installed or rejected first, by path.
     var awaited: [String: Int] = [:]
+    /// The files whose command must run again after this round, with the pass that it follows.
+    var repeats: [String: Int] = [:]
 
     private(set) var phase: Phase = .takingBack
     var steps: ArraySlice<FileStep> = []
-    /// Whether the caller is executing the first of `steps`.
-    var isExecuting: Bool = false
+    /// Since when the caller is executing the first of `steps`.
+    var executingSince: ContinuousClock.Instant?
     /// The failures of this phase, by the step's subject.
     var failures: [String: String] = [:]
 
@@ -114,6 +117,8 @@ struct Round: Sendable {
         undecided = candidates
         search = CheckSearch(plan.changes)
     }
+
+    var isExecuting: Bool { executingSince != nil }
 
     var queueStage: CommandQueue.Entry.Stage {
         if phase < .loadingNew { return .placing }

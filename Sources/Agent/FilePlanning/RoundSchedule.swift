@@ -80,6 +80,8 @@ struct RoundSchedule: Sendable {
     private var isTurnOfRetry: Bool = false
     /// The position of its last round among those of all groups.
     var lastRoundNumber: Int = 0
+    /// The latest pass when the command last started.
+    var passAtLastRun: Int = 0
 
     var isDown: Bool { outage != nil }
 

@@ -162,6 +162,52 @@ import Testing
         #expect(agent.running == ["slow", "quick"])
     }
 
+    @Test("the later commands of a pass run once more after a retry", arguments: [false, true])
+    func retry(isLoaderBusy: Bool) {
+        var agent = Agent(["first": "early", "key": "x-join", "cert": "load", "other": "other"])
+        agent.change("first", "key", "cert")
+        #expect(agent.end("early") == ["x-join"])
+        #expect(agent.end("x-join", .failed("exit code 1")) == ["x-join", "load"])
+        #expect(agent.end("x-join") == ["load"])
+        if !isLoaderBusy { #expect(agent.end("load").isEmpty) }
+        agent.change("other")
+        _ = agent.end("other")
+        agent.wait(seconds: 10)
+        #expect(agent.end("x-join") == ["load"])
+        if isLoaderBusy { #expect(agent.end("load") == ["load"]) }
+        #expect(agent.end("load").isEmpty)
+        agent.wait(seconds: 600)
+        #expect(agent.running.isEmpty)
+    }
+
+    @Test("a command that keeps failing repeats no other")
+    func lastingFailure() {
+        var agent = Agent(["a": "failing", "b": "working"])
+        agent.change("a", "b")
+        _ = agent.end("failing", .failed("exit code 1"))
+        _ = agent.end("working")
+        for _ in 0..<4 {
+            #expect(agent.end("failing").isEmpty)
+            agent.wait(seconds: 60)
+            #expect(agent.end("failing", .failed("exit code 1")) == ["failing"])
+        }
+    }
+
+    @Test("a slow command delays its own pass, and no later change of another service")
+    func slowCommand() {
+        var agent = Agent(["a": "hung", "b": "second", "c": "third"])
+        agent.change("a", "b", "c")
+        agent.change("c")
+        #expect(agent.running == ["hung"])
+        agent.wait(seconds: 10)
+        #expect(agent.running == ["hung", "third"])
+        #expect(agent.end("third") == ["hung", "third"])
+        #expect(agent.end("third") == ["hung"])
+        #expect(agent.end("hung") == ["second"])
+        #expect(agent.end("second") == ["third"])
+        #expect(agent.end("third").isEmpty)
+    }
+
     @Test("a failing command holds back no other")
     func failure() {
         var agent = Agent(["a": "failing", "b": "working"])
