@@ -9,6 +9,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+import large_values
 import lone_member
 from delivery import Store, start_member, stop_member
 
@@ -72,3 +73,5 @@ def main(programs: str, folder: str) -> None:
 if __name__ == "__main__":
     with tempfile.TemporaryDirectory() as directory:
         main(os.path.abspath(sys.argv[1]), directory)
+        print()
+        large_values.main(os.path.abspath(sys.argv[1]), directory)

@@ -257,8 +257,13 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: the replication lag of member {{ $labels.To }} is {{ $value }} s."
 
+      # The data directory can grow to four times the data, plus 256 MiB.
       - alert: MartletDiskNearlyFull
-        expr: martlet_disk_free_bytes{job=~".*(martlet|etcd).*"} < 1024 * 1024 * 1024
+        expr: |
+          martlet_disk_free_bytes{job=~".*(martlet|etcd).*"} < 1024 * 1024 * 1024
+          or martlet_disk_free_bytes{job=~".*(martlet|etcd).*"}
+            < 4 * (etcd_mvcc_db_total_size_in_bytes + martlet_kept_changes_bytes) + 256 * 1024 * 1024
+              - martlet_data_directory_bytes
         for: 10m
         labels:
           severity: warning

@@ -347,6 +347,25 @@ tests:
     promql_expr_test:
       - {expr: ALERTS, eval_time: 60m}
 
+  - name: a disk that has room now, but not for the next snapshots
+    interval: 1m
+    input_series:
+      - series: etcd_mvcc_db_total_size_in_bytes{job="martlet", instance="a"}
+        values: 500000000x20 1000000000x20
+      - series: martlet_kept_changes_bytes{job="martlet", instance="a"}
+        values: 1000x41
+      - series: martlet_data_directory_bytes{job="martlet", instance="a"}
+        values: 1500000000x41
+      - series: martlet_disk_free_bytes{job="martlet", instance="a"}
+        values: 2000000000x41
+    alert_rule_test:
+      - {eval_time: 20m, alertname: MartletDiskNearlyFull}
+      - eval_time: 35m
+        alertname: MartletDiskNearlyFull
+        exp_alerts:
+          - exp_labels: {job: martlet, instance: a, severity: warning}
+            exp_annotations: {summary: "martlet: 2e+09 bytes are free on the disk of a."}
+
   - name: an unhealthy member
     interval: 1m
     input_series:

@@ -117,6 +117,11 @@ struct DiagnosisTests {
         Fault(.disks, "full", remedy: "/var/lib/martlet") {
             $0.response?.report.freeDiskBytes = 1 << 20
         },
+        Fault(.disks, "room for one snapshot only", remedy: "/var/lib/martlet") {
+            $0.response?.report.keptBytes = 1 << 30
+            $0.response?.report.dataBytes = 1 << 30
+            $0.response?.report.freeDiskBytes = 2 << 30
+        },
         Fault(.clocks, "ahead", remedy: "sudo timedatectl set-ntp true") {
             $0.response?.clock?.offsetMicroseconds += 3_000_000
         },

@@ -30,8 +30,6 @@ enum LocalRequest {
             var response = status.header()
             WireWriter.appendUInt64(2, status.stateHash & 0xffff_ffff, to: &response)
             return response
-        // Memory is released as it becomes free, so defragmentation succeeds without doing
-        // anything.
         case .defragment: return status.header()
         case .healthCheck: return try HealthStatus.response(message)
         }

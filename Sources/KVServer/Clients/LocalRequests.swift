@@ -28,6 +28,7 @@ final class LocalRequests: RequestHandler {
             {
                 throw rejection
             }
+            if call == .defragment { details.replica.defragment() }
             let response: [UInt8] = try call.response(
                 message, from: details.replica.status,
                 details: details.report(for: principal, withClients: wantsClients))

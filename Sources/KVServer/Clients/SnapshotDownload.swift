@@ -1,15 +1,15 @@
-import Crypto
 import EtcdBackup
 import EtcdWire
 import KVCore
 import Logging
+import MartletDataDirectory
 import MartletDurableLog
 import MartletHTTP2
 import MartletReplica
 import MartletServiceProcess
 import NIOCore
 
-/// Runs downloads one at a time, because each writes the whole state to disk.
+/// Runs downloads one at a time, because each may write the whole state to disk.
 final class SnapshotDownloads {
     fileprivate let sendsEtcdFormat: Bool
     /// The most that an export charges to the memory budget. Throttling other clients would not
@@ -47,12 +47,24 @@ final class SnapshotDownloads {
     }
 }
 
-/// Serves one Maintenance.Snapshot request. It writes the current state to a temporary file in the
-/// background, then streams the file followed by its SHA-256.
+/// Serves one Maintenance.Snapshot request. It streams the current state, followed by its SHA-256.
+///
+/// The bytes come from a view of the store, which costs little memory until a compaction wants to
+/// free what it reads. The rest then goes to a file, so that a slow client holds nothing back.
 final class SnapshotDownload {
+    private enum Storage {
+        case view
+        case file
+        /// The file could not be written.
+        case viewOnly
+    }
+
     private static let pieceBytes = 64 << 10
+    private static let hashBytes: Int = 32
     /// The next chunk is delayed while this many bytes are unsent.
     private static let maxUnsentBytes = 1 << 20
+    /// The pause between two checks of a client that has yet to read enough. It grows while that lasts.
+    private static let pauses: ClosedRange<TimeAmount> = .milliseconds(1) ... .milliseconds(20)
 
     private let replica: ReplicaLoop
     private let connection: any ClientConnection
@@ -61,12 +73,14 @@ final class SnapshotDownload {
     private let outbox: ClientOutbox
     private let account: ClientAccount
     private let queue: SnapshotDownloads
-    private var hash = SHA256()
     private lazy var source = SnapshotSource(
         file: "download-\(stream.rawValue)-\(ObjectIdentifier(self).hashValue).tmp")
-    private var holdsView = false
+    private var storage: Storage = .view
+    /// That of the view.
+    private var compactedRevision: Int64 = 0
     private var lastSentAt = NIODeadline.now()
-    private var size = 0
+    /// The bytes that are not sent yet, with the hash.
+    private var remainingBytes: Int = 0
     private var reservedBytes: Int = 0 {
         didSet { account.reserve(reservedBytes - oldValue) }
     }
@@ -90,11 +104,11 @@ final class SnapshotDownload {
         replica.prepareBackup { [self] result in
             guard isWanted else { return queue.finished() }
             switch result {
-            case .success(true): write()
+            case .success(true): open()
             case .success(false):
                 queue.logger.warning(
                     "sending a snapshot that may lack recent writes: no quorum has confirmed it")
-                write()
+                open()
             case .failure(let failure):
                 let refusal = RequestFailure(.staleBackup, detail: failure.detail)
                 outbox.reject(stream, refusal, on: connection)
@@ -104,14 +118,21 @@ final class SnapshotDownload {
         }
     }
 
-    private func write() {
+    private func open() {
         header = replica.status
+        compactedRevision = replica.counts.compactedRevision
         let content: SnapshotSource.Content = takeContent()
+        inBackground({ source, _ in source.open(content) }) { $0.opened($1) }
+    }
+
+    private func inBackground<Value: Sendable>(
+        _ work: @escaping @Sendable (SnapshotSource, inout PosixDisk) -> Value,
+        then completion: @escaping @Sendable (SnapshotDownload, Value) -> Void
+    ) {
         let guarded = NIOLoopBound(self, eventLoop: replica.loop)
-        let loop = replica.loop
-        replica.inBackground { [source] disk in
-            let opened: SnapshotSource.Opened = source.open(content, on: &disk)
-            loop.execute { guarded.value.written(opened) }
+        replica.inBackground { [source, loop = replica.loop] disk in
+            let value: Value = work(source, &disk)
+            loop.execute { completion(guarded.value, value) }
         }
     }
 
@@ -133,72 +154,80 @@ final class SnapshotDownload {
             ])
     }
 
-    private func written(_ opened: SnapshotSource.Opened) {
-        size = opened.byteCount
-        holdsView = opened.holdsView
-        if !holdsView { reservedBytes = 0 }
+    private func opened(_ opened: SnapshotSource.Opened) {
+        remainingBytes = opened.byteCount + Self.hashBytes
         if let omitted = opened.omitted { log(omitted: omitted) }
-        sendPiece(offset: 0)
+        proceed()
     }
 
-    private func sendPiece(offset: Int) {
+    /// Whether the view, or the index of an export, takes memory that others need.
+    private var holdsMemory: Bool {
+        reservedBytes > 0 || replica.counts.compactedRevision != compactedRevision
+    }
+
+    private func proceed() {
         guard connection.isOpen else { return remove() }
-        guard offset < size else { return sendHash() }
-        let guarded = NIOLoopBound(self, eventLoop: replica.loop)
-        let loop = replica.loop
-        guard connection.unsentBytes(stream) < Self.maxUnsentBytes else {
-            if holdsView || queue.hasWaiting, .now() - lastSentAt > RangeStreams.stallLimit {
-                connection.reset(stream)
-                connection.flush()
-                return remove()
-            }
-            // Poll until the client has read enough.
-            loop.scheduleTask(in: .milliseconds(5)) { guarded.value.sendPiece(offset: offset) }
-            return
+        if storage == .view, holdsMemory {
+            return inBackground({ $0.spill(to: &$1) }) { $0.spilled(hasSucceeded: $1) }
         }
-        let count = min(Self.pieceBytes, size - offset)
-        replica.inBackground { [source] disk in
-            let piece = Result { () throws(DiskError) in
-                try source.read(offset: offset, byteCount: count, on: &disk)
-            }
-            loop.execute { guarded.value.pieceRead(piece, offset: offset) }
-        }
+        guard connection.unsentBytes(stream) < Self.maxUnsentBytes else { return waitForClient() }
+        inBackground(
+            { source, disk in Result { () throws(DiskError) in try source.read(on: &disk) } },
+            then: { $0.chunkRead($1) })
     }
 
-    private func pieceRead(_ piece: Result<[UInt8], DiskError>, offset: Int) {
-        switch piece {
-        case .success(let bytes):
-            hash.update(data: bytes)
-            let end = offset + bytes.count
-            guard send(bytes, remaining: size - end + SHA256.byteCount) else { return remove() }
-            sendPiece(offset: end)
-        case .failure(let error):
-            remove()
-            outbox.finish(stream, GRPCStatus(.internal, "\(error)"), on: connection)
+    private func spilled(hasSucceeded: Bool) {
+        storage = hasSucceeded ? .file : .viewOnly
+        if hasSucceeded { reservedBytes = 0 }
+        proceed()
+    }
+
+    private func waitForClient() {
+        let waited: TimeAmount = .now() - lastSentAt
+        if storage == .viewOnly || queue.hasWaiting, waited > RangeStreams.stallLimit {
+            connection.reset(stream)
             connection.flush()
+            return remove()
         }
+        let pause: TimeAmount = min(max(waited, Self.pauses.lowerBound), Self.pauses.upperBound)
+        let guarded = NIOLoopBound(self, eventLoop: replica.loop)
+        replica.loop.scheduleTask(in: pause) { guarded.value.proceed() }
     }
 
-    private func sendHash() {
-        remove()
-        if send(Array(hash.finalize()), remaining: 0) {
+    private func chunkRead(_ chunk: Result<[UInt8], DiskError>) {
+        switch chunk {
+        case .success(let bytes):
+            guard send(bytes) else { return remove() }
+            guard remainingBytes == 0 else { return proceed() }
             queue.lastCompletionSeconds = WallClock.now / 1_000_000
+            end(.ok)
+        case .failure(let error): end(GRPCStatus(.internal, "\(error)"))
         }
-        outbox.finish(stream, .ok, on: connection)
+    }
+
+    private func end(_ status: GRPCStatus) {
+        remove()
+        outbox.finish(stream, status, on: connection)
         connection.flush()
     }
 
-    /// Sends one chunk. Returns false if the stream is closed.
-    private func send(_ blob: [UInt8], remaining: Int) -> Bool {
-        var message = header.header()
-        WireWriter.appendUInt64(2, UInt64(remaining), to: &message)
-        WireWriter.appendBytes(3, blob[...], to: &message)
-        WireWriter.appendString(4, Version.etcdAPI, to: &message)
+    /// Sends a chunk in pieces. Returns false if the stream is closed.
+    private func send(_ chunk: [UInt8]) -> Bool {
+        defer {
+            connection.flush()
+            account.measure()
+        }
         lastSentAt = .now()
-        let isOpen = connection.sendMessage(stream, message)
-        connection.flush()
-        account.measure()
-        return isOpen
+        for start in stride(from: 0, to: chunk.count, by: Self.pieceBytes) {
+            let piece: ArraySlice<UInt8> = chunk[start...].prefix(Self.pieceBytes)
+            remainingBytes -= piece.count
+            var message = header.header()
+            WireWriter.appendUInt64(2, UInt64(remainingBytes), to: &message)
+            WireWriter.appendBytes(3, piece, to: &message)
+            WireWriter.appendString(4, Version.etcdAPI, to: &message)
+            guard connection.isOpen, connection.sendMessage(stream, message) else { return false }
+        }
+        return true
     }
 
     private func remove() {

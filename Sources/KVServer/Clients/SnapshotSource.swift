@@ -1,10 +1,11 @@
+import Crypto
 import EtcdBackup
 import KVCore
 import MartletDurableLog
 import MartletReplica
 
-/// The source of a snapshot download: a temporary file, so that a slow client holds no view of the
-/// store, or the view itself if the disk is full or the data directory is gone.
+/// The source of a snapshot download: a view of the store, and after `spill` a temporary file with
+/// the rest.
 ///
 /// `@unchecked Sendable`: used on the snapshot thread only.
 final class SnapshotSource: @unchecked Sendable {
@@ -17,77 +18,106 @@ final class SnapshotSource: @unchecked Sendable {
     /// The result of `open`.
     struct Opened: Sendable {
         let byteCount: Int
-        /// Whether a view is held until `close`.
-        let holdsView: Bool
         /// What an export to etcd's format leaves out.
         var omitted: ExtensionCounts?
     }
 
+    private enum Origin {
+        case job(SnapshotJob)
+        case export(unread: EtcdExport)
+        /// It begins with the byte at this offset of the snapshot.
+        case file(start: Int)
+        case closed
+    }
+
     private let file: String
+    private var origin: Origin = .closed
     private var stream: SnapshotStream?
     private var export: EtcdExport?
-    private var encoded: ArraySlice<UInt8> = []
+    private var byteCount: Int = 0
+    /// The number of bytes that `read` has returned.
+    private var offset: Int = 0
+    private var hash: SHA256 = .init()
 
     init(file: String) { self.file = file }
 
-    func open(_ content: Content, on disk: inout some Disk) -> Opened {
+    func open(_ content: Content) -> Opened {
+        var omitted: ExtensionCounts?
         switch content {
-        case .martlet(let job): open(job, on: &disk)
-        case .etcd(let view): open(exportOf: view, on: &disk)
+        case .martlet(let job):
+            origin = .job(job)
+            // Each message states how many bytes remain, and only compressing them tells.
+            var counted = SnapshotStream(job)
+            while let bytes = counted.next() { byteCount += bytes.count }
+        case .etcd(let view):
+            let unread = EtcdExport(view)
+            origin = .export(unread: unread)
+            byteCount = unread.byteCount
+            omitted = view.extensionCounts()
         }
+        resumeEncoding()
+        return Opened(byteCount: byteCount, omitted: omitted)
     }
 
-    private func open(_ job: SnapshotJob, on disk: inout some Disk) -> Opened {
-        if let byteCount = try? job.write(to: file, on: &disk) {
-            return Opened(byteCount: byteCount, holdsView: false)
+    /// Makes `encodeNext` continue at `offset`. Each encoding of a view has the same chunks.
+    private func resumeEncoding() {
+        switch origin {
+        case .job(let job): stream = SnapshotStream(job)
+        case .export(let unread): export = unread
+        case .file, .closed: preconditionFailure("the view is released")
         }
-        try? disk.remove(file)
-        var counted = SnapshotStream(job)
-        var byteCount = 0
-        while let bytes = counted.next() { byteCount += bytes.count }
-        stream = SnapshotStream(job)
-        return Opened(byteCount: byteCount, holdsView: true)
+        var skipped: Int = 0
+        while skipped < offset, let bytes = encodeNext() { skipped += bytes.count }
+        precondition(skipped == offset, "two encodings of a view differ")
     }
 
-    private func open(exportOf view: StoreView, on disk: inout some Disk) -> Opened {
-        let unread = EtcdExport(view)
+    private func encodeNext() -> [UInt8]? { stream?.next() ?? export?.next() }
+
+    /// Writes the rest to the file, and releases the view. Returns false, and keeps the view, if the
+    /// disk is full or the data directory is gone.
+    func spill(to disk: inout some Disk) -> Bool {
         do throws(DiskError) {
-            try write(unread, on: &disk)
+            try disk.remove(file)
+            var written: Int = 0
+            while let bytes = encodeNext() {
+                try disk.write(file, offset: written, bytes: bytes)
+                let end: Int = written + bytes.count
+                if SnapshotChunkSizes().isSyncDue(from: written, to: end) { try disk.sync(file) }
+                written = end
+            }
         } catch {
             try? disk.remove(file)
-            export = unread
+            resumeEncoding()
+            return false
         }
-        return Opened(
-            byteCount: unread.byteCount, holdsView: export != nil, omitted: view.extensionCounts())
+        releaseView(for: .file(start: offset))
+        return true
     }
 
-    private func write(_ unread: EtcdExport, on disk: inout some Disk) throws(DiskError) {
-        try disk.remove(file)
-        var export: EtcdExport = unread
-        var offset: Int = 0
-        while let bytes = export.next() {
-            try disk.write(file, offset: offset, bytes: bytes)
-            let end: Int = offset + bytes.count
-            if SnapshotChunkSizes().isSyncDue(from: offset, to: end) { try disk.sync(file) }
-            offset = end
+    /// Returns the next chunk of about a megabyte. The last one is the SHA-256 of all others.
+    func read(on disk: inout some Disk) throws(DiskError) -> [UInt8] {
+        guard offset < byteCount else { return Array(hash.finalize()) }
+        let bytes: [UInt8]
+        if case .file(let start) = origin {
+            let count: Int = min(SnapshotChunkSizes().readBytes, byteCount - offset)
+            bytes = try disk.read(file, offset: offset - start, byteCount: count)
+        } else {
+            guard let encoded = encodeNext() else { preconditionFailure("a snapshot ends early") }
+            bytes = encoded
         }
-    }
-
-    /// Reads up to `byteCount` bytes. Each read must begin where the previous one ended.
-    func read(offset: Int, byteCount: Int, on disk: inout some Disk) throws(DiskError) -> [UInt8] {
-        if encoded.isEmpty {
-            guard let bytes = stream?.next() ?? export?.next() else {
-                return try disk.read(file, offset: offset, byteCount: byteCount)
-            }
-            encoded = bytes[...]
-        }
-        defer { encoded = encoded.dropFirst(byteCount) }
-        return [UInt8](encoded.prefix(byteCount))
+        offset += bytes.count
+        hash.update(data: bytes)
+        return bytes
     }
 
     func close(on disk: inout some Disk) {
+        releaseView(for: .closed)
+        try? disk.remove(file)
+    }
+
+    private func releaseView(for next: Origin) {
+        origin = next
         stream = nil
         export = nil
-        try? disk.remove(file)
     }
 }

@@ -63,6 +63,7 @@ final class HostMonitor: @unchecked Sendable {
     func start() {
         guard !isClosed else { return }
         thread.submit { [self, directory] disk in
+            Allocator.releaseUnusedPages()
             let found = Sample(
                 time: .now(), openFiles: Self.openFileCount(),
                 dataBytes: Self.byteCount(of: directory, &disk),

@@ -57,6 +57,8 @@ extension ReplicaLoop {
     /// Returns a job that writes the current state to a file for a client.
     func snapshotJob() -> SnapshotJob { replica.snapshotJob(isForClient: true) }
 
+    func defragment() { replica.defragment() }
+
     /// The replication lag of each peer; empty unless this member is the leader.
     var peerLags: [MemberID: ReplicationLag.Lag] { lagSampler.lags(replica, now: now) }
 

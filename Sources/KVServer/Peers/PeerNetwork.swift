@@ -19,8 +19,8 @@ final class PeerNetwork {
     private let directory: String
     /// Writes and loads incoming snapshots. It is a separate thread because the sender waits for
     /// each chunk, which must not queue behind this member's own snapshot. It is lazy because most
-    /// members never receive one.
-    private lazy var receivingDisk = DiskThread(directory: directory, isBulk: true)
+    /// members never receive one, and not throttled because a member that lacks one logs nothing.
+    private lazy var receivingDisk = DiskThread(directory: directory)
     private let logger: Logger
     /// The outbound links. There are so few that a linear search is faster than hashing.
     @exclusivity(unchecked) private var links: [PeerLink] = []

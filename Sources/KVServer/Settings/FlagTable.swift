@@ -56,7 +56,8 @@ enum FlagTable {
             .supported("Milliseconds without a leader before an election; at least 5 heartbeats.")),
         Flag(
             "snapshot-count", .member, .number, defaultValue: "0",
-            .supported("Number of log entries that triggers a snapshot; 0 decides by log size.")),
+            .supported(
+                "Log entries that trigger a snapshot of up to 8 MiB; otherwise, log size decides.")),
         Flag(
             "snapshot-catchup-entries", older: ["experimental-snapshot-catchup-entries"], .member,
             .number, defaultValue: "5000",

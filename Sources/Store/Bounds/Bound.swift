@@ -11,7 +11,7 @@ public enum Bound: Int, CaseIterable, Sendable {
     case messageEntries, messageBytes, inflightWindow, uncommittedBytes, pendingReads, manyReads
     case fastElections
     // DurableLog.
-    case batchBytes, segmentBytes, readySegments
+    case batchBytes, segmentBytes, readySegments, reservedSegments
     // KVCore: the sizes of data structures and of units of work.
     case quota, keptVersions, keptBytes, provisionalChanges, leafKeys, innerNodes, historyChunk
     case endedLeases, endedKeys, trimmedVersions, snapshotBlock, sortedKeys, sortedRanges
@@ -22,7 +22,7 @@ public enum Bound: Int, CaseIterable, Sendable {
     case directRange, transactionOperations, parkedCalls, unsyncedBytes, forwardFrame
     case recordedLeases, snapshotLogBytes, snapshotEntries, snapshotFrame, retainedEntries
     case retainedBytes, tailBytes, watchCatchUp, leaseShards, watchMessages
-    case willShards, turnWork, writeWindow, applyBacklog, unappliedBytes
+    case willShards, turnWork, writeWindow, applyBacklog, unappliedBytes, shrunkStore
     // Queues that are compacted when most of their elements have been removed.
     case ringSetAside, ringShortened, tailShortened, inflightShortened
     case deadlinesSwept, leaseDeadlinesSwept, cancelledReadsSwept

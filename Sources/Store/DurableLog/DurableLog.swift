@@ -35,8 +35,8 @@ public struct DurableLogSettings: Equatable, Sendable {
     /// bulk load takes a tenth longer. A batch of a few large entries may reach three times this
     /// size.
     public var maxBatchPayloadBytes = 256 << 10
-    /// The number of obsolete segments kept for recycling, about as many as the log fills between
-    /// two snapshots. Recovery must read them, because it cannot know that they are empty.
+    /// The number of obsolete segments that are recycled at once. Recovery must read them, because
+    /// it cannot know that they are empty.
     public var maxReadySegments = 4
 
     /// Creates the default settings.
@@ -62,10 +62,13 @@ public enum LogOutput: Equatable, Sendable {
 
 /// The write-ahead log of a running member.
 public struct DurableLog: ~Copyable {
+    private enum SegmentSource {
+        case new, spare, reserve
+    }
     private enum Purpose {
         case batch(removableThrough: UInt64?)
-        case prepareSegment(number: UInt64, isNew: Bool)
-        case removeSegments
+        case prepareSegment(number: UInt64, SegmentSource)
+        case removeSegments(reserving: [UInt64])
         case read(request: UInt64, range: ClosedRange<UInt64>, expected: [BatchLocation])
     }
     private struct OpenBatch {
@@ -138,8 +141,9 @@ public struct DurableLog: ~Copyable {
     /// Obsolete segments that will be recycled, in ascending order. They precede all segments in
     /// use.
     private var spares: [UInt64] = []
-    /// Obsolete segments that will be removed, in ascending order. They precede all spares.
+    /// Obsolete segments that will leave the log, in ascending order. They precede all spares.
     private var pendingRemoval: [UInt64] = []
+    private var reserve: SegmentReserve = .init()
     /// Whether an operation is removing or recycling the oldest segments. Only one runs at a time,
     /// because a later one that succeeded after a failure would leave a gap.
     private var isShorteningLog = false
@@ -295,6 +299,12 @@ public struct DurableLog: ~Copyable {
         queue[queue.count - 1].removableThrough = newBase.index
     }
 
+    /// Keeps enough obsolete segments for the log to grow by this much without allocating any.
+    public mutating func expectGrowth(byteCount: Int) {
+        let segments: Int = (byteCount + settings.segmentByteCount - 1) / settings.segmentByteCount
+        reserve.capacity = max(0, segments - settings.maxReadySegments)
+    }
+
     /// Writes an empty marker batch, whose sync watermark covers the last batch. Later corruption
     /// of that batch then cannot be mistaken for a torn write. Call this when the log has been
     /// idle.
@@ -416,7 +426,7 @@ public struct DurableLog: ~Copyable {
         case (.read(let request, _, _), .missing):
             // The segment was removed while the read was queued.
             outputs.append(.entriesGone(request: request))
-        case (.prepareSegment(_, isNew: true), .noSpace):
+        case (.prepareSegment(_, .new), .noSpace):
             // The segment has no data yet; the next attempt recreates it.
             isPreparingSegment = false
             if !isDiskFull { outputs.append(.diskSpaceChanged) }
@@ -434,14 +444,15 @@ public struct DurableLog: ~Copyable {
             if let removableThrough { releaseSegments(through: removableThrough) }
             for token in writingTokens { outputs.append(.durable(token: token)) }
             writingTokens.removeAll(keepingCapacity: true)
-        case .prepareSegment(let number, let isNew):
+        case .prepareSegment(let number, let source):
             isPreparingSegment = false
-            if !isNew { isShorteningLog = false }
+            if source == .spare { isShorteningLog = false }
             ready.append(number)
             if isDiskFull { outputs.append(.diskSpaceChanged) }
             allocationError = nil
-        case .removeSegments:
+        case .removeSegments(let kept):
             isShorteningLog = false
+            reserve.add(kept)
             shouldRetryAllocation = isDiskFull
         case .read(let request, let range, let expected):
             finishRead(request, range: range, expected: expected, buffers: buffers)
@@ -501,25 +512,32 @@ public struct DurableLog: ~Copyable {
         shouldRetryAllocation = false
         let number = (ready.last ?? segment) + 1
         let file = SegmentName.file(number)
-        let isNew = spares.isEmpty
-        let source: DiskStep =
-            isNew
-            ? .create(file: file, byteCount: settings.segmentByteCount)
-            : .rename(file: SegmentName.file(spares.removeFirst()), to: file)
+        let source: SegmentSource
+        let allocation: DiskStep
+        if !spares.isEmpty {
+            source = .spare
+            allocation = .rename(file: SegmentName.file(spares.removeFirst()), to: file)
+            isShorteningLog = true
+        } else if !reserve.isEmpty {
+            source = .reserve
+            allocation = .rename(file: reserve.take(), to: file)
+        } else {
+            source = .new
+            allocation = .create(file: file, byteCount: settings.segmentByteCount)
+        }
         let header = SegmentHeader(
             number: number, epoch: epoch, identity: identity,
             byteCount: UInt64(settings.segmentByteCount)
         ).encoded()
         isPreparingSegment = true
-        if !isNew { isShorteningLog = true }
         // Sync the rename before writing the header. Otherwise a crash could leave a recycled file
         // with its old name and the new segment's header. Sync the header before the first batch:
         // if that batch's sync fails, it is written again, and recovery needs the header to find it.
         begin(
             [
-                source, .syncDirectory, .write(file: file, offset: 0, bytes: header),
+                allocation, .syncDirectory, .write(file: file, offset: 0, bytes: header),
                 .sync(file: file),
-            ], lane: .background, purpose: .prepareSegment(number: number, isNew: isNew))
+            ], lane: .background, purpose: .prepareSegment(number: number, source))
     }
 
     private mutating func startWriting() {
@@ -582,13 +600,12 @@ public struct DurableLog: ~Copyable {
     }
 
     private mutating func removeSegmentsIfNeeded() {
-        guard !hasFailed, !isShorteningLog, !pendingRemoval.isEmpty else { return }
+        guard !hasFailed, !isShorteningLog, !pendingRemoval.isEmpty || reserve.hasSurplus else {
+            return
+        }
         isShorteningLog = true
-        let removable = pendingRemoval
+        let (steps, kept) = reserve.retire(pendingRemoval, firstReusable: firstOwnSegment)
         pendingRemoval = []
-        begin(
-            // Remove in order and sync after each, so that a crash cannot leave a gap.
-            removable.flatMap { [.remove(file: SegmentName.file($0)), .syncDirectory] },
-            lane: .background, purpose: .removeSegments)
+        begin(steps, lane: .background, purpose: .removeSegments(reserving: kept))
     }
 }

@@ -53,6 +53,8 @@ public struct Store: ~Copyable, @unchecked Sendable {
     var pendingChanges: UInt32 = 0
     /// The views that may still follow version chains; see `compactStep`.
     var viewFloors: [ViewFloor] = []
+    /// The changes before this number no longer refer to the versions that they replaced.
+    var unlinkedChanges: Int = 0
 
     /// Creates an empty store.
     public init(limits: StoreLimits = StoreLimits()) {
@@ -100,6 +102,7 @@ public struct Store: ~Copyable, @unchecked Sendable {
         reclaimedBytes = other.reclaimedBytes
         rejectedBytes = other.rejectedBytes
         activity = other.activity
+        unlinkedChanges = other.unlinkedChanges
     }
 
     /// Returns a store in the same state, to which another thread can apply an entry. It shares all

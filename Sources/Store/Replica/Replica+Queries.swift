@@ -130,6 +130,9 @@ extension Replica {
         snapshots.snapshotJob(isForClient: isForClient, &node)
     }
 
+    /// Frees disk space in the background, if the files are much larger than the store.
+    public mutating func defragment() { snapshots.defragment() }
+
     /// The users and roles in this member's applied state.
     public var auth: AuthState { mutating get { node.store.auth } }
 

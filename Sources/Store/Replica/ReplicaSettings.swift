@@ -37,6 +37,9 @@ public struct ReplicaSettings: Sendable {
     public var snapshotLogBytes = 128 << 20
     /// The number of entries since the last snapshot that triggers the next one.
     public var snapshotEntries: UInt64 = .max
+    /// By how much the last snapshot may exceed those entries in size. A larger store waits for
+    /// more of them, or small puts would rewrite it again and again.
+    public var smallSnapshotBytes: Int = 8 << 20
     /// The number of entries retained before a snapshot, for followers that lag slightly.
     public var retainedEntries: UInt64 = 5_000
     /// The maximum total size of those entries, all of which are read at startup.

@@ -102,7 +102,7 @@ extension Diagnosis {
             {
                 wrong.append(slowDisk(of: member, sync))
             }
-            let needed = Self.logSpaceBytes + UInt64(max(response.status.dbSize, 0))
+            let needed: UInt64 = Self.neededFreeBytes(response)
             if let free = response.report.freeDiskBytes, free < needed {
                 let directory = (response.report.dataDirectory ?? ".").shellQuoted
                 wrong.append(
@@ -110,7 +110,7 @@ extension Diagnosis {
                         check: .disks, verdict: .wrong, member: member.name,
                         text: """
                             has \(Printer.size(Int64(clamping: free))) of free disk space, but may need \
-                            \(Printer.size(Int64(clamping: needed))) for its log and a snapshot
+                            \(Printer.size(Int64(clamping: needed))) for its log and snapshots
                             """,
                         remedies: [
                             Remedy(
@@ -126,6 +126,15 @@ extension Diagnosis {
         return summary(
             .disks, wrong, silent: silent,
             "all have enough free space; " + (text ?? "no recent writes"))
+    }
+
+    /// The data directory can grow to the deployment guide's size. Even beyond that, the next
+    /// snapshot needs room.
+    private static func neededFreeBytes(_ response: MemberResponse) -> UInt64 {
+        let data: UInt64 = UInt64(max(response.status.dbSize, 0)) + (response.report.keptBytes ?? 0)
+        let peak: UInt64 = 4 * data + 2 * logSpaceBytes
+        let used: UInt64 = min(response.report.dataBytes ?? peak, peak)
+        return max(peak - used, data + logSpaceBytes)
     }
 
     private func slowDisk(of member: MemberState, _ sync: UInt64) -> Finding {

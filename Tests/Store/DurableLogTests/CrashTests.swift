@@ -108,6 +108,37 @@ struct CrashTests {
         }
     }
 
+    @Test("a crash leaves no gap while segments enter and leave the reserve", arguments: 0..<60)
+    func reserve(seed: Int) throws {
+        var random = Seeded(seed: UInt64(seed))
+        var disk = try freshDisk()
+        var driver = LogDriver(
+            opening: disk, recovered: try LogRecovery.open(&disk, identity: testIdentity))
+        var last: UInt64 = 0
+        for round in 0..<10 where driver.failure == nil {
+            for _ in 0..<45 where driver.failure == nil {
+                last += 1
+                driver.log.append(
+                    .init(entries: [entry(last, size: 3_000)]), token: last, commitIndex: 0)
+                driver.settle()
+            }
+            if round == 1 {
+                driver.disk.failAtCall = driver.disk.callCount + 1 + seed * (seed % 2 == 0 ? 1 : 5)
+            }
+            driver.log.expectGrowth(byteCount: smallSettings.segmentByteCount * (12 - round * 2))
+            driver.log.compact(to: LogBase(index: last - 1, term: 1, chain: 1, configuration: []))
+            driver.settle()
+        }
+        let hasFailed = driver.failure != nil
+        #expect(hasFailed)
+        disk = driver.disk
+        disk.crash(random: &random)
+        let recovered = try LogRecovery.open(&disk, identity: testIdentity)
+        let acknowledged = driver.durable.max() ?? 0
+        #expect(recovered.lastIndex >= acknowledged)
+        #expect(recovered.entries.allSatisfy { $0 == entry($0.index, size: 3_000) })
+    }
+
     private func run(_ driver: inout LogDriver, _ model: inout Model, _ random: inout Seeded) {
         var token: UInt64 = 0
         while driver.failure == nil {

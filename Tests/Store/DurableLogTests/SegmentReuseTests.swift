@@ -47,6 +47,38 @@ struct SegmentReuseTests {
         #expect(recovered.tornTail == nil)
     }
 
+    @Test("a log that grows as expected allocates no segment, and then gives them back")
+    func reserve() throws {
+        var disk = try freshDisk()
+        var driver = LogDriver(
+            opening: disk, recovered: try LogRecovery.open(&disk, identity: testIdentity))
+        driver.log.expectGrowth(byteCount: 30 * smallSettings.segmentByteCount)
+        var last: UInt64 = 0
+        var allocations: [Int] = []
+        for _ in 0..<4 {
+            allocations.append(0)
+            for _ in 0..<60 {
+                last += 1
+                driver.log.append(
+                    .init(entries: [entry(last, size: 3_000)]), token: last, commitIndex: 0)
+                driver.collect()
+                while let operation = driver.pending.first {
+                    if case .create? = operation.steps.first {
+                        allocations[allocations.count - 1] += 1
+                    }
+                    _ = driver.performOne()
+                }
+            }
+            driver.log.compact(to: LogBase(index: last, term: 1, chain: 3, configuration: []))
+            driver.settle()
+        }
+        #expect(allocations[0] > 2 * smallSettings.maxReadySegments && allocations[3] == 0)
+        driver.log.expectGrowth(byteCount: 0)
+        driver.settle()
+        let files = try driver.disk.list().filter { $0 != "identity" }
+        #expect(files.count <= 2 + smallSettings.maxReadySegments)
+    }
+
     @Test("a torn batch before stale ones is discarded and reported")
     func tornBatch() throws {
         var (disk, base, last) = try recycledLog()

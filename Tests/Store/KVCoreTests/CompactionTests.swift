@@ -62,6 +62,25 @@ struct CompactionTests {
         #expect(member.store.compactStep(budget: 1) == .finished)
     }
 
+    @Test("a compaction at a deletion frees the deleted values, and keeps the deletions")
+    func deletedValues() throws {
+        let member = Member()
+        for number in 0..<10 { member.put("k\(number)") }
+        weak let value = member.store.history[member.store.history.start].version
+        member.delete("k", end: "l")
+        var view: StoreView? = member.store.takeView()
+        member.compact(member.store.revision)
+        let snapshot = member.snapshot()
+        #expect(member.store.compactStep(budget: 100) == .heldByView)
+        #expect(try view?.range(rangeRequest("k", end: "l", revision: 11)).count == 10)
+        view = nil
+        #expect(member.store.compactStep(budget: 15) == .more)
+        #expect(member.store.compactStep(budget: 5) == .finished)
+        #expect(value == nil && member.snapshot() == snapshot)
+        let deletions = member.store.changes(from: member.store.history.start, limit: 100)
+        #expect(deletions.count == 10 && deletions.allSatisfy(\.isDeletion))
+    }
+
     @Test("a view delays the trimming of its versions until it is released")
     func heldByView() throws {
         let member = Member()

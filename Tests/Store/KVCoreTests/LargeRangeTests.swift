@@ -171,6 +171,20 @@ struct LargeRangeTests {
         #expect(member.store.compactStep(budget: .max) == .finished)
     }
 
+    @Test("the later versions of a key count as the work of a step", arguments: [false, true])
+    func laterVersions(countOnly: Bool) throws {
+        let member = Member()
+        for number in 0..<10 { member.put("k\(number)") }
+        var request = rangeRequest("k", end: "l", revision: member.store.revision)
+        request.countOnly = countOnly
+        member.delete("k", end: "l")
+        for number in 0..<1_000 { member.put("k\(number % 10)") }
+        var readers = try begin(member, request)
+        var steps = 0
+        let response = try finish(&readers, visits: { 50 }, between: { _ in steps += 1 })
+        #expect(try response == whole(member, request) && steps >= 10)
+    }
+
     @Test("a range overtaken by a compaction fails after the grace period and releases its view")
     func compacted() throws {
         let member = Member()

@@ -27,6 +27,9 @@ extension Scenario {
         settings.workLimits.watches.fanOutEvents = random.draw(1...60)
         settings.workLimits.watches.sentMessages = random.draw(1...20)
         settings.workLimits.watches.sentBytes = random.draw(1...8_000)
+        if random.chance(100) { settings.smallSnapshotBytes = random.draw(0...20_000) }
+        // Any snapshot then puts obsolete segments into the reserve.
+        if random.chance(150) { settings.log.maxReadySegments = 0 }
     }
 
     /// Draws small budgets, memory pressure, hung disks, purges and forks, from its own random

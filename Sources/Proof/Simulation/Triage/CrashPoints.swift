@@ -99,6 +99,7 @@ public struct CrashPoints: Sendable {
             failsCalls: true),
         Script(name: "a membership change", scenario: changing, member: 0),
         Script(name: "a single member whose disk fills up", scenario: filling, member: 0),
+        Script(name: "a single member with a reserve of segments", scenario: reserving, member: 0),
     ]
 
     /// Returns a scenario without faults, with segments and snapshots so small that every code path
@@ -136,6 +137,12 @@ public struct CrashPoints: Sendable {
         var scenario = faultFree(members: 1)
         scenario.disk.fillsEveryMicroseconds = 200_000
         scenario.settings.diskSpaceRetryMicroseconds = 100_000
+        return scenario
+    }
+
+    private static var reserving: Scenario {
+        var scenario = faultFree(members: 1)
+        scenario.settings.log.maxReadySegments = 0
         return scenario
     }
 

@@ -145,13 +145,18 @@ final class VersionStorage: ManagedBuffer<VersionHeader, UInt8> {
 
     /// Returns the version of this key that was current at `revision`, which may be a tombstone.
     /// Returns nil if the key did not exist yet or that version has been compacted.
-    func version(at revision: Int64) -> VersionStorage? {
+    ///
+    /// - Parameter steps: rises by the number of later versions.
+    func version(at revision: Int64, steps: inout Int) -> VersionStorage? {
         if modRevision <= revision { return self }
-        var candidate = previous
-        while let version = candidate, version.modRevision > revision {
-            candidate = version.previous
+        // This version retains those that it passes. Retaining them here would write to each one.
+        defer { withExtendedLifetime(self) {} }
+        var candidate: Unmanaged<VersionStorage>? = .passUnretained(self)
+        while let later = candidate, later._withUnsafeGuaranteedRef({ $0.modRevision > revision }) {
+            candidate = later._withUnsafeGuaranteedRef { $0.unretainedPrevious }
+            steps += 1
         }
-        return candidate
+        return candidate?.takeUnretainedValue()
     }
 }
 

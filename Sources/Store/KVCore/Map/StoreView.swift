@@ -131,7 +131,7 @@ extension Store {
     public mutating func compactStep(budget: Int) -> CompactStepResult {
         viewFloors.removeAll { $0.isReleased.load(ordering: .acquiring) }
         // A view follows `previous` only for versions newer than its floor, and trimming unlinks
-        // only versions older than every floor. They therefore never access the same field.
+        // only versions that are newer than no floor. They therefore never access the same field.
         let target = viewFloors.reduce(compactedRevision) { min($0, $1.compactedRevision) }
         var remaining = budget
         while history.start < history.end {
@@ -147,6 +147,16 @@ extension Store {
             if version.withKey({ tree.find($0) }) === version {
                 tree.remove(positionOf: version)
             }
+        }
+        // A watch from the compacted revision gets that revision's changes, but not what they
+        // replaced. After the deletion of a prefix, that is nearly all of the memory.
+        unlinkedChanges = max(unlinkedChanges, history.start)
+        while unlinkedChanges < history.end, history[unlinkedChanges].version.modRevision <= target
+        {
+            guard remaining > 0 else { return .more }
+            remaining -= 1
+            _ = history[unlinkedChanges].version.takePrevious()
+            unlinkedChanges += 1
         }
         return target < compactedRevision ? .heldByView : .finished
     }

@@ -94,7 +94,7 @@ public struct LargeRange: Sendable {
     /// Whether the next step needs a view. A range that has already been sorted does not.
     var needsView: Bool { phase == .measuring || (options.isStreamable && phase != .finished) }
 
-    /// Advances by about `visits` keys and `bytes` bytes, and by at least one key. It must not be
+    /// Advances by about `visits` versions and `bytes` bytes, and by at least one key. It must not be
     /// called after the last bytes. The view must be at least as new as the request.
     mutating func step(on view: StoreView?, visits: Int, bytes: Int) throws(EtcdError) -> Step {
         if let view {
@@ -127,22 +127,24 @@ public struct LargeRange: Sendable {
                 return false
             }
             visited += 1
-            if let version = visibleVersion(of: head), !version.isTombstone { body(version) }
+            if let version = visibleVersion(of: head, steps: &visited), !version.isTombstone {
+                body(version)
+            }
             return true
         }
         return next
     }
 
     @inline(__always)
-    private func visibleVersion(of head: VersionStorage) -> VersionStorage? {
+    private func visibleVersion(of head: VersionStorage, steps: inout Int) -> VersionStorage? {
         if let filter, filter.hides(head) { return nil }
         // A key changes at most once per revision.
-        if includedChanges > 0, let version = head.version(at: revision + 1),
+        if includedChanges > 0, let version = head.version(at: revision + 1, steps: &steps),
             version.subRevision < includedChanges
         {
             return version
         }
-        return head.version(at: revision)
+        return head.version(at: revision, steps: &steps)
     }
 
     // MARK: - RangeStream
@@ -238,8 +240,10 @@ public struct LargeRange: Sendable {
         guard let view else { preconditionFailure("this range step needs a view") }
         var counter = KeyCounter(revision: revision, budget: max(visits, 1))
         rest.withPositions { span in
-            view.tree.count(span, &counter) { head, _ in
-                visibleVersion(of: head)?.isTombstone == false
+            view.tree.count(span, &counter) { head, budget in
+                var steps: Int = 0
+                defer { budget -= steps }
+                return visibleVersion(of: head, steps: &steps)?.isTombstone == false
             }
         }
         count += Int64(counter.count)

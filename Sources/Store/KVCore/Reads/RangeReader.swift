@@ -18,9 +18,12 @@ struct RangeReader {
 
     /// Visits the live versions of a range at a revision, in key order.
     func visit(_ range: KeyRange, at target: Int64, _ body: (VersionStorage) -> Bool) {
+        var steps: Int = 0
         tree.scan(range, deletedBy: target) { head in
             if head.modRevision <= target { return head.isTombstone || body(head) }
-            guard let version = head.version(at: target), !version.isTombstone else { return true }
+            guard let version = head.version(at: target, steps: &steps), !version.isTombstone else {
+                return true
+            }
             return body(version)
         }
     }

@@ -14,6 +14,9 @@ struct SnapshotManager: ~Copyable {
     private var byteCount: Int
     /// The size of the entries logged since the newest snapshot.
     private var logBytes: Int
+    /// The most that the files are known to hold since the last snapshot began. It omits the revision
+    /// history, which returns after each compaction.
+    private var peakBytes: Int
     private var isWriting = false
     /// Whether a peer is waiting for a snapshot to be written.
     private var isRequested = false
@@ -50,6 +53,7 @@ struct SnapshotManager: ~Copyable {
         self.mark = mark
         byteCount = recovered.snapshotByteCount
         logBytes = recovered.logByteCount
+        peakBytes = recovered.snapshotByteCount
         obsolete = recovered.olderSnapshots
         let base = recovered.log.base
         memberships = [(base.index, base.configuration)] + recovered.coveredMemberships
@@ -69,6 +73,7 @@ struct SnapshotManager: ~Copyable {
         isWriting = true
         writingLogBytes = logBytes
         logBytes = 0
+        peakBytes = 0
     }
 
     /// Schedules a retry after a backoff, because the disk was full.
@@ -107,12 +112,27 @@ struct SnapshotManager: ~Copyable {
 
     mutating func diskSpaceReturned() { pausedUntil = 0 }
 
+    /// Lets a snapshot replace the files if they are mostly obsolete, also through a compaction alone.
+    mutating func defragment() { peakBytes = max(peakBytes, byteCount + logBytes) }
+
+    /// Whether a snapshot would free more than it writes, and enough to matter.
+    private func hasShrunk(_ node: borrowing NodeState) -> Bool {
+        let stored: Int = Int(node.store.logicalBytes)
+        return peakBytes - stored > max(stored, node.settings.snapshotLogBytes / 4)
+    }
+
+    private func hasEnoughEntries(_ node: borrowing NodeState) -> Bool {
+        node.store.appliedIndex - mark.position.index >= node.settings.snapshotEntries
+            && byteCount - logBytes <= node.settings.smallSnapshotBytes
+    }
+
     /// Starts a snapshot when the log since the last one exceeds both `snapshotLogBytes` and the
     /// last snapshot's size, so that snapshots at most double the bytes written. On a full disk, it
     /// starts one as soon as that would free a segment.
     mutating func takeSnapshotIfDue(
         _ node: inout NodeState, _ corruption: borrowing CorruptionGuard
     ) {
+        peakBytes = max(peakBytes, Int(node.store.logicalBytes) - Int(node.store.historyBytes))
         guard !isWriting, !node.isStopping, !removing.contains(node.store.appliedIndex)
         else { return }
         let entries = node.store.appliedIndex - mark.position.index
@@ -120,11 +140,12 @@ struct SnapshotManager: ~Copyable {
         // resync.
         guard entries > 0, !corruption.isAlarmed || !requested.isEmpty,
             logBytes > max(node.settings.snapshotLogBytes, byteCount)
-                || entries >= node.settings.snapshotEntries
+                || hasEnoughEntries(node) || hasShrunk(node)
                 || (node.log.isDiskFull && node.log.hasOlderSegments) || isRequested,
             node.now >= pausedUntil
         else { return }
-        if entries >= node.settings.snapshotEntries { Bound.snapshotEntries.reached() }
+        if hasEnoughEntries(node) { Bound.snapshotEntries.reached() }
+        if hasShrunk(node) { Bound.shrunkStore.reached() }
         if logBytes > max(node.settings.snapshotLogBytes, byteCount) {
             Bound.snapshotLogBytes.reached()
         }
@@ -149,7 +170,9 @@ struct SnapshotManager: ~Copyable {
 
     mutating func snapshotWritten(_ outcome: SnapshotOutcome, _ node: inout NodeState) {
         switch outcome {
-        case .failed(_, let error) where error.kind == .noSpace: backOffOnFullDisk(now: node.now)
+        case .failed(_, let error) where error.kind == .noSpace:
+            node.log.expectGrowth(byteCount: 0)
+            backOffOnFullDisk(now: node.now)
         case .failed(_, let error): node.stop(.log(.disk(error)))
         case .written(let index, let byteCount):
             ended()
@@ -167,6 +190,7 @@ struct SnapshotManager: ~Copyable {
             node.core.step(.snapshotWritten(mark), now: node.now)
             self.mark = mark
             self.byteCount = byteCount
+            node.log.expectGrowth(byteCount: node.log.isDiskFull ? 0 : byteCount)
             compactLog(&node)
         }
     }
@@ -326,6 +350,8 @@ struct SnapshotManager: ~Copyable {
         self.mark = mark
         self.byteCount = snapshot.byteCount
         logBytes = 0
+        peakBytes = 0
+        node.log.expectGrowth(byteCount: 0)
     }
 
     mutating func discardIncoming(_ mark: SnapshotMark, _ node: inout NodeState) {

@@ -27,3 +27,5 @@ const char *martlet_jemalloc_version(void) {
     mallctl("version", &version, &length, NULL, 0);
     return counted ? version : NULL;
 }
+
+void martlet_jemalloc_decay(void) { mallctl("arena.0.decay", NULL, NULL, NULL, 0); }

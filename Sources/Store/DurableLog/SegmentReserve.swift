@@ -1,0 +1,52 @@
+import MartletBounds
+
+/// Obsolete segments that wait outside the log until it needs them.
+///
+/// A large store fills many segments between two snapshots, and zero-filling them would write the
+/// log twice. Recovery reads every segment of the log, so these get a temporary name instead, which
+/// the next start deletes.
+///
+/// Invariant: a segment is listed only once its rename is durable, and has the configured size.
+struct SegmentReserve {
+    /// The number of segments to keep.
+    var capacity: Int = 0
+    /// Their former numbers.
+    private var segments: [UInt64] = []
+
+    var isEmpty: Bool { segments.isEmpty }
+    var hasSurplus: Bool { segments.count > capacity }
+
+    private static func file(_ segment: UInt64) -> String { "spare-\(segment).tmp" }
+
+    /// Plans to take the oldest segments out of the log, and to remove the reserve's surplus.
+    ///
+    /// - Parameter firstReusable: earlier segments may have another size.
+    /// - Returns: the steps, and the segments to `add` once those have succeeded.
+    mutating func retire(_ obsolete: [UInt64], firstReusable: UInt64)
+        -> (steps: [DiskStep], kept: [UInt64])
+    {
+        var steps: [DiskStep] = segments.dropFirst(capacity).map { .remove(file: Self.file($0)) }
+        segments = Array(segments.prefix(capacity))
+        var kept: [UInt64] = []
+        for segment in obsolete {
+            let file: String = SegmentName.file(segment)
+            if segment >= firstReusable, segments.count + kept.count < capacity {
+                kept.append(segment)
+                steps.append(.rename(file: file, to: Self.file(segment)))
+            } else {
+                steps.append(.remove(file: file))
+            }
+            // Proceed in order and sync after each, so that a crash cannot leave a gap.
+            steps.append(.syncDirectory)
+        }
+        return (steps, kept)
+    }
+
+    mutating func add(_ kept: [UInt64]) { segments += kept }
+
+    /// Returns the name of a file to recycle.
+    mutating func take() -> String {
+        Bound.reservedSegments.reached()
+        return Self.file(segments.removeLast())
+    }
+}
