@@ -85,6 +85,10 @@ struct DiagnosisTests {
             $0.response = nil
             $0.closedClientURLs = [ClosedPort(url: "", cause: "closed", obstacle: .handshake)]
         },
+        Fault(.members, "is fenced, and refuses logins", remedy: "kvctl doctor --endpoints") {
+            $0.response = nil
+            $0.closedClientURLs = [ClosedPort(url: "", cause: "fenced: why", obstacle: .fence)]
+        },
         Fault(.ports, "peer port closed", remedy: "kvctl member update 2 --peer-urls=") {
             $0.closedPeerURLs = [ClosedPort(url: "http://10.0.0.2:2380", cause: "refused")]
             $0.response?.status.leader = 0

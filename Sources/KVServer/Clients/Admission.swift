@@ -43,7 +43,7 @@ final class Admission {
         on connection: some ClientConnection
     ) throws(RequestFailure) {
         if head.requiresLeader {
-            if requireLeader.rejectsNewStreams { throw RequestFailure(.noLeader) }
+            if requireLeader.rejectsNewStreams { throw requireLeader.rejection }
             if method.mayWaitLong { connection.session.leaderRequiredStreams.insert(stream) }
         }
         if let token = head.token {

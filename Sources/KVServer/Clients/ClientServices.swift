@@ -37,6 +37,7 @@ final class ClientServices {
             electionTimeout: .microseconds(
                 Int64(configuration.replica.raft.electionTimeoutMicroseconds)))
         requireLeader.isBehind = { [unowned replica] in replica.lagReason != nil }
+        requireLeader.restoreNotice = { [unowned replica] in replica.restoreGate.notice }
         self.replica = replica
         ranges = Self.ranges(of: replica, within: budget, drainedBytes: drainedBytes)
         passwords = PasswordVerifier(loop: loop, cost: configuration.auth.bcryptCost)

@@ -17,6 +17,7 @@ final class RequireLeaderPolicy {
     /// Fails the open streams that require a leader.
     var endStreams: () -> Void = {}
     var isBehind: () -> Bool = { false }
+    var restoreNotice: () -> String? = { nil }
     /// The time at which the leader was lost; nil while there is a leader.
     private var lostAt: NIODeadline?
 
@@ -30,6 +31,9 @@ final class RequireLeaderPolicy {
     var rejectsNewStreams: Bool {
         lostAt.map { loop.now - $0 >= electionTimeout && !isBehind() } ?? false
     }
+
+    /// The failure of such a stream. A fence must not look like a lost quorum.
+    var rejection: RequestFailure { RequestFailure(.noLeader, detail: restoreNotice() ?? "") }
 
     func leaderChanged(to leader: MemberID?) {
         guard leader == nil else {

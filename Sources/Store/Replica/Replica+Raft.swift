@@ -8,6 +8,7 @@ extension Replica {
     mutating func settle() {
         var hasDecided: Bool
         repeat {
+            if node.restoreGate.mode != .open { refuseReadsWithoutLeader() }
             if node.isBehind { refuseWaitingReads() }
             reads.startRound(&node)
             writes.sendForwards(&node)

@@ -14,6 +14,13 @@ struct RestoreReport {
     var keyCount: Int64 { Int64(state.view.liveKeyCount) }
 }
 
+extension FencingPlan {
+    /// The names and peer URLs of the members to fence.
+    var targetList: String {
+        targets.map { "\($0.name) (\($0.peerURLs.joined(separator: ",")))" }.joined(separator: ", ")
+    }
+}
+
 extension Printer {
     func restored(_ report: RestoreReport) -> [UInt8] {
         let members = report.members
@@ -41,13 +48,10 @@ extension Printer {
             text.line("If clients hold revisions in 32 bits, restore with a small --bump-revision")
         }
         if let plan = report.fencing {
-            let targets: [String] = plan.targets.map {
-                "\($0.name) (\($0.peerURLs.joined(separator: ",")))"
-            }
             text.line(
                 """
                 Once started, this member fences cluster \(String(plan.sourceClusterID, radix: 16)): \
-                \(targets.joined(separator: ", "))
+                \(plan.targetList)
                 """)
         }
         guard members.all.count > 1 else { return text.bytes }

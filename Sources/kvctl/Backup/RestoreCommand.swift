@@ -65,7 +65,7 @@ extension SnapshotCommand {
         @Flag(
             help: """
                 Stop the source cluster's members from serving, now or whenever they return. Never \
-                use it for a copy, such as a staging cluster.
+                use it for a test or a copy, such as a staging cluster.
                 """)
         var fence: Bool = false
 
@@ -120,6 +120,7 @@ extension SnapshotCommand {
                 source: source, directory: path, members: members, oldRevision: content.revision,
                 state: content.state, fencing: fencing)
             Output.write(globals.printer.restored(report))
+            if let fencing { Self.warn(of: fencing, in: path) }
             let sourceSize: Int = content.cluster?.members.count ?? 0
             if isListOmitted, waitForMajority || sourceSize > 1 {
                 Output.note(
@@ -141,6 +142,15 @@ extension SnapshotCommand {
                 """
                 # A member with a configuration file ignores variables. Set initial-cluster and \
                 initial-cluster-state in the file instead.
+                """)
+        }
+
+        private static func warn(of plan: FencingPlan, in path: String) {
+            Output.note(
+                """
+                kvctl: warning: once started, this member stops \(plan.targetList), and any members \
+                added since, even if they are serving clients. For a test or a copy, delete \
+                \(path.shellQuoted) and restore without --fence.
                 """)
         }
 

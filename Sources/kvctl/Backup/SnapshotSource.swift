@@ -86,7 +86,11 @@ struct SnapshotSource {
                 status = try await client.status(at: index)
             } catch {
                 guard error.isRetryable else { throw error }
-                fail(error)
+                if error.isFromFencedMember {
+                    fail(refusedLogin(error))
+                } else {
+                    fail(error)
+                }
                 continue
             }
             if let notice = status.fenceNotice { fences[status.header.clusterID] = notice }
@@ -138,6 +142,17 @@ struct SnapshotSource {
         // Both sides of a conflict report it, and one may still serve.
         guard let notice = status.restoreNotices.first else { return nil }
         return (try? await client.checkHealth(at: index)) == nil ? notice : nil
+    }
+
+    /// A fenced member cannot know whether a password is still valid.
+    private func refusedLogin(_ error: KVClientError) -> CommandFailure {
+        CommandFailure(
+            """
+            \(error.endpoint) was not saved, because a fenced member cannot check a password \
+            (\(error.detail)); to recover its writes, pass --allow-fenced with root's client \
+            certificate and no user, or stop it and keep its data directory, which `kvctl snapshot \
+            restore` reads
+            """)
     }
 
     private func rejection(_ index: Int, _ notice: String) -> CommandFailure {

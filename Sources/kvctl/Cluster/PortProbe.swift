@@ -1,5 +1,6 @@
 import KVClient
 import MartletHTTP1Client
+import MartletReplica
 import MartletSecureTransport
 import NIOCore
 import NIOPosix
@@ -19,6 +20,7 @@ struct PortProbe: Sendable {
     }
 
     private static let startupMarker: String = "[-]startup failed: "
+    private static let readMarker: String = "[-]linearizable_read failed: "
     private static let maxBytes: Int = 16 << 10
     /// Well below the time after which a member closes a connection for being idle.
     private static let closeWait: TimeAmount = .seconds(1)
@@ -54,10 +56,22 @@ struct PortProbe: Sendable {
         }
     }
 
+    /// The cause and remedy if a fence or an unfinished restore keeps the member from serving.
+    func restoreNotice() async -> String? {
+        guard let body = try? await get("/readyz/linearizable_read", material),
+            body.hasPrefix(Self.readMarker + RestoreGate.noticePrefix)
+        else { return nil }
+        return String(body.dropFirst(Self.readMarker.count).prefix { $0 != "\n" })
+    }
+
     /// Why the member says that it cannot take part in a quorum, if it does.
     func quorumFailure() async -> String? {
         guard let body = try? await get("/health?exclude=NOSPACE", material) else { return nil }
+        if body.contains("ALARM CORRUPT") { return "it has a corruption alarm" }
         if body.contains("DISK STALLED") { return "its disk has stalled" }
+        if body.contains("DATA DIRECTORY MISSING") {
+            return "its data directory was deleted or moved; its data is lost when it stops"
+        }
         return body.contains("RAFT NO LEADER") ? "it has no leader" : nil
     }
 

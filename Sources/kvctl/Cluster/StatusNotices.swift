@@ -9,3 +9,7 @@ extension Etcd.StatusResponse {
     /// Restore conflicts and restores that wait for a majority, each with its cause and remedy.
     var restoreNotices: [String] { errors.filter { $0.hasPrefix(RestoreGate.noticePrefix) } }
 }
+
+extension KVClientError {
+    var isFromFencedMember: Bool { detail.contains(Fence.noticePrefix) }
+}

@@ -2,6 +2,7 @@ import EtcdMessages
 import EtcdWire
 import Glibc
 import KVClient
+import MartletReplica
 import MartletSettings
 import NIOCore
 import NIOPosix
@@ -155,10 +156,14 @@ struct ClusterExaminer: Sendable {
         func port(_ obstacle: ClosedPort.Obstacle, _ cause: String = error.cause) -> ClosedPort {
             ClosedPort(url: endpoint.description, cause: cause, obstacle: obstacle)
         }
-        if Self.isLoginFailure(error) { return port(.login) }
+        let probe = PortProbe(endpoint, tls: tls, limit: Self.probeWait)
         // Of the requests that can end a query, only the login needs a current member.
         if error.isMemberBehind { return port(.quorum, "it is behind its cluster") }
-        let probe = PortProbe(endpoint, tls: tls, limit: Self.probeWait)
+        // These states need no login to be seen, and other advice would be wrong for them.
+        let notice: String? = error.kind == .unreachable ? nil : await probe.restoreNotice()
+        if let notice, notice.contains(Fence.noticePrefix) { return port(.fence, notice) }
+        if Self.isLoginFailure(error) { return port(.login) }
+        if let notice { return port(.restore, notice) }
         switch await probe.run() {
         case .noConnection: return port(.noConnection)
         case .silent: return port(.silence)
@@ -169,7 +174,9 @@ struct ClusterExaminer: Sendable {
             guard error.kind != .unreachable || error.isDialTimeout else {
                 return port(.handshake)
             }
-            return await probe.quorumFailure().map { port(.quorum, $0) } ?? port(.delay)
+            if let failure = await probe.quorumFailure() { return port(.quorum, failure) }
+            guard !error.detail.isEmpty else { return port(.delay) }
+            return port(.delay, "\(error.cause): \(error.detail)")
         }
     }
 

@@ -47,7 +47,11 @@ struct ClosedPort: Equatable, Error {
         case delay
         /// The member cannot check a password, because it has no leader or is behind.
         case quorum
+        /// Likewise, because its restore waits for other members or conflicts with them.
+        case restore
         case login
+        /// A restored cluster has superseded the member, which therefore refuses logins.
+        case fence
         case otherMember
     }
 

@@ -37,6 +37,17 @@ extension Diagnosis {
         }
     }
 
+    /// The fenced members among endpoints at which no login works. The others must not be started,
+    /// because they could serve beside the restored cluster.
+    var fencedEndpoints: [Finding] {
+        cluster.strayEndpoints.filter { $0.obstacle == .fence }.map { port in
+            let control = MemberControl(host: (try? ServerAddress(port.url))?.host)
+            return Finding(
+                check: .fencing, verdict: .wrong, text: "\(port.url): \(port.cause)",
+                remedies: Self.remedies(for: .fence, control))
+        }
+    }
+
     /// Clusters beside the examined one that no fence separates from it. While there is one,
     /// starting or replacing members could destroy the data of either.
     var splits: [Finding] {

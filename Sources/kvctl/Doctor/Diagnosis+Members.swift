@@ -42,7 +42,7 @@ extension Diagnosis {
         return Self.remedies(for: isRunning ? .silence : .noConnection, control(member))
     }
 
-    private static func remedies(for obstacle: ClosedPort.Obstacle, _ control: MemberControl)
+    static func remedies(for obstacle: ClosedPort.Obstacle, _ control: MemberControl)
         -> [Remedy]
     {
         switch obstacle {
@@ -72,6 +72,16 @@ extension Diagnosis {
                 control.remedy(
                     .showLog, if: "shows which members it cannot reach; a majority must run")
             ]
+        // The member's notice has the remedy.
+        case .restore: []
+        case .fence:
+            [
+                Remedy("kvctl doctor --endpoints URLS", if: "with those of the restored cluster"),
+                control.remedy(
+                    .retire,
+                    if: "if the restore stands; keep its data, which may have other writes"
+                ),
+            ]
         case .login: [Remedy("kvctl doctor --user root", if: "or another user, with its password")]
         }
     }
@@ -87,6 +97,8 @@ extension Diagnosis {
             "closes new connections: it is at its connection limit, or a proxy cannot reach it"
         case .delay: "runs, but does not complete the request"
         case .quorum: "runs, but is not part of a quorum"
+        case .restore: "runs, but its restore is not finished"
+        case .fence: "runs, but is fenced"
         case .login: "runs, but the login is missing or fails"
         }
     }

@@ -8,7 +8,9 @@ struct Diagnosis {
     let cluster: ClusterState
 
     var findings: [Finding] {
-        guard !cluster.members.isEmpty else { return [noEndpointResponds] }
+        guard !cluster.members.isEmpty else {
+            return fencedEndpoints.isEmpty ? [noEndpointResponds] : fencedEndpoints
+        }
         guard !isSuperseded else { return superseded }
         guard splits.isEmpty else { return restore + (isRestoreWaiting ? [] : splits) }
         guard fencedSources.isEmpty else { return findings(.quorum) + fencedSources + fencing }

@@ -1,4 +1,4 @@
-# shellcheck shell=bash source=/dev/null
+# shellcheck shell=bash source=/dev/null disable=SC2154
 source ./harness.sh
 
 for n in 1 2 3; do member $n --initial-cluster "$(three_members)"; done
@@ -13,6 +13,19 @@ scenario() {
     kvctl snapshot status "$(sed -n 's/^Snapshot saved at //p' logs/dated)"
     example stream
     kvctl put /app/state lost
+
+    # The copy takes the ports of host 5.
+    spare="s,http://127.0.0.1:12379,${client_urls[5]},;s,http://127.0.0.1:12380,${peer_urls[5]},"
+    block copy | sed "$spare" >copy.block
+    start copy bash -euo pipefail -c "trap exit TERM; source ./copy.block"
+    serving 5
+    example inspect "$spare"
+    printed inspect /app/state
+    has_value /app/state saved --endpoints "${client_urls[5]}"
+    has_value /app/state lost
+    stop copy
+    fails test -e backup-copy/fencing
+    rm -r backup-copy
 
     stop n2
     rm -r n2
@@ -35,6 +48,7 @@ scenario() {
         example swap || true
         [ -e /var/lib/martlet/identity ]
         example restore "s/--name n1/--name n$n/"
+        fails test -e /var/lib/martlet.new/fencing
         example swap
         [ ! -e /var/lib/martlet.new ]
         mv /var/lib/martlet n$n

@@ -35,7 +35,11 @@ END
     stop n1 n2
 
     example restore
+    fails printed restore "fences cluster"
+    rm -r /var/lib/martlet.new
+    example restore "s/--name n3/--fence &/"
     printed restore "fences cluster"
+    printed restore "this member stops n"
     mv /var/lib/martlet /var/lib/martlet.old
     mv /var/lib/martlet.new /var/lib/martlet
     far_member

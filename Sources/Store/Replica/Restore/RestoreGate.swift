@@ -44,9 +44,11 @@ package struct RestoreGate: Equatable, Sendable {
     func check(_ kind: ClientRequest.Kind) throws(RequestFailure) {
         if case .auth(let call) = kind, call != .change { return }
         guard ![.probe, .memberList, .hashKV, .alarm].contains(kind) else { return }
-        // Clients treat this error as proof that nothing was written, and fail over.
-        throw RequestFailure(.noLeader, detail: notice ?? "")
+        throw refusal
     }
+
+    /// Clients treat this error as proof that nothing was written, and fail over.
+    var refusal: RequestFailure { RequestFailure(.noLeader, detail: notice ?? "") }
 }
 
 extension Replica {
@@ -62,6 +64,14 @@ extension Replica {
             // Clients could not renew their leases, so extend them as a new leader would.
             leases.expirer.start(node)
         }
+    }
+
+    /// Without a leader, a login or another read that passes the gate would only time out, and so
+    /// hide the gate's reason.
+    mutating func refuseReadsWithoutLeader() {
+        guard node.core.leader == nil, reads.pending.count > 0 else { return }
+        let refusal: RequestFailure = node.restoreGate.refusal
+        reads.failAll(refusal, &node)
     }
 
     /// Stops serving and taking part in consensus, until the process ends.
