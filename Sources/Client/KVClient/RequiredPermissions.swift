@@ -33,6 +33,7 @@ enum RequiredPermissions {
         case is Etcdserverpb_LeaseRevokeRequest, is Etcdserverpb_LeaseKeepAliveRequest:
             "write permission on all keys of the lease"
         case is Etcdserverpb_LeaseTimeToLiveRequest: "read permission on all keys of the lease"
+        case is Etcdserverpb_LeaseLeasesRequest: "read permission on the keys of all leases"
         default: needsRoot(method) ? "the root role" : nil
         }
     }

@@ -79,14 +79,16 @@ public struct MemberDetails: Equatable, Sendable {
     public var unusableTLSFile: String?
     /// Whether something keeps opening TLS connections to a lone member's plaintext peer port.
     package var isDialedWithTLS: Bool = false
-    /// The time since a restore created this member's data directory, by the member's own clock.
+    /// The time since a restore created this member's cluster.
     package var restoreAgeMicroseconds: UInt64?
     /// The cluster that a restore with `--fence` has replaced with this member's.
     package var supersededClusterID: UInt64?
-    /// The cluster whose data a restore has put into this member's data directory.
+    /// The cluster from whose data this member's cluster was restored.
     package var sourceClusterID: UInt64?
     /// The time since this process began to serve.
     package var uptimeMicroseconds: UInt64?
+    /// `simple`, or the method and fingerprint of the key for JSON Web Tokens; reported to root only.
+    package var tokenKey: String?
 
     /// Creates details with no field set.
     public init() {}
@@ -133,6 +135,7 @@ public struct MemberDetails: Equatable, Sendable {
         static let supersededCluster: UInt32 = 1_062
         static let sourceCluster: UInt32 = 1_063
         static let uptime: UInt32 = 1_064
+        static let tokenKey: UInt32 = 1_065
     }
 
     /// Appends the fields that are set. Zeros are encoded, because they differ from absent fields.
@@ -186,6 +189,7 @@ public struct MemberDetails: Equatable, Sendable {
         add(Field.supersededCluster, supersededClusterID)
         add(Field.sourceCluster, sourceClusterID)
         add(Field.uptime, uptimeMicroseconds)
+        WireWriter.appendString(Field.tokenKey, tokenKey ?? "", to: &message)
     }
 
     /// Decodes the details from a `StatusResponse`, or from the unknown fields that another decoder
@@ -235,6 +239,7 @@ public struct MemberDetails: Equatable, Sendable {
             case Field.supersededCluster: supersededClusterID = try reader.readUInt64(tag)
             case Field.sourceCluster: sourceClusterID = try reader.readUInt64(tag)
             case Field.uptime: uptimeMicroseconds = try reader.readUInt64(tag)
+            case Field.tokenKey: tokenKey = try Self.text(&reader, tag)
             case Field.zone: zone = try Self.text(&reader, tag)
             case Field.leaderPriority: leaderPriority = try reader.readUInt64(tag)
             case Field.leaderHold: leaderHoldSeconds = try reader.readUInt64(tag)

@@ -12,8 +12,13 @@ struct AuthSettings: Sendable {
 
     init() {}
 
-    var tokenProvider: any TokenProvider {
-        if let signing { return JSONWebTokens(key: signing.key, ttl: signing.life) }
+    /// Equal on members that accept each other's tokens.
+    var tokenKey: String { signing?.key.fingerprint ?? "simple" }
+
+    func tokenProvider(clusterID: UInt64) -> any TokenProvider {
+        if let signing {
+            return JSONWebTokens(key: signing.key, ttl: signing.life, clusterID: clusterID)
+        }
         return SimpleTokens(ttlMilliseconds: UInt64(tokenTTL.nanoseconds / 1_000_000))
     }
 }

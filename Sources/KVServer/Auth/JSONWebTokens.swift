@@ -11,12 +11,19 @@ import NIOCore
 /// The claims are `username`, `exp` in seconds since 1970, and `revision`, the auth revision at
 /// which the token was issued. etcd rejects a token after any change of users or roles. Here it
 /// stays valid until its user's password changes.
+///
+/// A restored cluster usually has its source's key, but the two count their auth revisions
+/// separately. A member's token therefore also names its cluster, and no other accepts it.
 struct JSONWebTokens: TokenProvider {
     private static let maxDepth = 8
+    private static let clusterClaim: String = "martlet_cluster"
 
     let key: SigningKey
     let ttl: TimeAmount
+    let clusterID: UInt64
     let isExtendedByUse = false
+
+    private var cluster: String { String(clusterID, radix: 16) }
 
     func token(for name: [UInt8], authRevision: UInt64, by auth: AuthState) -> String? {
         let header = JSON.object([("alg", .string(key.method.rawValue)), ("typ", .string("JWT"))])
@@ -24,6 +31,7 @@ struct JSONWebTokens: TokenProvider {
         let claims = JSON.object([
             ("exp", .unsigned(end)), ("revision", .unsigned(authRevision)),
             ("username", .string(String(decoding: name, as: UTF8.self))),
+            (Self.clusterClaim, .string(cluster)),
         ])
         let content = [header, claims].map { Base64.encodeURLSafe(Array($0.text.utf8)) }.joined(
             separator: ".")
@@ -42,6 +50,9 @@ struct JSONWebTokens: TokenProvider {
             let claims = Self.properties(of: parts[1]), case .text(let name)? = claims["username"],
             case .number(let end)? = claims["exp"], case .number(let revision)? = claims["revision"]
         else { return nil }
+        if let issuer = claims[Self.clusterClaim], issuer != .text(Array(cluster.utf8)) {
+            return nil
+        }
         if case .number(let start)? = claims["nbf"], start > WallClock.now / 1_000_000 {
             return nil
         }

@@ -1,5 +1,6 @@
 import Crypto
 import CryptoExtras
+import MartletByteCoding
 import MartletCertificates
 
 /// An algorithm from RFC 7518 or RFC 8037 with its keys, for signing or only verifying JSON Web
@@ -135,6 +136,21 @@ struct SigningKey: Sendable {
             }
         }
         return nil
+    }
+
+    /// The method, and a short hash of what verifies signatures.
+    var fingerprint: String {
+        let verifier: [UInt8] =
+            switch keys {
+            case .shared(let key): code(for: [], key)
+            case .rsa(let key, _): Array(key.derRepresentation)
+            case .p256(let key, _): Array(key.rawRepresentation)
+            case .p384(let key, _): Array(key.rawRepresentation)
+            case .p521(let key, _): Array(key.rawRepresentation)
+            case .ed25519(let key, _): Array(key.rawRepresentation)
+            }
+        let digest: [UInt8] = Array(SHA256.hash(data: verifier))
+        return "\(method.rawValue) \(String(digest.integer(UInt32.self, at: 0), radix: 16))"
     }
 
     func signature(of bytes: [UInt8]) -> [UInt8]? {

@@ -30,7 +30,8 @@ final class ClientServices {
         let outbox = ClientOutbox(
             nodeName: configuration.name, requestObserver: requestObserver)
         let tokens = TokenAuthenticator(
-            replica: replica, provider: configuration.auth.tokenProvider,
+            replica: replica,
+            provider: configuration.auth.tokenProvider(clusterID: replica.status.clusterID),
             ttl: configuration.auth.tokenTTL)
         let requireLeader = RequireLeaderPolicy(
             loop: loop,
@@ -55,7 +56,8 @@ final class ClientServices {
             replica: replica, passwords: passwords, tokens: tokens)
         let details = StatusDetails(
             replica: replica, host: host, sessions: sessions,
-            emptyPasswords: EmptyPasswordScan(replica: replica, logger: logger))
+            emptyPasswords: EmptyPasswordScan(replica: replica, logger: logger),
+            tokenKey: configuration.auth.tokenKey)
         service = EtcdService(
             sessions: sessions, admission: admission, outbox: outbox, logger: logger
         ) {

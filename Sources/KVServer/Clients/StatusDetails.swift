@@ -8,8 +8,10 @@ struct StatusDetails {
     let host: HostMonitor
     let sessions: ClientSessions
     let emptyPasswords: EmptyPasswordScan
+    let tokenKey: String
 
-    /// Only root may see which users have an empty password.
+    /// Only root may see which users have an empty password, and the fingerprint of a key, against
+    /// which a weak secret could be guessed.
     func report(for principal: Principal?, withClients: Bool) -> MemberDetails {
         var details: MemberDetails = host.report
         let budget: MemoryBudget = sessions.budget
@@ -24,6 +26,7 @@ struct StatusDetails {
         host.addClusterDetails(&details)
         if replica.authorizationError(of: principal, needsRoot: true) == nil {
             details.emptyPasswordUsers = emptyPasswords.users
+            details.tokenKey = tokenKey
         }
         return details
     }

@@ -210,11 +210,16 @@ extension SnapshotCommand {
                 id: id, revision: revision, cluster: (clusterID, sourceMembers),
                 state: try store.restored(
                     bumpingRevisionBy: bump, membership: members.record,
-                    tokenSecret: Self.tokenSecret))
+                    tokenSecret: Self.tokenSecret, minimumAuthRevision: Self.authRevision))
         }
 
         private func bump(from revision: Int64) -> UInt64 {
             bumpRevision ?? RevisionBump.standard(sourceRevision: revision, now: TimeText.now)
+        }
+
+        /// It follows the time too, whatever `--bump-revision` is, because only tokens hold it.
+        private static var authRevision: UInt64 {
+            RevisionBump.standard(sourceRevision: 0, now: TimeText.now)
         }
 
         /// Survivors whose logs end at the same entry are the same source.
@@ -264,7 +269,7 @@ extension SnapshotCommand {
                     from: summary.revision,
                     bumpingRevisionBy: bump(from: summary.revision),
                     membership: members.record,
-                    tokenSecret: Self.tokenSecret)
+                    tokenSecret: Self.tokenSecret, minimumAuthRevision: Self.authRevision)
             )
         }
     }

@@ -636,6 +636,7 @@ extension MessageShape {
             FieldShape(1062, "supersededClusterID", .uint64),
             FieldShape(1063, "sourceClusterID", .uint64),
             FieldShape(1064, "uptimeMicroseconds", .uint64),
+            FieldShape(1065, "tokenKey", .string),
         ]),
         MessageShape("etcdserverpb.DowngradeInfo", [
             FieldShape(1, "enabled", .bool),

@@ -38,10 +38,12 @@ extension Store {
     /// - Parameters:
     ///   - bump: The amount to add to the revision; may be 0.
     ///   - tokenSecret: A new random secret, required if the store has users. It invalidates the
-    ///     old cluster's tokens.
+    ///     old cluster's simple tokens.
+    ///   - minimumAuthRevision: A revision that the old cluster's users have never reached. A JSON
+    ///     Web Token from after the backup would otherwise outlast a password change.
     public consuming func restored(
         bumpingRevisionBy bump: UInt64, membership record: MembershipRecord,
-        tokenSecret: [UInt8] = []
+        tokenSecret: [UInt8] = [], minimumAuthRevision: UInt64 = 0
     ) throws(RestorationError) -> RestoredState {
         guard bump <= SnapshotFormat.maximumNumber - revision else {
             throw RestorationError(
@@ -61,6 +63,7 @@ extension Store {
             throw RestorationError(reason: "it has users, but no token secret was supplied")
         }
         auth.tokenSecret = hasUsers ? tokenSecret : []
+        if hasUsers { auth.revision = max(auth.revision, minimumAuthRevision) }
         authBox = Boxed(auth)
         let lowestVersion: UInt32 =
             hasUsers ? ClusterVersionRecord.versionWithUsers : ClusterVersionRecord.firstVersion
@@ -179,15 +182,17 @@ public struct StoreImport: ~Copyable {
     ///   - revision: The source's newest revision, which may be that of a deletion.
     ///   - bump: The amount to add to the revision; may be 0.
     ///   - tokenSecret: A new random secret, required if users were imported.
+    ///   - minimumAuthRevision: A revision that the source's users have never reached.
     public consuming func restored(
         from revision: Int64, bumpingRevisionBy bump: UInt64, membership: MembershipRecord,
-        tokenSecret: [UInt8] = []
+        tokenSecret: [UInt8] = [], minimumAuthRevision: UInt64 = 0
     ) throws(RestorationError) -> RestoredState {
         _ = detachOrphanedKeys()
         store.revision = max(store.revision, min(revision, SnapshotFormat.maximumNumber))
         if bump == 0 { orderNewestChanges() }
         return try store.restored(
-            bumpingRevisionBy: bump, membership: membership, tokenSecret: tokenSecret)
+            bumpingRevisionBy: bump, membership: membership, tokenSecret: tokenSecret,
+            minimumAuthRevision: minimumAuthRevision)
     }
 
     /// Without a bump, the newest revision stays in the history, where its changes need an order.
