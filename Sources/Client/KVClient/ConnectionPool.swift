@@ -117,7 +117,7 @@ final class ConnectionPool: Sendable {
         affinity.withLock {
             $0.served(by: cluster, at: index, provesQuorum: provesQuorum, sentAt: sentAt)
         }
-        credentials.roster.withLock { $0.served(at: index) }
+        credentials.roster.withLock { $0.served(at: index, provesQuorum: provesQuorum) }
     }
 
     /// Returns the open connection to an endpoint, or dials a new one.
@@ -182,10 +182,6 @@ final class ConnectionPool: Sendable {
                 endpoint, material, configuration, timeout, on: eventLoops, channels)
             await probe?.close()
             return probe != nil
-        }
-        configuration.confirmsServer = { [weak self] time in
-            guard let self, let cluster = cluster(at: index) else { return }
-            affinity.withLock { $0.confirm(cluster, at: index, time: time) }
         }
         do {
             let connection = try await Self.dial(

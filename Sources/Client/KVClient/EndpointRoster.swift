@@ -10,6 +10,8 @@ struct EndpointRoster {
     private(set) var all: [Endpoint]
     private(set) var credentials: Credentials
     private var listed: [Int]
+    /// What was listed when a quorum last served the client at a listed endpoint.
+    private var confirmed: [Int]
     private var previous: (endpoints: [Int], credentials: Credentials)?
     /// The profile's endpoints, if the client was made for others, such as one member's.
     private let unusedEndpoints: [Endpoint]?
@@ -18,6 +20,7 @@ struct EndpointRoster {
         all = configuration.endpoints
         credentials = (configuration.user, configuration.tls)
         listed = Array(all.indices)
+        confirmed = listed
         let followsProfile: Bool = configuration.profileEndpoints == configuration.endpoints
         unusedEndpoints = followsProfile ? nil : configuration.profileEndpoints
     }
@@ -25,13 +28,19 @@ struct EndpointRoster {
     /// The endpoints in use; never empty.
     var active: [Int] { previous.map { $0.endpoints + listed } ?? listed }
 
+    /// The endpoints that the operator has added to the profile since it last led to the client's
+    /// cluster. If that is gone, they name its successor.
+    var declared: [Int] { listed.filter { !confirmed.contains($0) } }
+
     func credentials(for endpoint: Int) -> Credentials {
         guard let previous, previous.endpoints.contains(endpoint) else { return credentials }
         return previous.credentials
     }
 
-    mutating func served(at endpoint: Int) {
-        if listed.contains(endpoint) { previous = nil }
+    mutating func served(at endpoint: Int, provesQuorum: Bool) {
+        guard listed.contains(endpoint) else { return }
+        previous = nil
+        if provesQuorum { confirmed = listed }
     }
 
     mutating func update(_ new: KVClientCredentials) {

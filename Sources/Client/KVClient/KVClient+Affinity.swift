@@ -66,19 +66,18 @@ extension KVClient {
 
     private func survey() async {
         let start: ContinuousClock.Instant = .now
-        var sightings = await withTaskGroup(of: ClusterAffinity.Sighting?.self) { group in
+        let sightings = await withTaskGroup(of: ClusterAffinity.Sighting?.self) { group in
             for index in pool.order { group.addTask { await self.examine(index) } }
             var found: [ClusterAffinity.Sighting] = []
             for await case let sighting? in group { found.append(sighting) }
             return found.sorted { $0.endpoint < $1.endpoint }
         }
-        if let index = pool.affinity.withLock({ $0.doubtfulEndpoint(among: sightings) }),
-            await redialsOwnCluster(at: index), let own = await examine(index)
-        {
-            sightings.append(own)
-        }
         guard !pool.shutDown.isOpen else { return }
-        switch pool.affinity.withLock({ $0.review(sightings, askedAt: start, now: .now) }) {
+        let declared: [Int] = pool.credentials.roster.withLock { $0.declared }
+        let decision: ClusterAffinity.ReviewResult? = pool.affinity.withLock {
+            $0.review(sightings, declared: declared, askedAt: start, now: .now)
+        }
+        switch decision {
         case .stays(let own, let other, let index):
             warn("staying with \(Self.name(own)); \(endpoints[index]) serves \(Self.name(other))")
         case .moves(let old, let new, let index):
@@ -86,36 +85,14 @@ extension KVClient {
             warn("moving to \(Self.name(new)) at \(endpoints[index]); \(Self.name(old)) is gone")
         case nil: break
         }
-        guard pool.affinity.withLock({ $0.hasWaited(now: .now) }) else { return }
-        // A member that has joined a restore knows no origin, but a balancer may next choose another.
-        for sighting in sightings
-        where sighting.source == nil && !pool.isInCluster(sighting.endpoint) {
+        let isServed: Bool = pool.affinity.withLock { affinity in
+            sightings.contains { $0.hasQuorum && affinity.admits($0.cluster) }
+        }
+        guard !isServed else { return }
+        // Through a load balancer, the next connection may reach the client's cluster.
+        for sighting in sightings where !pool.isInCluster(sighting.endpoint) {
             pool.disconnect(sighting.endpoint)
         }
-    }
-
-    /// Enough for a load balancer to choose each of its servers in turn.
-    private static let maxRedials: Int = 8
-
-    /// Returns whether a new connection reaches the client's cluster, where the last one did not.
-    private func redialsOwnCluster(at index: Int) async -> Bool {
-        let limit: Duration = configuration.dialTimeout
-        // The other cluster's token spares it a login for each connection.
-        let token: Login.Token? = try? await login?.token(at: index, waitLimit: limit)
-        for _ in 0..<Self.maxRedials where !pool.isInCluster(index) {
-            pool.disconnect(index)
-            do throws(FailedAttempt) {
-                _ = try await pool.exchange(
-                    .memberList, [], token: token?.text, effect: .reads, at: index,
-                    timeout: limit, waitLimit: limit)
-            } catch {
-                guard error.cause.isDenial else { continue }
-                _ = try? await attempt(
-                    .memberList, [], effect: .reads, at: index, timeout: limit, waitLimit: limit,
-                    requiresLeader: false)
-            }
-        }
-        return pool.isInCluster(index)
     }
 
     private func examine(_ index: Int) async -> ClusterAffinity.Sighting? {

@@ -21,6 +21,7 @@ final class PeerListener {
         var join: ([String]) -> PeerJoin.Response?
         var restore: (RestoreInquiry) -> RestoreRecord?
         var fence: (Fence) -> FenceResponse?
+        var origin: (OriginNotice) -> Void
         /// Called for a TLS handshake at a plaintext port.
         var refusedTLS: () -> Void
         /// Returns the members that this one hears, if it is the leader.
@@ -180,6 +181,12 @@ final class PeerListener {
             if let response = callbacks.fence(fence) {
                 channel.writeAndFlush(PeerFraming.frame(response.encoded()), promise: nil)
             }
+            channel.close(promise: nil)
+            return
+        }
+        if let notice = OriginNotice(frame) {
+            callbacks.origin(notice)
+            channel.writeAndFlush(PeerFraming.frame(OriginNotice.response), promise: nil)
             channel.close(promise: nil)
             return
         }

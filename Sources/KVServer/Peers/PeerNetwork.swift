@@ -60,6 +60,7 @@ final class PeerNetwork {
     var heardMembers: () -> [MemberID]? = { nil }
     /// Set if the cluster began with a restore for several members.
     var restore: RestoreCoordinator?
+    var origin: OriginExchange?
     /// Handles a restored cluster's request to fence this member.
     var fence: (Fence) -> FenceResponse? = { _ in nil }
     /// The reason why this member is isolated from its peers; nil unless it is fenced.
@@ -97,6 +98,7 @@ final class PeerNetwork {
                 join: { [weak self] urls in self?.joinResponse(for: urls) },
                 restore: { [weak self] inquiry in self?.restore?.respond(to: inquiry) },
                 fence: { [weak self] fence in self?.fence(fence) },
+                origin: { [weak self] notice in self?.received(notice) },
                 refusedTLS: { [weak self] in self?.refusedTLS() },
                 heardMembers: { [weak self] in self?.heardMembers() },
                 frame: { [weak self] peer, frame in self?.received(frame, from: peer) },
@@ -145,6 +147,10 @@ final class PeerNetwork {
     private func received(_ frame: [UInt8], from peer: MemberID) {
         link(to: peer)?.countReceived(byteCount: frame.count + PeerFraming.headerBytes)
         deliver(.peerFrame(peer, frame))
+    }
+
+    private func received(_ notice: OriginNotice) {
+        origin?.receive(notice, peers: links.map(\.endpoint))
     }
 
     /// The counters of the link to each peer.
@@ -214,6 +220,7 @@ final class PeerNetwork {
                     if let record { self?.deliver(.directoryRecord(record)) }
                     self?.deliver(.peerProfile(peer, profile))
                     self?.deliver(.peerConnected(peer))
+                    self?.origin?.tell(self?.link(to: peer)?.endpoint ?? endpoint)
                 case .disconnected:
                     self?.listener?.setResponder(nil, of: peer)
                     self?.deliver(.peerDisconnected(peer))

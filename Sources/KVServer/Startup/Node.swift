@@ -27,8 +27,6 @@ final class Node: @unchecked Sendable {
     private let clients: ClientListener
     private let fenceReceiver: FenceReceiver
     private var fenceSender: FenceSender?
-    /// Nil unless a restore has created the data directory.
-    var restoreOrigin: RestoreOrigin?
     private var duplicateBootstrapDetector: DuplicateBootstrapDetector?
     private let certificates: PeerCertificateMonitor
     private var isStopping = false
@@ -109,7 +107,7 @@ final class Node: @unchecked Sendable {
             details.isBehind = self.replica.lagReason != nil
             details.addPlacement(self.replica, peers)
             details.unfencedMembers = fenceSender?.unconfirmed ?? []
-            restoreOrigin?.add(to: &details)
+            peers.origin?.add(to: &details)
             details.peerCertificateProblem = certificates.problem
             details.unusableTLSFile = security.fileError?.description
         }
@@ -166,6 +164,13 @@ final class Node: @unchecked Sendable {
                 $0, clusterID: replica.status.clusterID, directory: configuration.dataDirectory,
                 dialer: dialer, logger: logger)
         }
+    }
+
+    /// Shares the cluster's origin with peers and clients. Call it before `start`.
+    func exchangeOrigin(isRestored: Bool, plan: FencingPlan?, dialer: PeerDialer) {
+        peers.origin = OriginExchange(
+            identity: replica.identity, isRestored: isRestored, plan: plan,
+            directory: configuration.dataDirectory, dialer: dialer, logger: logger)
     }
 
     /// Watches for a cluster that has another member at this address. Call it before `start`.

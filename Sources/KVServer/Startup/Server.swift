@@ -75,10 +75,8 @@ enum Server {
                 node.resumeFencing(fence, plan: fencingPlan, dialer: security.dialer)
                 node.detectDuplicateBootstrap(
                     mark, isUnused: isUnused, plan: fencingPlan, dialer: security.dialer)
-                if mark != nil {
-                    node.restoreOrigin = RestoreOrigin(
-                        directory: configuration.dataDirectory, plan: fencingPlan)
-                }
+                node.exchangeOrigin(
+                    isRestored: mark != nil, plan: fencingPlan, dialer: security.dialer)
                 try node.start()
                 if !listensFirst { try node.serve() }
             }.wait()

@@ -33,7 +33,7 @@ enum NewDirectory {
     /// Creates the directory of a new cluster's first member.
     static func create(
         _ path: String, _ identity: DirectoryIdentity, _ state: RestoredState,
-        _ record: RestoreRecord?, mark: RestoreMark, fencing: FencingPlan?, lone: LoneRestore?
+        _ record: RestoreRecord?, origin: RestoreOrigin, fencing: FencingPlan?, lone: LoneRestore?
     ) throws(CommandFailure) {
         DeferredSignal.startDeferring()
         let wasThere = access(path, F_OK) == 0
@@ -51,7 +51,8 @@ enum NewDirectory {
         do throws(LogError) {
             try record?.save(to: &disk)
             try fencing?.save(to: &disk)
-            try mark.save(to: &disk)
+            try RestoreMark(identity, source: origin.sourceClusterID).save(to: &disk)
+            try origin.save(to: &disk)
             try lone?.save(to: &disk)
             try RecoveredReplica.initialize(&disk, identity: identity, state: state)
             do throws(DiskError) {

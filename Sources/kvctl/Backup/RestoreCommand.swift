@@ -111,9 +111,11 @@ extension SnapshotCommand {
             // An empty list counts as omitted, because it usually comes from an unset shell
             // variable.
             let isListOmitted: Bool = SettingText.list(initialCluster ?? "").isEmpty
+            let origin = RestoreOrigin(
+                clusterID: members.identity.clusterID, source: content.cluster?.id,
+                restoredAtMicroseconds: TimeText.now * 1_000)
             try NewDirectory.create(
-                path, members.identity, content.state, record,
-                mark: RestoreMark(members.identity, source: content.cluster?.id), fencing: fencing,
+                path, members.identity, content.state, record, origin: origin, fencing: fencing,
                 lone: isListOmitted ? LoneRestore(members.identity) : nil)
             progress.finish()
             let report = RestoreReport(

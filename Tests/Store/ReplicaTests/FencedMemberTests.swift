@@ -28,6 +28,17 @@ struct FencedMemberTests {
         }
     }
 
+    @Test("an origin gains only the missing facts, and only those of its own cluster")
+    func origin() {
+        let own = RestoreOrigin(clusterID: 8, source: 7, restoredAtMicroseconds: 100)
+        let peer = RestoreOrigin(clusterID: 8, superseded: 7, restoredAtMicroseconds: 200)
+        let merged = RestoreOrigin(
+            clusterID: 8, source: 7, superseded: 7, restoredAtMicroseconds: 100)
+        #expect(own.adding(peer) == merged)
+        #expect(own.adding(RestoreOrigin(clusterID: 9, superseded: 7)) == own)
+        #expect(RestoreOrigin(own.encoded()) == own)
+    }
+
     @Test("a plan or a fence applies only to the cluster that it was written for")
     func leftovers() throws {
         func identity(_ cluster: UInt64) -> DirectoryIdentity {

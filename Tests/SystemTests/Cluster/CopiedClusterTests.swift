@@ -28,6 +28,13 @@ struct CopiedClusterTests {
     @Test("a running client follows its profile's endpoints")
     func newEndpoints() throws { try check("new_endpoints") }
 
+    @Test(
+        "clients, operators and tokens after a restore",
+        arguments: ["joined_members", "edited_profile", "fenced_login", "web_tokens", "token_keys"])
+    func afterRestore(_ scenario: String) throws {
+        try PythonScript.check("recovery/restored.py", [scenario, PythonScript.programs])
+    }
+
     @Test("a copy that has run elsewhere neither stops nor silences members")
     func rehearsal() throws { try check("rehearsal") }
 
