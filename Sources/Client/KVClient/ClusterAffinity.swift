@@ -34,7 +34,7 @@ struct ClusterAffinity {
         case moves(from: UInt64, to: UInt64, at: Int)
     }
 
-    /// The last request that the client's cluster has served.
+    /// When and where the client's cluster is last known to have served it.
     private struct Contact {
         let cluster: UInt64
         let endpoint: Int
@@ -72,6 +72,13 @@ struct ClusterAffinity {
         failingSince = nil
         if let own, own.endpoint == endpoint, own.sentAt > sentAt { return }
         own = Contact(cluster: cluster, endpoint: endpoint, sentAt: sentAt)
+    }
+
+    /// Records that a long call, such as a quiet watch, still led to a cluster. During an outage that
+    /// counts for nothing: a remnant can share a balancer with the restore.
+    mutating func confirm(_ cluster: UInt64, at endpoint: Int, time: ContinuousClock.Instant) {
+        guard endpoint == own?.endpoint, failingSince == nil else { return }
+        served(by: cluster, at: endpoint, provesQuorum: true, sentAt: time)
     }
 
     mutating func failed(now: ContinuousClock.Instant) { failingSince = failingSince ?? now }

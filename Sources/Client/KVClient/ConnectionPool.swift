@@ -183,6 +183,10 @@ final class ConnectionPool: Sendable {
             await probe?.close()
             return probe != nil
         }
+        configuration.confirmsServer = { [weak self] time in
+            guard let self, let cluster = cluster(at: index) else { return }
+            affinity.withLock { $0.confirm(cluster, at: index, time: time) }
+        }
         do {
             let connection = try await Self.dial(
                 endpoint, material, configuration, timeout, on: eventLoops, channels)

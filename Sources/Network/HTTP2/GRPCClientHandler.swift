@@ -27,6 +27,9 @@ public struct GRPCClientConfiguration: Sendable {
     /// Returns whether a new connection to the same address gets a response. If this one is still
     /// silent then, a load balancer has chosen another server.
     package var findsOtherServer: @Sendable () async -> Bool = { false }
+    /// Called every few keepalive intervals during a long call, with a time at which its server was
+    /// still there.
+    package var confirmsServer: @Sendable (ContinuousClock.Instant) -> Void = { _ in }
     /// The maximum number of calls that are queued while the server allows no more streams.
     public var maximumWaitingCalls: Int
 
@@ -74,6 +77,9 @@ final class GRPCClientHandler: ChannelDuplexHandler {
     /// When the keepalive probe was sent; nil once anything has arrived after it.
     private var probedAt: NIODeadline?
     private var keepalive: Scheduled<Void>?
+    /// The state at the last keepalive check; nil if no call was open.
+    private var lastCheck:
+        (time: ContinuousClock.Instant, oldestCall: UInt64, receivedAt: NIODeadline)?
 
     /// A connection without calls is probed this many times less often.
     private static let unusedIntervalFactor: Int64 = 4
@@ -410,6 +416,7 @@ final class GRPCClientHandler: ChannelDuplexHandler {
     private func checkKeepalive() {
         guard let interval = configuration.keepaliveIntervalNanoseconds, closedReason == nil
         else { return }
+        confirmServer()
         let now: NIODeadline = .now()
         let timeout: TimeAmount = .nanoseconds(configuration.keepaliveTimeoutNanoseconds)
         guard let probedAt else {
@@ -446,6 +453,17 @@ final class GRPCClientHandler: ChannelDuplexHandler {
                 }
         }
         drain()
+    }
+
+    /// Reports the time of the last check, because a paused process reads bytes long after they were
+    /// sent. A call must have lasted since then, because a proxy answers probes without its server.
+    private func confirmServer() {
+        if let lastCheck, !isDraining, receivedAt > lastCheck.receivedAt,
+            calls[lastCheck.oldestCall] != nil
+        {
+            configuration.confirmsServer(lastCheck.time)
+        }
+        lastCheck = calls.keys.min().map { (.now, $0, receivedAt) }
     }
 
     private func scheduleKeepalive(at deadline: NIODeadline) {

@@ -212,6 +212,21 @@ struct ClusterAffinityTests {
     @Test("it follows its profile once its cluster is gone", arguments: editedProfiles)
     func followsProfile(_ situation: Situation) { check(situation) }
 
+    @Test("only a confirmation before the outage reveals a young copy", arguments: [true, false])
+    func confirmation(isBeforeOutage: Bool) {
+        let production: UInt64 = Cluster.production.id
+        var affinity = ClusterAffinity()
+        affinity.served(
+            by: production, at: Self.lastEndpoint, provesQuorum: true, sentAt: time(-100))
+        if isBeforeOutage { affinity.confirm(production, at: Self.lastEndpoint, time: time(-4)) }
+        affinity.failed(now: start)
+        affinity.confirm(production, at: Self.lastEndpoint, time: time(4))
+        _ = affinity.review(
+            sightings(Survey(last: .serving(.youngStaging))), declared: [], askedAt: time(20),
+            now: time(20))
+        #expect(affinity.admits(production) == isBeforeOutage)
+    }
+
     @Test("a known limit: behind one balancer, a young copy passes for a restore")
     func youngCopyBehindBalancer() {
         check(

@@ -243,6 +243,26 @@ struct LoopbackTests {
         }
     }
 
+    @Test("keepalive confirms the server of a quiet call") func confirmation() async throws {
+        let (times, sink) = AsyncStream.makeStream(of: ContinuousClock.Instant.self)
+        var configuration = GRPCClientConfiguration(
+            authority: "localhost", keepaliveIntervalNanoseconds: 10_000_000,
+            keepaliveTimeoutNanoseconds: 2_000_000_000)
+        configuration.confirmsServer = { sink.yield($0) }
+        try await withConnection(configuration: configuration) { connection in
+            let start = ContinuousClock.now
+            let quiet = connection.openStream(
+                GRPCRequest(path: "/silent", timeoutNanoseconds: 120_000_000_000))
+            Task {
+                _ = try? await quiet.receive()
+                sink.finish()
+            }
+            var confirmed = times.makeAsyncIterator()
+            let time = try #require(await confirmed.next())
+            #expect(time >= start)
+        }
+    }
+
     @Test("a stream carries messages both ways and ends with OK") func stream() async throws {
         try await withConnection { connection in
             let stream = connection.openStream(GRPCRequest(path: "/stream"))
