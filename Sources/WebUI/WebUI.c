@@ -49,6 +49,9 @@ static const unsigned char commands_js[] = {
 static const unsigned char conflict_js[] = {
 #embed "Files/conflict.js"
 };
+static const unsigned char current_js[] = {
+#embed "Files/current.js"
+};
 static const unsigned char diff_js[] = {
 #embed "Files/diff.js"
 };
@@ -66,6 +69,9 @@ static const unsigned char encodings_js[] = {
 };
 static const unsigned char events_js[] = {
 #embed "Files/events.js"
+};
+static const unsigned char focus_js[] = {
+#embed "Files/focus.js"
 };
 static const unsigned char follow_js[] = {
 #embed "Files/follow.js"
@@ -139,11 +145,17 @@ static const unsigned char pendinglist_js[] = {
 static const unsigned char permissions_js[] = {
 #embed "Files/permissions.js"
 };
+static const unsigned char precedence_js[] = {
+#embed "Files/precedence.js"
+};
 static const unsigned char preview_js[] = {
 #embed "Files/preview.js"
 };
 static const unsigned char readers_js[] = {
 #embed "Files/readers.js"
+};
+static const unsigned char redraw_js[] = {
+#embed "Files/redraw.js"
 };
 static const unsigned char reserved_js[] = {
 #embed "Files/reserved.js"
@@ -230,12 +242,14 @@ static const martlet_web_asset assets[] = {
     ASSET(codefield, js),
     ASSET(commands, js),
     ASSET(conflict, js),
+    ASSET(current, js),
     ASSET(diff, js),
     ASSET(dom, js),
     ASSET(editor, js),
     ASSET(effects, js),
     ASSET(encodings, js),
     ASSET(events, js),
+    ASSET(focus, js),
     ASSET(follow, js),
     ASSET(gateway, js),
     ASSET(gestures, js),
@@ -260,8 +274,10 @@ static const martlet_web_asset assets[] = {
     ASSET(overrides, js),
     ASSET(pendinglist, js),
     ASSET(permissions, js),
+    ASSET(precedence, js),
     ASSET(preview, js),
     ASSET(readers, js),
+    ASSET(redraw, js),
     ASSET(reserved, js),
     ASSET(revert, js),
     ASSET(revoke, js),

@@ -7,6 +7,7 @@ import { refreshBadges } from './badges.js';
 import { fromAddress, toAddress } from './bytes.js';
 import { ask, button, el, show as fill } from './dom.js';
 import { discardDrafts, hasDrafts } from './editor.js';
+import { keepFocus } from './focus.js';
 import { ignoreRepeatedGestures } from './gestures.js';
 import { logOut, token, userName } from './login.js';
 import { Member } from './member.js';
@@ -116,6 +117,7 @@ function pressed(event) {
 }
 
 ignoreRepeatedGestures();
+keepFocus();
 page.member.addEventListener('change', showMember);
 addEventListener('userchange', () => current && start());
 addEventListener('keydown', pressed);

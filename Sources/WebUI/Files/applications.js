@@ -6,7 +6,7 @@ import { button, el } from './dom.js';
 import { call } from './gateway.js';
 import { readKey } from './listing.js';
 import { pairOf } from './memory.js';
-import { mayRead, mayWrite, readPermitted } from './permissions.js';
+import { mayRead, mayWrite, notPermitted, readableParts, readPermitted } from './permissions.js';
 import { appsPrefix } from './reserved.js';
 import { confirmAndUndo } from './revert.js';
 import { readRecord } from './rollouts.js';
@@ -19,7 +19,7 @@ const keysRead = 10000;
  * @typedef {object} Application
  * @property {string} name
  * @property {Uint8Array} root The prefix of its keys.
- * @property {object[]} instances
+ * @property {object[]} instances Their statuses, each with its `options` if it has recorded them.
  * @property {{prefix: Uint8Array, revision: number}[]} changed With the last revision before the change.
  * @property {object} [failure]
  * @property {string} [stop] What has stopped its change, according to an instance.
@@ -44,9 +44,10 @@ const lists = (prefixes, prefix) => !Array.isArray(prefixes) || prefixes.include
  */
 export async function readApplications(signal) {
   const applications = new Map();
+  const statuses = new Map();
   const { kvs } = await readPermitted(prefixSpan(appsPrefix), { limit: keysRead }, signal);
   for (const { key, value, mod_revision: written } of kvs.map(pairOf)) {
-    const [name, kind] = keyText(key.subarray(appsPrefix.length)).split('/');
+    const [name, kind, id] = keyText(key.subarray(appsPrefix.length)).split('/');
     const root = key.subarray(0, key.indexOf(0x2f, appsPrefix.length) + 1);
     if (!applications.has(name)) applications.set(name, { name, root, instances: [], changed: [] });
     const [application, record] = [applications.get(name), readRecord(value)];
@@ -56,12 +57,25 @@ export async function readApplications(signal) {
     }
     if (kind === 'stopped') application.stop = textOf(value);
     if (kind === 'stalled') application.stall = textOf(value) || 'no cause is given';
-    if (kind === 'instances') application.instances.push(record);
+    if (kind === 'instances') {
+      statuses.set(`${name}/${id}`, { ...record });
+      application.instances.push(statuses.get(`${name}/${id}`));
+    }
+    // The keys are in order, so the status has been read.
+    if (kind === 'options' && statuses.has(`${name}/${id}`)) statuses.get(`${name}/${id}`).options = record;
     if (kind === 'proven' && record.isOpen) {
       application.changed.push({ prefix: key.subarray(root.length + 'proven/'.length), revision: Number(record.revision) });
     }
   }
   return [...applications.values()].filter(({ instances, failure }) => instances.length > 0 || failure);
+}
+
+/** @returns {HTMLElement | null} A remark for a user who may not read all applications. */
+export function unseenApplications() {
+  const span = prefixSpan(appsPrefix);
+  if (mayRead(span)) return null;
+  if (readableParts(span).length === 0) return notPermitted(`rolling changes (${keyText(appsPrefix)})`);
+  return el('p', { class: 'quiet' }, 'You see the rolling changes of only those applications that you may read.');
 }
 
 /**
@@ -180,7 +194,7 @@ export function applicationView(application, page, act) {
   const rows = instances.map((each) =>
     [each.name, each.revision, each.state === 'stopped' ? 'held' : each.state, availability(each), each.lastFailure ?? '']
       .slice(0, heads.length).map(String));
-  return [
+  return el('div', { class: 'stack', 'data-item': name },
     el('h2', {}, `Application ${name}`),
     cause && [
       el('p', { class: 'failure' }, `The change was stopped by ${cause}`),
@@ -195,6 +209,5 @@ export function applicationView(application, page, act) {
       el('code', {}, statusCommand(application))),
     el('div', { class: 'scroll' }, el('table', {},
       el('thead', {}, el('tr', {}, heads.map((head) => el('th', { scope: 'col' }, head)))),
-      el('tbody', {}, rows.sort().map((row) => el('tr', {}, row.map((cell) => el('td', {}, cell))))))),
-  ];
+      el('tbody', {}, rows.sort().map((row) => el('tr', {}, row.map((cell) => el('td', {}, cell))))))));
 }

@@ -92,6 +92,15 @@ export function fromBase64(text = '') {
   return bytes;
 }
 
+/**
+ * The keys that a stored record lists in Base64. Whatever else stands there is left out.
+ * @param {unknown} list
+ * @returns {Uint8Array[]}
+ */
+export const listedKeys = (list) => (Array.isArray(list) ? list : [])
+  .filter((text) => typeof text === 'string' && /^[A-Za-z0-9+/]*={0,2}$/.test(text) && text.length % 4 === 0)
+  .map(fromBase64);
+
 export function toBase64(bytes) {
   let binary = '';
   // A call takes only so many arguments.

@@ -2,7 +2,8 @@
 
 import { keyFrom, keyText, startsWith } from './bytes.js';
 import { readPage } from './changelog.js';
-import { changeRows, heads } from './changetable.js';
+import { heads, showChanges } from './changetable.js';
+import { keepCurrent } from './current.js';
 import { attempt, button, el, emptyHint, failure, plural, say, show } from './dom.js';
 import { call } from './gateway.js';
 import { PendingList } from './pendinglist.js';
@@ -32,14 +33,14 @@ class ChangesView {
     this.waiting = new PendingList(el('h2', {}, 'Pending confirmations'), () => this.refreshNow());
     this.trouble = el('div', {});
     this.rollouts = new RolloutList(page, () => this.refreshNow());
-    this.rows = el('tbody');
+    this.table = el('table', { class: 'change-log' },
+      el('thead', {}, el('tr', {}, heads.map((head) => el('th', { scope: 'col' }, head)))));
+    const outdated = keepCurrent(page.member, this.#ending.signal, () => !this.isReading && this.showPage());
     this.problem = el('div', {});
     this.foot = el('div', { class: 'foot tools', 'aria-live': 'polite' });
     place.append(el('h1', {}, 'Changes'), this.trouble, this.waiting.node, this.rollouts.node,
-      el('div', { class: 'tools' }, this.prefix), this.problem,
-      el('div', { class: 'scroll' }, el('table', { class: 'change-log' },
-        el('thead', {}, el('tr', {}, heads.map((head) => el('th', { scope: 'col' }, head)))), this.rows)),
-      this.foot);
+      el('div', { class: 'tools' }, this.prefix), this.problem, outdated,
+      el('div', { class: 'scroll' }, this.table), this.foot);
     this.update(address);
     this.refresh();
   }
@@ -77,8 +78,9 @@ class ChangesView {
       show(this.trouble);
     } catch (error) {
       if (error.name === 'AbortError') return;
-      show(this.trouble, failure(error));
+      show(this.trouble, el('p', { class: 'failure', role: 'alert' }, `This may be out of date. ${error.message}`));
     }
+    clearTimeout(this.refreshing);
     this.refreshing = setTimeout(() => this.refresh(), refreshMilliseconds);
   }
 
@@ -96,32 +98,39 @@ class ChangesView {
     this.#reading = new AbortController();
     const { signal } = this.#reading;
     show(this.foot, 'Loading …');
+    this.isReading = true;
     try {
-      const { changes, next } = await readPage(this.folder, this.#cursors.at(-1), rowsAtOnce, signal);
-      signal.throwIfAborted();
-      show(this.rows, changeRows(changes, {
-        page: this.page, signal,
-        revert: (change) => this.revert((ending) => confirmAndRevert(change, ending)),
-        undo: (command) => this.revert((ending) => confirmAndUndo([command], {
-          name: keyText(this.folder), includes: (key) => startsWith(key, this.folder),
-        }, ending)),
-      }));
-      const count = this.#cursors.length;
-      show(this.foot, changes.length === 0 && !next && count === 1
-        ? emptyHint('The change history has no changes here that you may read. By default, it retains only manual changes.',
-          'kvctl put KEY VALUE -m REASON')
-        : [button('Newer', () => this.turn(this.#cursors.slice(0, -1)), { disabled: count === 1 }),
-          `Page ${count}`,
-          button('Older', () => this.turn([...this.#cursors, next]), { disabled: !next })]);
+      await this.showPage();
     } catch (error) {
       if (error.name !== 'AbortError') show(this.foot, failure(error, () => this.read()));
     }
+    if (!signal.aborted) this.isReading = false;
+  }
+
+  async showPage() {
+    const { signal } = this.#reading;
+    const { changes, next } = await readPage(this.folder, this.#cursors.at(-1), rowsAtOnce, signal);
+    signal.throwIfAborted();
+    showChanges(this.table, changes, {
+      page: this.page, signal: this.#ending.signal,
+      revert: (change) => this.revert((ending) => confirmAndRevert(change, ending)),
+      undo: (command) => this.revert((ending) => confirmAndUndo([command], {
+        name: keyText(this.folder), includes: (key) => startsWith(key, this.folder),
+      }, ending)),
+    });
+    const count = this.#cursors.length;
+    show(this.foot, changes.length === 0 && !next && count === 1
+      ? emptyHint('The change history has no changes here that you may read. By default, it retains only manual changes.',
+        'kvctl put KEY VALUE -m REASON')
+      : [button('Newer', () => this.turn(this.#cursors.slice(0, -1)), { disabled: count === 1 }),
+        `Page ${count}`,
+        button('Older', () => this.turn([...this.#cursors, next]), { disabled: !next })]);
   }
 
   async turn(cursors) {
     this.#cursors = cursors;
     await this.read();
-    this.rows.querySelector('button')?.focus();
+    this.table.querySelector('button')?.focus();
   }
 
   /** @param {(signal: AbortSignal) => Promise<number>} dialog Returns the number of keys written. */

@@ -7,6 +7,7 @@ import { button, el, failure, plural } from './dom.js';
 import { parentOf } from './listing.js';
 import { authorOf } from './notes.js';
 import { mayEdit } from './permissions.js';
+import { redraw } from './redraw.js';
 import { classify, nameOf, reserved } from './reserved.js';
 import { readRecord } from './rollouts.js';
 import { keySpan, prefixSpan } from './spans.js';
@@ -132,12 +133,25 @@ function commandRow(command, context) {
   ]);
 }
 
-/** `context` has the `page`, an abort `signal`, `revert` for a change, and `undo` for those of a command. */
-export const changeRows = (changes, context) => byCommand(changes).map((command) => {
+/**
+ * @param {object[]} command
+ * @param {object[]} changes Those of its page.
+ * @param {object} context
+ */
+function commandRows(command, changes, context) {
   const keys = command.filter(isKey);
   const isMerged = keys.length > 1 && Boolean(command[0].note.identity);
-  return [
+  return el('tbody', { 'data-item': command[0].revision },
     isMerged && commandRow(keys, context),
-    command.filter((change) => !isMerged || !isKey(change)).map((change) => keyRow(change, changes, context)),
-  ];
-});
+    command.filter((change) => !isMerged || !isKey(change)).map((change) => keyRow(change, changes, context)));
+}
+
+/**
+ * @param {HTMLElement} table
+ * @param {object[]} changes
+ * @param {object} context Has the `page`, an abort `signal`, `revert` for a change, and `undo` for those of a command.
+ */
+export function showChanges(table, changes, context) {
+  const stateOf = (command) => [command.length, command[0].revision, command[0].note, keyText(command[0].key)];
+  redraw(table, byCommand(changes), (command) => commandRows(command, changes, context), stateOf);
+}

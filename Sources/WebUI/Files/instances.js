@@ -1,7 +1,7 @@
 // Service instances and their overrides, read from keys and values. KVDiscovery defines the formats
 // (InstanceReader.swift, InstanceOverride.swift); this file must agree with it.
 
-import { utf8 } from './bytes.js';
+import { listedKeys, startsWith, textOf, utf8 } from './bytes.js';
 
 export const defaultPrefix = utf8('/services/');
 export const states = ['passing', 'warning', 'critical', 'maintenance'];
@@ -125,30 +125,45 @@ export function readEntry(key, value) {
   }
 }
 
+/**
+ * The instances that `kvctl run --app` has taken out of service, as entries for `groupServices`.
+ * @param {import('./applications.js').Application[]} applications
+ * @param {Uint8Array} prefix
+ * @returns {{service: string, id: string, withdrawnBy: string}[]}
+ */
+export function withdrawnEntries(applications, prefix) {
+  return applications.flatMap(({ name, instances }) => {
+    const keys = instances.filter(({ available }) => !available).flatMap(({ options }) => listedKeys(options?.put));
+    return keys.filter((key) => startsWith(key, prefix)).flatMap((key) => {
+      const [, service, id] = /^([^/]+)\/(.+)$/s.exec(textOf(key.subarray(prefix.length)) ?? '') ?? [];
+      return service ? { service, id, withdrawnBy: name } : [];
+    });
+  });
+}
+
 const byKey = ([left], [right]) => (left < right ? -1 : 1);
 
 /**
- * The services, by name, as `{name, instances}`. An instance is `{id, registered, override, status, owner}`.
- * If only its override exists, `registered` and `status` are null.
+ * The services, by name, as `{name, instances}`. An instance is `{id, registered, override, status, owner,
+ * withdrawnBy}`. If only its override exists, `registered` and `status` are null. A withdrawn one is critical.
  */
 export function groupServices(entries) {
   const services = new Map();
-  for (const { service, id, registered, override, owner, fault } of entries) {
+  for (const { service, id, registered, override, owner, withdrawnBy, fault } of entries) {
     if (fault) continue;
     if (!services.has(service)) services.set(service, new Map());
     const earlier = services.get(service).get(id);
     services.get(service).set(id, {
       id, registered: registered ?? earlier?.registered ?? null,
       override: { ...earlier?.override, ...override },
-      owner: owner ?? earlier?.owner,
+      owner: owner ?? earlier?.owner, withdrawnBy: withdrawnBy ?? earlier?.withdrawnBy,
     });
   }
-  const withStatus = ([, instance]) => ({
-    ...instance,
-    status: instance.registered &&
-      ('drainReason' in instance.override ? 'maintenance' : instance.registered.status),
-  });
-  const exists = ({ registered, override }) => registered || Object.keys(override).length > 0;
+  const withStatus = ([, instance]) => {
+    const own = instance.registered?.status ?? (instance.withdrawnBy ? 'critical' : null);
+    return { ...instance, status: own && ('drainReason' in instance.override ? 'maintenance' : own) };
+  };
+  const exists = ({ status, override }) => status || Object.keys(override).length > 0;
   return [...services].sort(byKey)
     .map(([name, all]) => ({ name, instances: [...all].sort(byKey).map(withStatus).filter(exists) }))
     .filter(({ instances }) => instances.length > 0);

@@ -1,9 +1,10 @@
 // One key: its value and what is known of it, and what can be done with it.
 
 import { isEqual, keyText, toBase64 } from './bytes.js';
+import { keepCurrent } from './current.js';
 import { ask, attempt, button, el, failure, say, show, size } from './dom.js';
 import { Editor, hasDraft } from './editor.js';
-import { call, converse } from './gateway.js';
+import { call } from './gateway.js';
 import { historyView } from './history.js';
 import { KeyStatus } from './keystatus.js';
 import { readKey } from './listing.js';
@@ -16,7 +17,8 @@ export class KeyPane {
   node = el('section', { class: 'pane', 'aria-label': 'Key' });
   #key = null;
   #kv = null;
-  #news = null;
+  #news = el('div', { class: 'news', role: 'status' });
+  #outdated = null;
   #problem = null;
   #editor = null;
   #status = null;
@@ -54,6 +56,8 @@ export class KeyPane {
     // What was read of one key must never be taken for another's.
     this.#kv = null;
     this.#status = null;
+    this.#outdated = null;
+    show(this.#news);
     this.#reading.abort();
     this.#reading = new AbortController();
     return this.#reading.signal;
@@ -69,9 +73,10 @@ export class KeyPane {
       signal.throwIfAborted();
       this.#kv = kv;
       this.#status = new KeyStatus(key, kv, signal, () => this.#reloadIfChanged(signal));
+      this.#outdated = keepCurrent(this.page.member, signal,
+        (isNewCluster) => this.#compare(isNewCluster, signal), { startsNow: true });
       if (hasDraft(key)) this.edit();
       else this.#showValue();
-      this.#watch(signal);
     } catch (error) {
       if (error.name === 'AbortError') return;
       show(this.node, this.#title(), failure(error, () => this.read()));
@@ -91,38 +96,29 @@ export class KeyPane {
   }
 
   /** Tells when the key isn't any more what is shown. Nothing moves under whoever reads or types. */
-  async #watch(signal) {
-    const request = { key: toBase64(this.#key) };
-    if (this.#kv) request.start_revision = String(Number(this.#kv.mod_revision) + 1);
-    try {
-      let send;
-      const change = await converse('watch', signal, (sender) => {
-        send = sender;
-        send({ create_request: request });
-      }, ({ events, compact_revision: oldest }) => {
-        // The key's last change may precede the compaction.
-        if (oldest) send({ create_request: { ...request, start_revision: oldest } });
-        return events?.at(-1);
-      });
-      const what = change.type === 'DELETE' ? 'deleted' : 'changed';
-      show(this.#news, `This key was ${what} at revision ${change.kv.mod_revision}. `,
-        !this.#editor && button('Reload', () => {
-          this.changed(null);
-          this.read();
-        }));
-    } catch {
-      // Whoever saves is told in any case, and the page says when the member is unreachable.
-    }
+  async #compare(isNewCluster, signal) {
+    const base = () => (this.#editor ? this.#editor.kv : this.#kv);
+    const shown = base();
+    const { kvs: [now] = [] } = await call('kv/range', { key: toBase64(this.#key), keys_only: true }, signal);
+    signal.throwIfAborted();
+    if (shown !== base() || this.#editor?.node.inert) return false;
+    if (!isNewCluster && now?.mod_revision === shown?.mod_revision) return true;
+    const text = isNewCluster ? 'The store was restored or replaced.'
+      : now ? `This key was changed at revision ${now.mod_revision}.` : 'This key was deleted.';
+    show(this.#news, `${text} `, button('Reload', () => {
+      this.changed(null);
+      this.read();
+    }));
+    return true;
   }
 
   #title() {
-    this.#news = el('div', { class: 'news', role: 'status' });
     this.#problem = el('div', { class: 'problem' });
     return [
       el('header', {},
         button('‹ Back', () => this.closed(), { class: 'back' }),
         el('h2', {}, keyText(this.#key))),
-      this.#news, this.#problem,
+      this.#news, this.#outdated, this.#problem,
     ];
   }
 
@@ -178,7 +174,7 @@ export class KeyPane {
       // The focus was in the editor, which is gone.
       this.node.querySelector('button.main')?.focus();
     };
-    this.#editor = new Editor({ ...options, finished, rebased: () => this.#news?.replaceChildren() });
+    this.#editor = new Editor({ ...options, finished, rebased: () => show(this.#news) });
     const title = this.#key ? this.#title() : el('header', {}, el('h2', {}, 'New key'));
     show(this.node, title, this.#editor.node);
     this.#editor.write();

@@ -1,18 +1,24 @@
 // The keys: a folder or what a search finds on one side, a key with its value on the other.
 
 import { isEqual, keyText, prefixRange, startsWith, textOf, utf8 } from './bytes.js';
+import { keepCurrent } from './current.js';
 import { ask, button, el, emptyHint, failure, number, plural, say, show } from './dom.js';
+import { isFocusIdle } from './focus.js';
 import { call } from './gateway.js';
 import { KeyPane } from './keypane.js';
 import { firstKeys, foldersOf, listFolder, parentOf } from './listing.js';
 import { ListValues } from './listvalues.js';
 import { commonPrefix, mayEditSome, mayRead, mayWrite, notPermitted, readableParts } from './permissions.js';
+import { append, redraw } from './redraw.js';
 import { Search } from './search.js';
 import { prefixSpan } from './spans.js';
 
 const entriesAtOnce = 100;
 const typingPauseMilliseconds = 200;
 const nothing = new Uint8Array();
+
+/** All that the row of an entry shows. */
+const stateOf = ({ key, kv, count }) => [keyText(key), kv?.mod_revision, count];
 
 export const open = (place, address, page) => new KeysView(place, address, page);
 
@@ -30,6 +36,7 @@ class KeysView {
     this.scope = el('label', { class: 'quiet' }, this.keysOnly, ' Search key names only');
     this.newKey = button('New key', () => this.create());
     this.missing = el('div', { class: 'quiet', 'aria-live': 'polite' });
+    this.outdated = el('div', { class: 'quiet' });
     this.path = el('nav', { class: 'path', 'aria-label': 'Key prefix' });
     this.list = el('ul', { class: 'entries' });
     this.foot = el('div', { class: 'foot', 'aria-live': 'polite' });
@@ -40,7 +47,7 @@ class KeysView {
     place.append(el('h1', { class: 'unseen' }, 'Keys'),
       el('section', { class: 'browser', 'aria-label': 'Keys' },
         el('div', { class: 'tools' }, this.search, this.newKey),
-        this.scope, this.path, this.list, this.missing, this.foot),
+        this.scope, this.path, this.outdated, this.list, this.missing, this.foot),
       this.pane.node);
     this.update(address);
   }
@@ -116,6 +123,12 @@ class KeysView {
     const { text, reading: { signal } } = this;
     const values = new ListValues(signal);
     show(this.missing, values.node);
+    this.isListed = false;
+    const refresh = (isNewCluster) => {
+      if (isNewCluster) return this.read();
+      return text ? this.offerSearch() : this.refreshFolder(values, signal);
+    };
+    show(this.outdated, keepCurrent(this.page.member, signal, refresh));
     if (!text) return this.readFolder(null, values, signal);
     this.find(new Search(text.startsWith('/') ? nothing : this.address.in ?? nothing, text, this.keysOnly.checked, signal));
   }
@@ -126,22 +139,59 @@ class KeysView {
       return show(this.foot, notPermitted(keyText(folder) || 'any key'));
     }
     this.foot.replaceChildren('Loading …');
+    this.isListed = false;
     try {
       const next = await listFolder(folder, from, entriesAtOnce, signal, (entry) => {
         if (signal.aborted) return;
         if (!entry.kv) values.skip();
         this.add(entry, folder.length, entry.kv && values.add(entry.key));
       });
+      this.finishFolder(next, values, signal);
       values.load();
-      this.foot.replaceChildren(next
-        ? button('More', () => {
-          this.goesOn = true;
-          this.readFolder(next, values, signal);
-        })
-        : this.list.childElementCount ? '' : emptyHint('There are no keys here. Write one to see it.', 'kvctl put KEY VALUE'));
     } catch (error) {
       this.failed(error, () => this.readFolder(from, values, signal));
     }
+  }
+
+  finishFolder(next, values, signal) {
+    signal.throwIfAborted();
+    this.isListed = true;
+    this.hasMore = Boolean(next);
+    this.foot.replaceChildren(next
+      ? button('More', () => {
+        this.goesOn = true;
+        this.readFolder(next, values, signal);
+      })
+      : this.list.childElementCount ? '' : emptyHint('There are no keys here. Write one to see it.', 'kvctl put KEY VALUE'));
+  }
+
+  /** Reads as many entries as are listed, and only the values that have changed. False if it must be repeated. */
+  async refreshFolder(values, signal) {
+    if (!this.isListed) return false;
+    const folder = this.address.in ?? nothing;
+    const count = this.list.childElementCount;
+    const pageCount = Math.max(1, Math.ceil(count / entriesAtOnce));
+    const entries = [];
+    const next = await listFolder(folder, null, pageCount * entriesAtOnce, signal, (entry) => entries.push(entry));
+    signal.throwIfAborted();
+    if (!this.isListed || count !== this.list.childElementCount) return false;
+    const drawn = [];
+    redraw(this.list, entries, (entry) => {
+      const followsLast = entry.kv && drawn.at(-1)?.kv && entries[entries.indexOf(entry) - 1] === drawn.at(-1);
+      if (!followsLast) values.skip();
+      drawn.push(entry);
+      return this.row(entry, folder.length, entry.kv && values.add(entry.key));
+    }, stateOf);
+    if (!this.list.querySelector('[tabindex="0"]')) this.list.querySelector('a')?.setAttribute('tabindex', 0);
+    values.skip();
+    if (drawn.some(({ kv }) => kv)) values.load();
+    if (drawn.length > 0 || entries.length !== count || Boolean(next) !== this.hasMore) this.finishFolder(next, values, signal);
+    return true;
+  }
+
+  /** A search reads too much to repeat it unasked. */
+  offerSearch() {
+    show(this.outdated, 'The store has changed since this search. ', button('Search again', () => this.read()));
   }
 
   async find(search) {
@@ -163,7 +213,7 @@ class KeysView {
     if (error.name !== 'AbortError') this.foot.replaceChildren(failure(error, retry));
   }
 
-  add({ key, kv, count }, start, value) {
+  row({ key, kv, count }, start, value) {
     const isFolder = count !== undefined;
     const values = isFolder ? { in: key } : { ...this.address, new: null, key };
     const link = el('a', {
@@ -175,8 +225,13 @@ class KeysView {
     !isFolder && kv.lease && el('span', { class: 'figure' }, 'lease'));
     link.bytes = isFolder ? null : key;
     this.mark(link);
-    this.list.append(el('li', {}, link));
-    if (this.goesOn || (isFolder && startsWith(this.left, key))) this.focus(link);
+    return el('li', {}, link);
+  }
+
+  add(entry, start, value) {
+    const row = this.row(entry, start, value);
+    append(this.list, row, stateOf(entry));
+    if (this.goesOn || (!entry.kv && startsWith(this.left, entry.key))) this.focus(row.firstChild);
     this.goesOn = false;
   }
 
@@ -248,7 +303,7 @@ class KeysView {
     const links = [...this.list.querySelectorAll('a')];
     const place = links.indexOf(document.activeElement);
     // Elsewhere the arrows do what they always do: scroll a long value, for instance.
-    const isElsewhere = place < 0 && document.activeElement !== document.body;
+    const isElsewhere = place < 0 && !isFocusIdle();
     if (isElsewhere && event.key.startsWith('Arrow')) return false;
     const focus = (index) => {
       const link = links[Math.max(0, Math.min(index, links.length - 1))];

@@ -1,7 +1,7 @@
 // What a key's page shows besides the value: its last author, its rule, a stopped rolling change, a
-// Consul lock, a pending confirmation, a rollout and its readers. The last five are refreshed while the page is open.
+// Consul lock, a pending confirmation, a rollout and its readers. They are refreshed while the page is open.
 
-import { readApplications, readFailuresWith } from './applications.js';
+import { readApplications, readFailuresWith, unseenApplications } from './applications.js';
 import { el, failure, show } from './dom.js';
 import { describeRule } from './keyrule.js';
 import { describeLock, readLockOf } from './locks.js';
@@ -9,7 +9,8 @@ import { noteView, readNotes } from './notes.js';
 import { PendingList } from './pendinglist.js';
 import { mayWriteKey } from './permissions.js';
 import { ReaderList, readersOf } from './readers.js';
-import { RolloutControl, rolloutName } from './rolloutcontrol.js';
+import { redraw } from './redraw.js';
+import { RolloutControl, rolloutName, rolloutState } from './rolloutcontrol.js';
 import { readRolloutOf } from './rollouts.js';
 import { readReports, reads, rejectionsIn } from './subscribers.js';
 import { comparison } from './value.js';
@@ -50,19 +51,18 @@ export class KeyStatus {
     this.rollout = el('section', { class: 'rollout', 'aria-label': 'Rollout' });
     this.readers = new ReaderList(key, kv);
     this.trouble = el('div');
-    const [author, rule, fault] = ['last-change', 'quiet applied-rule', 'fault'].map((name) => el('div', { class: name }));
+    const author = el('div', { class: 'last-change' });
+    this.rule = el('div', { class: 'quiet applied-rule' });
+    this.fault = el('div', { class: 'fault' });
     this.lock = el('div', { class: 'lock' });
     this.stopped = el('div', { class: 'stopped-change' });
-    this.drawnFailures = '';
-    this.facts = [author, rule, fault, this.stopped, this.lock];
-    this.activity = [this.trouble, this.pending.node, this.control.problem, this.rollout, this.readers.node];
+    this.facts = [author, this.rule, this.fault, this.stopped, this.lock];
+    this.activity = [this.trouble, this.pending.node, this.control.problem, this.rollout, this.readers.node,
+      unseenApplications()];
     /** What the user should know before saving an edit. */
     this.cautions = el('div', { class: 'warning cautions' });
     this.round = 0;
-    this.drawn = '';
     this.fill(author, () => this.lastChange());
-    this.fill(rule, () => describeRule(key));
-    if (kv && mayWriteKey(key)) this.fill(fault, () => this.storedFault());
     this.refresh();
   }
 
@@ -99,12 +99,13 @@ export class KeyStatus {
     this.round += 1;
     const { round } = this;
     try {
-      const [wills, rollout, lock, applications, reports] = await Promise.all([
+      const [wills, rollout, lock, applications, reports, rule] = await Promise.all([
         willsOf([this.key], this.signal), readRolloutOf(this.key, this.signal), readLockOf(this.key, this.signal),
-        readApplications(this.signal), readReports(this.signal),
+        readApplications(this.signal), readReports(this.signal), describeRule(this.key),
       ]);
       const failures = await readFailuresWith(this.key, this.kv, applications, this.signal);
       if (round !== this.round) return;
+      this.showRule(el('div', {}, rule));
       show(this.lock, lock && describeLock(lock));
       this.showFailures([...failures, ...rejectionsOf(this.key, reports)]);
       this.showRollout(rollout);
@@ -117,30 +118,33 @@ export class KeyStatus {
       show(this.trouble);
     } catch (error) {
       if (this.signal.aborted) return;
-      show(this.trouble, el('p', { class: 'failure' }, `Locks, confirmations, rollouts and instances could not be read. ${error.message}`));
+      show(this.trouble, el('p', { class: 'failure' },
+        `The rule, locks, confirmations, rollouts and instances may be out of date. ${error.message}`));
     }
     if (round === this.round) this.timer = setTimeout(() => this.refresh(), refreshMilliseconds);
   }
 
+  /** @param {HTMLElement} description */
+  showRule(description) {
+    if (description.textContent === this.rule.textContent) return;
+    show(this.rule, description);
+    if (this.kv && mayWriteKey(this.key)) this.fill(this.fault, () => this.storedFault());
+  }
+
   /** @param {string[]} failures */
   showFailures(failures) {
-    // Drawing the same again would take the focus from its link.
-    if (failures.join() === this.drawnFailures) return;
-    this.drawnFailures = failures.join();
-    show(this.stopped, failures.map((text) =>
-      el('p', { class: 'failure' }, text, ' ', el('a', { href: '#/changes' }, 'Review the change'))));
+    redraw(this.stopped, failures, (text) =>
+      el('p', { class: 'failure' }, text, ' ', el('a', { href: '#/changes' }, 'Review the change')));
   }
 
   /** @param {(import('./rolloutcontrol.js').Rollout & {revision: string, values: object[]}) | null} rollout */
   showRollout(rollout) {
     const staged = rollout?.values[0];
-    const content = JSON.stringify([rollout?.revision, rollout?.refusals, rollout?.stagedCount, staged?.mod_revision]);
-    if (content === this.drawn) return;
-    this.drawn = content;
-    show(this.rollout, rollout && (staged
+    const draw = () => el('div', { class: 'stack' }, staged
       ? [el('h3', {}, `Rollout of ${rolloutName(rollout)}`),
         this.control.view(rollout, [el('p', { class: 'quiet' }, 'The staged value, compared with the stable value:'),
           comparison(this.kv?.value ?? new Uint8Array(), staged.value)])]
-      : el('p', { class: 'quiet' }, `The rollout of ${rolloutName(rollout)} stages no value for this key.`)));
+      : el('p', { class: 'quiet' }, `The rollout of ${rolloutName(rollout)} stages no value for this key.`));
+    redraw(this.rollout, rollout ? [rollout] : [], draw, rolloutState);
   }
 }

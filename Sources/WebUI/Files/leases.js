@@ -112,7 +112,7 @@ class LeasesView {
           this.#shown += leasesAtOnce;
           this.read();
         }) : '');
-      this.showLocks(await readLocks(signal));
+      show(this.locks, lockTable(await readLocks(signal), this.page));
     } catch (error) {
       if (error.name === 'AbortError') return;
       this.foot.replaceChildren(failure(error, () => this.read()));
@@ -121,17 +121,8 @@ class LeasesView {
   }
 
   show(leases) {
-    const focused = document.activeElement?.dataset.lease;
     this.rows.replaceChildren(...leases.map((lease) => this.#row(lease)));
     this.tick();
-    // The table is made anew every few seconds; whoever stands on a button in it stays there.
-    if (focused) this.rows.querySelector(`[data-lease="${focused}"]`)?.focus();
-  }
-
-  showLocks(locks) {
-    const focused = document.activeElement?.dataset.lock;
-    show(this.locks, lockTable(locks, this.page));
-    if (focused) this.locks.querySelector(`[data-lock="${focused}"]`)?.focus();
   }
 
   #row({ ID, TTL, grantedTTL, keys = [], will, isHidden, mayRevoke }) {

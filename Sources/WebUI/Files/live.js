@@ -71,11 +71,20 @@ class LiveView {
   /** Watches until `signal` ends it, and goes on after an interruption where it was. */
   async watch(span, status, signal) {
     let next = '0';
+    let cluster = null;
     this.state.textContent = 'Connecting …';
     while (!signal.aborted) {
       const request = { create_request: { ...toRange(span), start_revision: next } };
       try {
         await converse('watch', signal, (send) => send(request), (answer) => {
+          const isNewCluster = cluster !== null && answer.header.cluster_id !== cluster;
+          cluster = answer.header.cluster_id;
+          if (isNewCluster) {
+            next = '0';
+            this.markGap('The store was restored or replaced. The changes below are from before that.');
+            return 'restart';
+          }
+          if (answer.compact_revision) this.markGap('Some changes are missing here: they were compacted.');
           if (answer.canceled) {
             next = answer.compact_revision ?? '0';
             throw new CallError(answer.compact_revision
@@ -98,6 +107,8 @@ class LiveView {
       await new Promise((resolve) => setTimeout(resolve, retryMilliseconds));
     }
   }
+
+  markGap(text) { this.rows.prepend(el('tr', {}, el('td', { colspan: 5, class: 'bad' }, text))); }
 
   receive(change) {
     // Status reports would crowd out the changes that caused them.

@@ -87,7 +87,7 @@ export function lockTable({ list, isComplete }, page) {
   const heads = ['Key', 'State', 'Node', 'Name', 'TTL', 'Session'];
   const rows = list.map(({ key, state, id, session }) => el('tr', {},
     el('th', { scope: 'row' }, el('a', {
-      href: page.address('keys', { in: parentOf(key), key }), class: 'bound', 'data-lock': toBase64(key),
+      href: page.address('keys', { in: parentOf(key), key }), class: 'bound',
     }, keyText(key))),
     [state, session?.Node, session?.Name, session?.TTL, id].map((cell) => el('td', {}, text(cell)))));
   return [

@@ -4,6 +4,7 @@ import { fromBase64, keyText } from './bytes.js';
 import { attempt, button, duration, el, number, say, show } from './dom.js';
 import { call } from './gateway.js';
 import { noteView } from './notes.js';
+import { redraw } from './redraw.js';
 import { confirmAndRevoke } from './revoke.js';
 import { mayConfirm, readLease } from './wills.js';
 
@@ -18,12 +19,9 @@ export class PendingList {
     this.list = el('div');
     this.problem = el('div');
     this.node = el('section', { class: 'pending', 'aria-label': 'Pending confirmations' }, this.problem, this.list);
-    /** What the list shows, except for the remaining times. */
-    this.drawn = '';
   }
 
   /**
-   * Redraws only after a change, so that a refresh disturbs no click or focus.
    * @param {import('./wills.js').Will[]} wills
    * @param {AbortSignal} signal
    */
@@ -31,9 +29,9 @@ export class PendingList {
     const leases = await Promise.all(wills.map((will) => readLease(will.lease, will, signal)));
     const entries = await Promise.all(leases.map(async ({ will, mayRevoke }) =>
       ({ will, mayRevoke, isConfirmable: mayRevoke || await mayConfirm(will, signal) })));
-    const content = JSON.stringify(entries);
-    if (content !== this.drawn) show(this.list, wills.length > 0 && this.title, entries.map((entry) => this.row(entry)));
-    this.drawn = content;
+    if (wills.length > 0) this.list.prepend(this.title);
+    else this.title.remove();
+    redraw(this.list, entries, (entry) => this.row(entry));
     this.list.querySelectorAll('.left').forEach((place, index) => show(place, duration(leases[index].TTL ?? 0)));
   }
 
@@ -41,7 +39,7 @@ export class PendingList {
   row({ will: { lease, note = {}, keys = [], key_count: count = 0 }, mayRevoke, isConfirmable }) {
     const isChange = Number(count) > 0;
     const rest = Number(count) - keys.length;
-    return el('div', { class: 'tools' },
+    return el('div', { class: 'tools', 'data-item': lease },
       el('p', {}, noteView(note), ' — ', keys.map((key) => keyText(fromBase64(key))).join(', ') || 'a last will',
         rest > 0 && ` and ${number(rest)} more`,
         `, ${isChange ? 'reverted' : 'runs'} in `, el('span', { class: 'figure left' })),

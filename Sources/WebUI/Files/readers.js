@@ -1,11 +1,12 @@
 // The instances that read a key, and the version of it that each one runs.
 
-import { concat, isEqual, startsWith, toBase64 } from './bytes.js';
+import { concat, isEqual, keyText, listedKeys, startsWith, toBase64 } from './bytes.js';
 import { el, nameList, show } from './dom.js';
 import { codes } from './gateway.js';
 import { readKey } from './listing.js';
 import { keptPage, valueAt } from './memory.js';
 import { mayRead } from './permissions.js';
+import { laterKeys, siblingKeys } from './precedence.js';
 import { reserved } from './reserved.js';
 import { keySpan } from './spans.js';
 import { hasApplied, reads } from './subscribers.js';
@@ -19,6 +20,7 @@ const maxVersions = 10;
  * @typedef {object} Reader
  * @property {string} name
  * @property {number} revision 0 if it is unknown.
+ * @property {import('./precedence.js').Rival[]} rivals
  * @property {boolean} [isStaged] Whether it runs the staged value of the key's rollout.
  * @property {boolean} [mayLagRollout] Whether it runs some staged values, although the key has no rollout.
  */
@@ -37,15 +39,6 @@ function runningRevision({ state, reason, revision = 0, seen = 0, prefixes }, pr
 }
 
 /**
- * @param {unknown} prefix In Base64.
- * @param {Uint8Array} key
- */
-function isPrefixOf(prefix, key) {
-  const length = Math.floor(String(prefix).replaceAll('=', '').length * 3 / 4);
-  return prefix === toBase64(key.subarray(0, length));
-}
-
-/**
  * @param {Uint8Array} key
  * @param {import('./subscribers.js').Report[]} reports
  * @param {import('./applications.js').Application[]} applications
@@ -53,15 +46,19 @@ function isPrefixOf(prefix, key) {
  * @returns {Reader[]}
  */
 export function readersOf(key, reports, applications, rollout) {
+  const reportsByName = Map.groupBy(reports, ({ name }) => name);
   const subscribers = reports.filter((report) => reads(report, key)).map((report) => ({
     name: report.name, revision: report.revision, isStaged: Boolean(rollout) && hasApplied(report, rollout),
-    mayLagRollout: !rollout && report.inRollout,
+    mayLagRollout: !rollout && report.inRollout, rivals: siblingKeys(key, report, reportsByName.get(report.name)),
   }));
   const byName = new Map(subscribers.map((subscriber) => [subscriber.name, subscriber]));
   const instances = applications.flatMap((application) => {
     const proven = application.changed.find(({ prefix }) => startsWith(key, prefix));
-    return application.instances.filter(({ prefixes }) => prefixes?.some?.((prefix) => isPrefixOf(prefix, key)))
-      .map((each) => ({ ...byName.get(each.name), name: String(each.name), revision: runningRevision(each, proven) }));
+    return application.instances.flatMap((each) => {
+      if (!listedKeys(each.prefixes).some((prefix) => startsWith(key, prefix))) return [];
+      const revision = runningRevision(each, proven);
+      return { ...byName.get(each.name), name: String(each.name), revision, rivals: laterKeys(key, each, revision) };
+    });
   });
   // An instance with --as is also a subscriber of that name.
   const names = new Set(instances.map(({ name }) => name));
@@ -93,11 +90,31 @@ async function readPast(key, revision, signal) {
 function versionsOf(key, signal) {
   const known = [];
   return async (revision) => {
-    if (revision >= known.at(-1)?.since) return known.at(-1).version;
+    const cached = known.find(({ since, until }) => since <= revision && revision <= until);
+    if (cached) return cached.version;
     const isReadable = revision > 0 && known.length < maxVersions && mayRead(keySpan(key));
     const version = isReadable ? await readPast(key, revision, signal) : undefined;
-    known.push({ version, since: Number(version?.mod_revision ?? revision) });
+    known.push({ version, since: Number(version?.mod_revision ?? revision), until: revision });
     return version;
+  };
+}
+
+/**
+ * Returns a function that says which other key a reader gets instead, or in the case of documents besides.
+ * @param {AbortSignal} signal
+ * @returns {(reader: Reader) => Promise<string>}
+ */
+function precedenceRemarks(signal) {
+  const histories = new Map();
+  return async ({ rivals }) => {
+    for (const { key, revision, isLater } of rivals) {
+      const name = keyText(key);
+      if (!histories.has(name)) histories.set(name, versionsOf(key, signal));
+      const version = await histories.get(name)(revision);
+      if (version && isLater) return `, but ${name} takes precedence`;
+      if (version !== null) return `, unless ${name} takes precedence`;
+    }
+    return '';
   };
 }
 
@@ -127,13 +144,18 @@ export class ReaderList {
    * @returns {Promise<{name: string, label: string}[]>} The newest version first.
    */
   async labelled(readers, signal) {
-    const result = readers.filter(({ isStaged }) => isStaged).map(({ name }) => ({ name, label: 'The staged value' }));
+    const remarkOn = precedenceRemarks(signal);
+    const result = [];
+    for (const reader of readers.filter(({ isStaged }) => isStaged)) {
+      result.push({ name: reader.name, label: `The staged value${await remarkOn(reader)}` });
+    }
     const stable = readers.filter(({ isStaged }) => !isStaged).sort((left, right) => right.revision - left.revision);
     const stableAt = versionsOf(this.key, signal);
     const stagedAt = versionsOf(concat(reserved.staged, this.key), signal);
-    for (const { name, revision, mayLagRollout } of stable) {
+    for (const reader of stable) {
+      const { name, revision, mayLagRollout } = reader;
       const staged = mayLagRollout && await stagedAt(revision);
-      result.push({ name, label: this.label(staged || await stableAt(revision)) });
+      result.push({ name, label: this.label(staged || await stableAt(revision)) + await remarkOn(reader) });
     }
     return result;
   }

@@ -17,6 +17,13 @@ const namesShown = 5;
 export const rolloutName = ({ prefix }) => keyText(prefix) || 'all keys';
 
 /**
+ * All that the view of a rollout shows or acts on.
+ * @param {Rollout & {revision: string, reportedAt: number, values: object[]}} rollout
+ */
+export const rolloutState = ({ revision, reportedAt, refusals, stagedCount, values }) =>
+  [revision, reportedAt, refusals, stagedCount, values.map((staged) => staged.mod_revision)];
+
+/**
  * Why the subscribers may not have tested a rollout, as in RolloutProgress.swift.
  * @param {Rollout & {revision: string, values: object[]}} rollout
  * @param {import('./subscribers.js').Report[]} reports
@@ -122,7 +129,6 @@ export class RolloutControl {
       await act(reason.value);
       say(outcome);
     });
-    document.activeElement?.blur();
     this.changed(hasSucceeded);
   }
 }

@@ -1,46 +1,66 @@
 // The rollouts that go on, with what can be done with them, and which instances run what.
 
-import { applicationView, readApplications } from './applications.js';
+import { applicationView, readApplications, stopCauseOf, unseenApplications } from './applications.js';
 import { keyText } from './bytes.js';
 import { attempt, el, number, plural, say, show } from './dom.js';
 import { parentOf } from './listing.js';
-import { RolloutControl, rolloutName } from './rolloutcontrol.js';
+import { mayRead, notPermitted } from './permissions.js';
+import { redraw } from './redraw.js';
+import { rolloutsPrefix } from './reserved.js';
+import { RolloutControl, rolloutName, rolloutState } from './rolloutcontrol.js';
 import { readRollouts } from './rollouts.js';
+import { prefixSpan } from './spans.js';
 import { readReports, rejectionsIn } from './subscribers.js';
 
 const keysNamed = 10;
 
+/** @param {import('./subscribers.js').Report} report */
+const statusLine = ({ title, refusal, revision, inRollout, unready }) =>
+  `${title}: ${refusal ? `failed: ${refusal}` : `revision ${revision}`}` +
+  (inRollout ? ', with staged values' : '') + (unready ? ', not ready' : '');
+
+/** What needs attention comes first. */
 export class RolloutList {
-  #list = el('div', {});
-  #applications = el('div', { class: 'applications' });
-  #drawn = '';
+  #blocked = el('div', { class: 'applications' });
+  #rollouts = el('div', {});
+  #summary = el('summary', {});
+  #statuses = el('ul', { class: 'names' });
+  #subscribers = el('details', { hidden: true }, this.#summary, this.#statuses);
+  #healthy = el('div', { class: 'applications' });
+  #hadRejections = false;
 
   /** `changed` is told when something was done. */
   constructor(page, changed) {
     this.page = page;
     this.changed = changed;
     this.control = new RolloutControl(changed);
-    this.node = el('section', { 'aria-label': 'Rollouts' }, this.control.problem, this.#list, this.#applications);
+    this.node = el('section', { 'aria-label': 'Rollouts' }, this.control.problem,
+      this.#blocked, this.#rollouts, this.#subscribers, this.#healthy,
+      !mayRead(prefixSpan(rolloutsPrefix)) && notPermitted(`canary rollouts (${keyText(rolloutsPrefix)})`),
+      unseenApplications());
   }
 
   async refresh(signal) {
     const [rollouts, reports, applications] =
       await Promise.all([readRollouts(signal), readReports(signal), readApplications(signal)]);
-    // Unchanged buttons keep the focus.
-    const content = JSON.stringify(applications);
-    if (content !== this.#drawn) {
-      show(this.#applications, applications.map((each) => applicationView(each, this.page, (action) => this.#act(action))));
-    }
-    this.#drawn = content;
-    // Nothing moves under whoever stands on one of these buttons.
-    if (this.#list.contains(document.activeElement)) return;
-    const isOpen = this.#list.querySelector('details')?.open ?? rejectionsIn(reports).length > 0;
-    show(this.#list, rollouts.map((rollout) => this.#entry(rollout)),
-      reports.length > 0 && el('details', { open: isOpen },
-        el('summary', {}, `Status of ${plural(reports.length, 'subscriber')}`),
-        el('ul', { class: 'names' }, reports.map((report) => el('li', {}, `${report.title}: ` +
-          (report.refusal ? `failed: ${report.refusal}` : `revision ${report.revision}`) +
-          (report.inRollout ? ', with staged values' : '') + (report.unready ? ', not ready' : ''))))));
+    const stopped = applications.filter(stopCauseOf);
+    const others = applications.filter((each) => !stopCauseOf(each));
+    const draw = (each) => applicationView(each, this.page, (action) => this.#act(action));
+    redraw(this.#blocked, [...stopped, ...others.filter(({ stall }) => stall)], draw);
+    redraw(this.#healthy, others.filter(({ stall }) => !stall), draw);
+    rollouts.sort((left, right) => right.isStopped - left.isStopped);
+    redraw(this.#rollouts, rollouts, (rollout) => this.#entry(rollout), rolloutState);
+    this.#showSubscribers(reports);
+  }
+
+  /** @param {import('./subscribers.js').Report[]} reports */
+  #showSubscribers(reports) {
+    const hasRejections = rejectionsIn(reports).length > 0;
+    if (hasRejections && !this.#hadRejections) this.#subscribers.open = true;
+    this.#hadRejections = hasRejections;
+    this.#subscribers.hidden = reports.length === 0;
+    show(this.#summary, `Status of ${plural(reports.length, 'subscriber')}`);
+    redraw(this.#statuses, reports.map(statusLine), (line) => el('li', {}, line));
   }
 
   /** @param {() => Promise<string | false>} action */
@@ -56,7 +76,8 @@ export class RolloutList {
     const rest = rollout.values.length - keysNamed;
     const links = rollout.values.slice(0, keysNamed).map(({ key }) =>
       el('a', { href: this.page.address('keys', { in: parentOf(key), key }), class: 'bound' }, keyText(key)));
-    return [el('h2', {}, `Rollout of ${rolloutName(rollout)}`),
-      this.control.view(rollout, el('p', { class: 'tools' }, links, rest > 0 && `and ${number(rest)} more`))];
+    return el('div', { class: 'stack', 'data-item': rolloutName(rollout) },
+      el('h2', {}, `Rollout of ${rolloutName(rollout)}`),
+      this.control.view(rollout, el('p', { class: 'tools' }, links, rest > 0 && `and ${number(rest)} more`)));
   }
 }

@@ -43,12 +43,11 @@ const below = (found, prefix) => found.filter(({ key }) => startsWith(key, prefi
   .map((pair) => ({ ...pair, key: pair.key.subarray(prefix.length) }));
 
 /**
- * What goes on: `{prefix, record, revision, values, refusals, isStopped, readAt}`. Who refused it before it
- * was changed may try it again.
+ * What goes on: `{prefix, record, revision, values, refusals, isStopped, reportedAt}`. Who refused it before
+ * it was changed may try it again. `reportedAt` is the revision of the newest refusal that was read, or the record's.
  */
 export async function readRollouts(signal = null) {
-  const { found, revision } = await readBelow(rolloutsPrefix, signal);
-  return rolloutsIn(found, revision);
+  return rolloutsIn((await readBelow(rolloutsPrefix, signal)).found);
 }
 
 /**
@@ -68,7 +67,7 @@ export async function readRolloutOf(key, signal) {
     pairs(concat(refusals, prefix, slash), revision, signal),
     call('kv/range', { ...prefixRange(concat(newValues, prefix)), count_only: true, revision: String(revision) }, signal),
   ]);
-  const [rollout] = rolloutsIn([record, ...refused.found, ...(staged ? [staged] : [])], revision);
+  const [rollout] = rolloutsIn([record, ...refused.found, ...(staged ? [staged] : [])]);
   return { ...rollout, stagedCount: Number(count) };
 }
 
@@ -80,11 +79,8 @@ export async function withAllValues(rollout) {
   return { ...rollout, values: below((await pairs(concat(newValues, rollout.prefix), 0)).found, newValues) };
 }
 
-/**
- * @param {object[]} found Pairs under the prefix of all rollouts.
- * @param {number} readAt Their revision.
- */
-function rolloutsIn(found, readAt) {
+/** @param {object[]} found Pairs under the prefix of all rollouts, of one revision. */
+function rolloutsIn(found) {
   const values = below(found, newValues);
   const refused = below(found, refusals).map(({ key, value }) => ({
     instance: keyText(key.subarray(key.lastIndexOf(slash[0]) + 1)), ...readRecord(value),
@@ -95,8 +91,10 @@ function rolloutsIn(found, readAt) {
     const record = parseTarget(stored.to) ? stored : { to: '0%', isDraft: true };
     const current = refused.filter(({ rollout }) => String(rollout) === revision);
     const own = values.filter(({ key }) => startsWith(key, prefix));
+    const reportedAt = below(found, concat(refusals, prefix, slash))
+      .reduce((newest, pair) => Math.max(newest, Number(pair.mod_revision)), Number(revision));
     return {
-      prefix, record, revision, readAt, refusals: current, values: own, stagedCount: own.length,
+      prefix, record, revision, reportedAt, refusals: current, values: own, stagedCount: own.length,
       isStopped: current.length > 0 && !record.goesOn,
     };
   });
@@ -123,7 +121,7 @@ export const mayStartRollout = (key) => mayRead(prefixSpan(rolloutsPrefix)) &&
  */
 export async function countStoppedRollouts() {
   const parts = await Promise.all([records, refusals].map((prefix) => readBelow(prefix, null)));
-  return rolloutsIn(parts.flatMap(({ found }) => found), 0).filter(({ isStopped }) => isStopped).length;
+  return rolloutsIn(parts.flatMap(({ found }) => found)).filter(({ isStopped }) => isStopped).length;
 }
 
 const unchanged = ({ prefix, revision }) => ({
@@ -185,8 +183,8 @@ export async function widen(rollout, to, reason) {
 const refusalsOf = (prefix) => prefixRange(concat(refusals, prefix, slash));
 
 /** That nobody has refused it since it was read, if that stops it. */
-const unopposed = ({ prefix, record, readAt }) => (record.goesOn ? [] : [{
-  ...refusalsOf(prefix), target: 'MOD', result: 'LESS', mod_revision: String(readAt + 1),
+const unopposed = ({ prefix, record, reportedAt }) => (record.goesOn ? [] : [{
+  ...refusalsOf(prefix), target: 'MOD', result: 'LESS', mod_revision: String(reportedAt + 1),
 }]);
 
 const ending = ({ prefix }) => [

@@ -2,12 +2,14 @@
 // with its prefix.
 
 import { concat, fromBase64, keyFrom, keyText, startsWith, toBase64, utf8 } from './bytes.js';
+import { keepCurrent } from './current.js';
 import { ask, button, el, emptyHint, failure, number, plural, say, show } from './dom.js';
 import { call } from './gateway.js';
 import { defaultPrefix as servicePrefix } from './instances.js';
 import { parentOf, readKey } from './listing.js';
 import { pairOf, pairs } from './memory.js';
 import { mayEditSome, mayRead, mayWrite, notPermitted, readableParts, readPermitted } from './permissions.js';
+import { redraw } from './redraw.js';
 import { maxRules, parseRule, reserved, reservedPrefix } from './reserved.js';
 import { keySpan, prefixSpan } from './spans.js';
 
@@ -62,12 +64,13 @@ class RulesView {
     this.page = page;
     this.rows = el('tbody');
     this.foot = el('div', { class: 'foot', 'aria-live': 'polite' });
-    place.append(el('h1', {}, 'Validation rules'),
+    this.hint = el('div', { class: 'foot' });
+    place.append(el('h1', {}, 'Validation rules'), keepCurrent(page.member, this.#ending.signal, () => this.#list()),
       el('div', { class: 'tools' },
         mayEditSome(prefixSpan(rules)) && button('New rule …', () => this.edit(null), { class: 'main' })),
       el('div', { class: 'scroll' }, el('table', {}, el('thead', {}, el('tr', {},
         ['Applies to', 'Rule', ''].map((head) => el('th', { scope: 'col' }, head)))),
-      this.rows)), this.foot);
+      this.rows)), this.hint, this.foot);
     this.read();
   }
 
@@ -75,21 +78,17 @@ class RulesView {
 
   close() { this.#ending.abort(); }
 
-  async read() {
+  read() { return this.#list().catch((error) => this.#complain(error)); }
+
+  async #list() {
     if (readableParts(prefixSpan(rules)).length === 0) {
-      return show(this.foot, notPermitted(`the validation rules (${keyText(rules)})`),
+      return show(this.hint, notPermitted(`the validation rules (${keyText(rules)})`),
         el('p', {}, 'The editor still checks your values against them.'));
     }
-    try {
-      const found = (await readPermitted(prefixSpan(rules), { limit: maxRules }, this.#ending.signal)).kvs.map(pairOf);
-      show(this.rows, found.map((pair) => this.#row({ ...pair, ...parseRule(pair) })));
-      if (found.length === 0) {
-        show(this.foot, emptyHint('There are no validation rules. A rule rejects invalid values under a prefix.',
-          'kvctl rules set /app/port integer'));
-      }
-    } catch (error) {
-      this.#complain(error);
-    }
+    const { kvs } = await readPermitted(prefixSpan(rules), { limit: maxRules }, this.#ending.signal);
+    redraw(this.rows, kvs, (kv) => this.#row({ ...pairOf(kv), ...parseRule(pairOf(kv)) }));
+    show(this.hint, kvs.length === 0 &&
+      emptyHint('There are no validation rules. A rule rejects invalid values under a prefix.', 'kvctl rules set /app/port integer'));
   }
 
   #row(rule) {

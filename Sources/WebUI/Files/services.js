@@ -1,14 +1,17 @@
 // The Services view: all services with their health, or the instances of one, updated live.
 // Its address is `#/services?in=PREFIX&name=SERVICE`; both values are optional.
 
+import { readApplications, unseenApplications } from './applications.js';
 import { prose } from './bidi.js';
 import { concat, isEqual, keyFrom, keyText, utf8 } from './bytes.js';
+import { keepCurrent } from './current.js';
 import { button, el, emptyHint, failure, number, plural, show } from './dom.js';
 import { follow } from './follow.js';
-import { defaultPrefix, groupServices, overrideKey, readEntry, states } from './instances.js';
+import { defaultPrefix, groupServices, overrideKey, readEntry, states, withdrawnEntries } from './instances.js';
 import { drain, resume, setWeight } from './overrides.js';
 import { mayRead, mayWriteKey, notPermitted } from './permissions.js';
 import { masked } from './preview.js';
+import { redraw } from './redraw.js';
 import { prefixSpan } from './spans.js';
 
 const rowsAtOnce = 200;
@@ -34,13 +37,13 @@ class ServicesView {
     /** What `readEntry` returned for each key; null until the keys are read. */
     this.entries = null;
     this.services = [];
-    /** The rows on display, by the JSON of what they show. */
-    this.drawn = new Map();
+    this.applications = [];
     const field = { spellcheck: 'false', autocapitalize: 'off', autocomplete: 'off' };
     this.filter = el('input', { id: 'filter', type: 'search', input: () => this.draw(), ...field });
     this.prefixField = el('input', { id: 'prefix', ...field });
     this.heading = el('h1');
     this.trouble = el('div');
+    this.outdated = el('div');
     this.heads = el('tr');
     this.rows = el('tbody');
     this.table = el('table', {}, el('thead', {}, this.heads), this.rows);
@@ -56,8 +59,8 @@ class ServicesView {
         el('form', { class: 'tools', submit: (event) => this.submit(event) },
           el('label', { for: 'prefix' }, 'Key prefix'), this.prefixField,
           el('button', {}, 'Open'))),
-      this.trouble, el('div', { class: 'scroll' }, this.table),
-      el('div', { class: 'foot' }, this.summary, ' ', this.more), this.faults);
+      this.trouble, this.outdated, el('div', { class: 'scroll' }, this.table),
+      el('div', { class: 'foot' }, this.summary, ' ', this.more), this.faults, unseenApplications() ?? '');
     this.update(address);
   }
 
@@ -84,7 +87,6 @@ class ServicesView {
     this.limit = rowsAtOnce;
     this.filter.value = '';
     this.prefixField.value = keyText(prefix);
-    this.drawn = new Map();
     const isList = this.name === null;
     show(this.heading, isList ? 'Services' : [this.link('Services', null), ` / ${this.name}`]);
     this.table.className = isList ? 'service-list' : 'instances';
@@ -108,7 +110,13 @@ class ServicesView {
       show(this.summary, notPermitted(`all of ${keyText(prefix) || 'the store'}, which this view needs`));
       return;
     }
-    follow(prefix, this.ending.signal, {
+    const { signal } = this.ending;
+    const readWithdrawn = async () => {
+      this.applications = await readApplications(signal);
+      this.draw();
+    };
+    show(this.outdated, keepCurrent(this.page.member, signal, readWithdrawn, { startsNow: true }));
+    follow(prefix, signal, {
       replace: (pairs) => {
         this.entries = new Map();
         show(this.trouble);
@@ -137,7 +145,7 @@ class ServicesView {
     clearTimeout(this.redraw);
     this.redraw = null;
     if (this.entries === null) return;
-    this.services = groupServices(this.entries.values());
+    this.services = groupServices([...this.entries.values(), ...withdrawnEntries(this.applications, this.prefix)]);
     if (this.name === null) this.drawServices();
     else this.drawInstances();
     const faults = [...this.entries].filter(([, { fault }]) => fault);
@@ -180,31 +188,16 @@ class ServicesView {
     show(this.summary, counts.length ? `${counts.join(', ')}.` : 'No instance is registered.');
   }
 
-  /** Leaves unchanged rows in place, so that a redraw disturbs no click, selection or focus. */
   drawRows(items, words, makeRow) {
     const wanted = this.filter.value.trim().toLowerCase();
     const matches = items.filter((item) =>
       words(item).some((word) => word.toLowerCase().includes(wanted)));
-    const focused = document.activeElement?.dataset.action;
-    const drawn = new Map(matches.slice(0, this.limit).map((item) => {
-      const content = JSON.stringify(item);
-      return [content, this.drawn.get(content) ?? makeRow(item)];
-    }));
-    for (const [content, row] of this.drawn) if (!drawn.has(content)) row.remove();
-    [...drawn.values()].forEach((row, index) => {
-      const present = this.rows.children[index] ?? null;
-      if (present !== row) this.rows.insertBefore(row, present);
-    });
-    this.drawn = drawn;
+    redraw(this.rows, matches.slice(0, this.limit), makeRow);
     this.more.hidden = matches.length <= this.limit;
-    if (focused && document.activeElement === document.body) {
-      [...this.rows.querySelectorAll('button')].find(({ dataset }) => dataset.action === focused)
-        ?.focus();
-    }
   }
 
   instanceRow(instance) {
-    const { id, registered, override, status } = instance;
+    const { id, registered, override, status, withdrawnBy } = instance;
     const isDrained = 'drainReason' in override;
     const action = (label, kind, run) =>
       mayWriteKey(concat(this.prefix, utf8(overrideKey(kind, this.name, id)))) && button(`${label} …`, () => run(this.prefix, this.service, instance), {
@@ -222,6 +215,8 @@ class ServicesView {
           el('span', { class: 'quiet' }, ` (registered ${registered.weight})`)),
       el('td', { class: 'details' },
         override.drainReason && el('p', {}, 'Drained: ', prose(override.drainReason)),
+        !registered && withdrawnBy &&
+          el('p', {}, 'Withdrawn until it is ready: ', el('a', { href: '#/changes' }, `application ${withdrawnBy}`)),
         failing.map((check) => el('div', {},
           el('p', { class: check.status }, `${check.name}: ${check.status}`),
           check.output && el('pre', { class: 'value' }, check.output))),
@@ -233,7 +228,7 @@ class ServicesView {
   }
 }
 
-function statusText({ registered, override }) {
-  const own = registered?.status ?? 'not registered';
+function statusText({ registered, override, withdrawnBy }) {
+  const own = registered?.status ?? (withdrawnBy ? 'critical' : 'not registered');
   return 'drainReason' in override ? `drained (${own})` : own;
 }

@@ -8,6 +8,14 @@ import MartletTextDecoding
 
 /// The argument of `--app`, and the stored form of its `Application`.
 struct ApplicationKeys: ExpressibleByArgument, Sendable {
+    /// What the web UI needs of an instance's command line. No other instance reads it.
+    struct Options: Encodable, Sendable {
+        /// A later one overrides an earlier one.
+        let prefixes: [Data]
+        /// The keys of `--put`, which do not exist while the instance is unavailable.
+        let put: [Data]
+    }
+
     static let root: [UInt8] = ReservedKeys.start + "apps/".utf8
 
     let name: String
@@ -111,7 +119,8 @@ struct ApplicationKeys: ExpressibleByArgument, Sendable {
         }
     }
 
-    func transaction(_ write: Application.Write, lease: Int64) -> KVTransaction {
+    func transaction(_ write: Application.Write, _ options: Options, lease: Int64) -> KVTransaction
+    {
         let id: String = write.id
         var conditions: [KVTransaction.Condition] = [
             .modRevision(of: instance(id), .equal, write.basis.instances[id]?.written ?? 0),
@@ -122,6 +131,7 @@ struct ApplicationKeys: ExpressibleByArgument, Sendable {
         }
         var operations: [KVTransaction.Operation] = [
             .put(instance(id), Self.encoded(write.status), lease: lease),
+            .put(key("options/\(id)"), Self.encoded(options), lease: lease),
             write.status.state == .updating
                 ? .put(turn(id), write.status.name) : .delete(.key(turn(id))),
         ]

@@ -1,3 +1,4 @@
+import FoundationEssentials
 import KVClient
 import MartletClientCommand
 import MartletRollingCore
@@ -17,15 +18,21 @@ actor ApplicationSession {
     private let client: KVClient
     private let keys: ApplicationKeys
     private let registration: RegistrationOptions
+    private let options: ApplicationKeys.Options
     /// Holds only the lease. The status is part of transactions that `RollingState` decides.
     private let lease: KeyReconciler
     private var task: Task<Void, Never>?
     private var rejection: KVClientError?
 
-    init(_ client: KVClient, _ keys: ApplicationKeys, _ registration: RegistrationOptions) {
+    init(
+        _ client: KVClient, _ keys: ApplicationKeys, _ registration: RegistrationOptions,
+        prefixes: [[UInt8]]
+    ) {
         self.client = client
         self.keys = keys
         self.registration = registration
+        options = ApplicationKeys.Options(
+            prefixes: prefixes.map { Data($0) }, put: registration.put.map { Data($0.key) })
         lease = KeyReconciler(client, ttlSeconds: registration.ttl.seconds, isManaged: nil)
     }
 
@@ -56,7 +63,7 @@ actor ApplicationSession {
         var leaseID: Int64 = 0
         do throws(KVClientError) {
             leaseID = try await lease.settle()
-            return try await client.commit(keys.transaction(write, lease: leaseID))
+            return try await client.commit(keys.transaction(write, options, lease: leaseID))
                 .succeeded
         } catch {
             if error.kind == .refused(.notFound) {

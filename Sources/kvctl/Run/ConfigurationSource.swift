@@ -37,7 +37,7 @@ struct ConfigurationSource: Sendable {
     private static let retryPause: Duration = .milliseconds(500)
 
     let client: KVClient
-    private let prefixes: [[UInt8]]
+    let prefixes: [[UInt8]]
     /// One for each prefix, with `--as`.
     let subscriptions: [Subscription]
     let cache: ConfigurationCache?

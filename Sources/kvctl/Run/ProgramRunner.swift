@@ -54,7 +54,7 @@ struct ProgramRunner {
         registration =
             options.registration.put.isEmpty ? nil : KeyRegistration(client, options.registration)
         application = options.joinedApp.map {
-            ApplicationSession(client, $0, options.registration)
+            ApplicationSession(client, $0, options.registration, prefixes: source.prefixes)
         }
         probes = options.rolling.probes.map { _ in ProbeStatus() }
         events = ProgramEvents(debounce: options.debounce?.duration)

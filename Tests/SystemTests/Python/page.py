@@ -259,6 +259,7 @@ def reverts_the_narrowest_scope(page: browser.Page) -> None:
     assert [get(key) for key in keys] == [b"old", None, b"new", b"program", b"program"]
 
     put("/scope/c", "newer")
+    page.all(".change-log [aria-expanded=true]")[0].click()
     page.all(".change-log button")[2].click()
     page.click("Revert …")
     page.shows("dialog .danger", "Create 1 key")
@@ -803,7 +804,8 @@ def asks_who_you_are(page):
     page.shows(".value", "2")
     for address, expected in [
             ("cluster", "leader"), ("leases", "/alice/leased"), ("live", "Watching the keys that you may read."),
-            ("changes", "alice\tchanged\t/alice/page"), ("rules", "read permission for the validation rules"),
+            ("changes", "alice\tchanged\t/alice/page"), ("changes", "read permission for rolling changes"),
+            ("rules", "read permission for the validation rules"),
             ("services", "read permission for all of /services/"), ("keys?in=/bob/", "read permission for /bob/")]:
         page.load(f"#/{address}")
         page.shows("#view", expected)

@@ -85,6 +85,14 @@ struct WebUIWritingTests {
     }
 }
 
+@Suite("Updates of the web UI", .serialized, .needs(.browser, .pythonClients))
+struct WebUIUpdateTests {
+    @Test("every view is current or says that it is not, and keeps the focus")
+    func updates() async throws {
+        try expectOK([], try await webCluster(size: 1), script: "webui/updates.py")
+    }
+}
+
 @Suite("The web UI behind a proxy", .needs(.browser, .nginx, .pythonClients))
 struct WebUIProxyTests {
     @Test("the guide's nginx example works, and refusals are named")
