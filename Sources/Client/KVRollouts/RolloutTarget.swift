@@ -4,7 +4,7 @@ import KVClient
 public enum RolloutTarget: Equatable, Sendable, CustomStringConvertible {
     /// A percentage of all subscribers.
     case share(Double)
-    /// The subscribers that have all of these labels.
+    /// The subscribers that have all of these labels. Each also has its name as the label `name`.
     case labels([String: String])
 
     /// Parses `10%` or `region=eu,tier=canary`.
@@ -61,7 +61,10 @@ public enum RolloutTarget: Equatable, Sendable, CustomStringConvertible {
         switch self {
         case .share(let share):
             Double(StableHash.of(salt, subscriber.name) >> 11) / Double(1 << 53) * 100 < share
-        case .labels(let labels): labels.allSatisfy { subscriber.labels[$0.key] == $0.value }
+        case .labels(let labels):
+            labels.allSatisfy { label, value in
+                subscriber.labels[label] == value || (label == "name" && subscriber.name == value)
+            }
         }
     }
 }

@@ -30,7 +30,7 @@ struct NamePosition: Equatable {
         ],
     ]
     private static let options: [String: Kind] = [
-        "--prefix": .key, "--lease": .lease, "--app": .application,
+        "--prefix": .key, "--from-prefix": .key, "--lease": .lease, "--app": .application,
     ]
 
     let kind: Kind

@@ -161,7 +161,7 @@ struct FileTreeOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "Skip the files and directories that match, as in .gitignore but without \"!\". Can be repeated.",
+            "Skip the files, keys and directories that match, as in .gitignore but without \"!\". Can be repeated.",
             valueName: "glob"))
     var exclude: [PathPattern] = []
 

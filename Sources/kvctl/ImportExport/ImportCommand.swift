@@ -8,7 +8,8 @@ import MartletSettings
 /// `kvctl import`.
 struct ImportCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "import", abstract: "Import the files in a directory as keys.",
+        commandName: "import",
+        abstract: "Import the files in a directory, or copy another prefix.",
         discussion: """
             Each key is the prefix plus the file's relative path, and its value is the file's \
             exact content. Prints the diff ("+" added, "~" modified, "-" deleted), then writes the \
@@ -22,10 +23,19 @@ struct ImportCommand: AsyncParsableCommand {
 
             File names that export has escaped are decoded. Version-control metadata, such as \
             .git, is skipped.
+
+            With --from-prefix, the source is another prefix of the store, read at one revision. \
+            Keys attached to a lease are not copied. Nothing is written if the prefixes overlap, \
+            or if the source is empty or only partly readable.
+
+              kvctl import --from-prefix staging/ --prefix prod/ --exclude db/ --dry-run --diff
             """)
 
     @Argument(help: "The source directory.", completion: .directory)
-    var folder: String
+    var folder: String?
+
+    @Option(help: ArgumentHelp("The source prefix, instead of a directory.", valueName: "source"))
+    var fromPrefix: String?
 
     @Option(help: "Prefix to prepend to every key.")
     var prefix: String
@@ -47,12 +57,12 @@ struct ImportCommand: AsyncParsableCommand {
 
     @Flag(
         help: """
-            Delete the keys under the prefix that have no file, except excluded keys, reserved \
-            keys and keys attached to a lease.
+            Delete the keys under the prefix that the source lacks, except excluded keys, \
+            reserved keys and keys attached to a lease.
             """)
     var prune: Bool = false
 
-    @Flag(help: "With --prune, delete even if the directory or the prefix looks like a mistake.")
+    @Flag(help: "With --prune, delete even if the source or the prefix looks like a mistake.")
     var force: Bool = false
 
     @OptionGroup var atomicity: AtomicOption
@@ -63,7 +73,16 @@ struct ImportCommand: AsyncParsableCommand {
 
     @OptionGroup var globals: GlobalOptions
 
+    private func origin() throws -> ImportSource.Origin {
+        switch (folder, fromPrefix) {
+        case (let folder?, nil): .directory(folder)
+        case (nil, let source?): .prefix(DirectoryPrefix(source.rawBytes))
+        default: throw ValidationError("give exactly one of a directory and --from-prefix")
+        }
+    }
+
     func validate() throws {
+        _ = try origin()
         guard prune || !force else { throw ValidationError("--force requires --prune") }
         guard dryRun || !exitCode else { throw ValidationError("--exit-code requires --dry-run") }
         guard dryRun || deployedBy == nil else {
@@ -73,8 +92,9 @@ struct ImportCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try globals.makeClient(reason: change.reason)
-        let tree = try files.read(folder)
-        let (plan, difference) = try await plan(tree, client)
+        let source: ImportSource = try await ImportSource.read(
+            origin(), for: DirectoryPrefix(prefix.rawBytes), files, client)
+        let (plan, difference) = try await plan(source, client)
         try await StoredRules.check(
             plan.changes.lazy.compactMap { change in
                 (try? plan.write(for: change).value).map { (change.key, [UInt8]($0)) }
@@ -86,7 +106,7 @@ struct ImportCommand: AsyncParsableCommand {
         let written: [ImportPlan.Change] = try await apply(plan, writer)
         let findings: ImportWriter.Findings = writer.findings
         let failureCount =
-            tree.failures.count + plan.failures.count + plan.changes.count - written.count
+            source.failureCount + plan.failures.count + plan.changes.count - written.count
         let deleted: [ImportPlan.Change] = written.filter(\.isDeletion)
         Output.note(
             "kvctl: \(dryRun ? "would import" : "imported"): "
@@ -94,7 +114,8 @@ struct ImportCommand: AsyncParsableCommand {
                 + "\(written.count { $0.kind == .changed }) changed, "
                 + (prune ? "\(deleted.count) deleted, " : "")
                 + "\(plan.unchangedCount) unchanged, "
-                + "\(tree.skipped.count) skipped (not a regular file), \(failureCount) failed")
+                + "\(source.skippedCount) skipped (\(source.wording.skipReason)), "
+                + "\(failureCount) failed")
         note(findings, about: written, under: plan.prefix)
         if globals.writeOut == .json {
             let printer = globals.printer
@@ -102,7 +123,7 @@ struct ImportCommand: AsyncParsableCommand {
             if prune { members.append(("deleted", .array(deleted.map { .base64($0.key) }))) }
             members += [
                 ("unchanged", .integer(Int64(plan.unchangedCount))),
-                ("skipped", .integer(Int64(tree.skipped.count))),
+                ("skipped", .integer(Int64(source.skippedCount))),
                 ("failed", .integer(Int64(failureCount))), ("dry_run", .bool(dryRun)),
             ]
             if let revision = findings.revision { members.append(("revision", .integer(revision))) }
@@ -125,7 +146,7 @@ struct ImportCommand: AsyncParsableCommand {
             throw CommandFailure.outcomeUnknown(error, check: "the same command with --dry-run")
         }
         if failureCount > 0 {
-            let noun: String = prune ? "change" : "file"
+            let noun: String = prune ? "change" : source.wording.item
             throw CommandFailure("could not import \(Words.count(failureCount, noun))")
         }
         if exitCode, !written.isEmpty { throw CommandFailure("", status: ExitStatus.differs) }
@@ -147,20 +168,19 @@ struct ImportCommand: AsyncParsableCommand {
         Output.note("kvctl: wrote revision \(revision); to revert it: \(command)")
     }
 
-    /// Compares the directory with the store, and prints the diff.
-    private func plan(_ tree: FileTree, _ client: KVClient) async throws -> (
+    /// Compares the source with the store, and prints the diff.
+    private func plan(_ source: ImportSource, _ client: KVClient) async throws -> (
         ImportPlan, StateDifference?
     ) {
-        var plan = ImportPlan(directory: folder.rawBytes, prefix: DirectoryPrefix(prefix.rawBytes))
-        try await plan.compare(tree.files, with: client)
+        var plan: ImportPlan = try await ImportPlan(source, client)
         for failure in plan.failures { Output.printError(failure) }
         // An unreadable directory would look like deleted files.
-        if prune || atomicity.atomic, !tree.failures.isEmpty || !plan.failures.isEmpty {
+        if prune || atomicity.atomic, source.failureCount > 0 || !plan.failures.isEmpty {
             throw CommandFailure(
                 "some files could not be read, so nothing was written; fix or remove them, or omit "
                     + (prune ? "--prune" : "--atomic"))
         }
-        let pruning: PrunePlan? = prune ? try await PrunePlan(tree, plan.prefix, client) : nil
+        let pruning: PrunePlan? = prune ? try await PrunePlan(source, client) : nil
         plan.delete(pruning?.stale ?? [])
         let difference: StateDifference? = diff ? try await plan.difference(client) : nil
         if let difference, globals.writeOut != .json {
@@ -171,7 +191,7 @@ struct ImportCommand: AsyncParsableCommand {
         await OverwriteNotes.print(for: plan, by: deployedBy, client, globals.printer)
         if plan.unchangedCount == 0 { await SlashHint.note(for: plan.prefix.bytes, client) }
         pruning?.noteExemptions(globals.printer)
-        if !force { try pruning?.checkPlausible(directory: folder) }
+        if !force { try pruning?.checkPlausible() }
         return (plan, difference)
     }
 

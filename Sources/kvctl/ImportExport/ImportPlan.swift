@@ -3,8 +3,8 @@ import KVClient
 import MartletClientCommand
 import MartletSettings
 
-/// The files that an import must write, because their content differs from the store, and the keys
-/// that it must delete.
+/// The values that an import must write, because they differ from the store, and the keys that it
+/// must delete.
 struct ImportPlan {
     struct Change: Equatable, Sendable {
         enum Kind: Equatable {
@@ -15,8 +15,8 @@ struct ImportPlan {
 
         let key: [UInt8]
         let kind: Kind
-        /// The relative path of the file with the value, if there is one.
-        var file: [UInt8]?
+        /// The new value, if there is one.
+        var content: ImportSource.Content?
         /// The size of the value.
         var byteCount: Int = 0
         /// The revision of the stored value, or 0.
@@ -25,38 +25,17 @@ struct ImportPlan {
         var isDeletion: Bool { kind == .deleted }
     }
 
-    /// A file with its key.
-    private struct Source: Sendable {
-        let file: FileTree.File
-        let key: [UInt8]
-    }
-
-    let directory: [UInt8]
     let prefix: DirectoryPrefix
     private(set) var changes: [Change] = []
     private(set) var unchangedCount = 0
     private(set) var failures: [String] = []
 
-    init(directory: [UInt8], prefix: DirectoryPrefix) {
-        self.directory = directory
-        self.prefix = prefix
-    }
-
-    /// Compares the files with the store, reading only their keys.
-    mutating func compare(_ files: [FileTree.File], with client: KVClient) async throws {
-        var sources: [Source] = []
-        for file in files {
-            if let key = prefix.key(ofPath: file.path) {
-                sources.append(Source(file: file, key: key))
-            } else {
-                failures.append(
-                    "\(String(rawBytes: file.path)): its key would be empty; set --prefix")
-            }
-        }
-        let folder = directory
-        let batches = Batches.of(sources, byteCount: \.file.byteCount)
+    /// Compares a source with the store, reading only the keys that the source has.
+    init(_ source: ImportSource, _ client: KVClient) async throws {
+        prefix = source.destination
+        let batches: [[ImportSource.Entry]] = Batches.of(source.entries, byteCount: \.byteCount)
         try await Batches.forEach(batches) { batch in
-            try await Self.compare(batch, in: folder, with: client)
+            try await Self.compare(batch, with: client)
         } take: { result in
             changes += result.changes
             failures += result.failures
@@ -71,22 +50,22 @@ struct ImportPlan {
     }
 
     private static func compare(
-        _ sources: [Source], in directory: [UInt8], with client: KVClient
+        _ sources: [ImportSource.Entry], with client: KVClient
     ) async throws -> Comparison {
         var result = Comparison()
         let stored = try await client.pairs(of: sources.map { Data($0.key) })
         for source in sources {
             do throws(CommandFailure) {
-                let content = try FileIO.read(FileTree.join(directory, source.file.path))
+                let value: Data = try source.content.read()
                 let present = stored[Data(source.key)]
                 // A key with a lease is written again, so that it does not expire.
-                if let present, present.lease == 0, present.value.elementsEqual(content) {
+                if let present, present.lease == 0, present.value == value {
                     result.unchangedCount += 1
                 } else {
                     result.changes.append(
                         Change(
                             key: source.key, kind: present == nil ? .new : .changed,
-                            file: source.file.path, byteCount: content.count,
+                            content: source.content, byteCount: value.count,
                             storedRevision: present?.modRevision ?? 0))
                 }
             } catch {
@@ -123,14 +102,12 @@ struct ImportPlan {
             items: items.sorted { $0.key.lexicographicallyPrecedes($1.key) }, unknown: [])
     }
 
-    /// Reads a change's file. A deletion applies only if the key is unchanged, because another
+    /// Reads a change's value. A deletion applies only if the key is unchanged, because another
     /// client may have claimed it since.
     func write(for change: Change) throws(CommandFailure) -> KeyWrite {
         var write = KeyWrite(key: Data(change.key))
         if change.isDeletion { write.expectedRevision = change.storedRevision }
-        if let file = change.file {
-            write.value = Data(try FileIO.read(FileTree.join(directory, file)))
-        }
+        write.value = try change.content?.read()
         return write
     }
 }

@@ -42,6 +42,15 @@ struct PathPattern: ExpressibleByArgument {
         return counts.last == names.count
     }
 
+    /// Whether it matches the path that a relative key is exported to, or one of its directories.
+    func covers(key: [UInt8]) -> Bool {
+        var path: [UInt8] = []
+        return KeyPathMapping.path(ofKey: key).contains { name in
+            path = FileTree.join(path, name)
+            return matches(path)
+        }
+    }
+
     private static func matches(_ name: [UInt8], _ glob: [UInt8]) -> Bool {
         FileIO.withPath(glob) { glob in FileIO.withPath(name) { fnmatch(glob, $0, 0) } } == 0
     }

@@ -10,19 +10,23 @@ extension RolloutCommand {
     /// `kvctl rollout start`.
     struct Start: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Start a rollout of one key, or of the files in a directory.",
+            abstract: "Start a rollout of one key, of a directory, or of another prefix.",
             discussion: """
-                Files map to keys as in kvctl import; other keys are unchanged. Selection is \
-                deterministic: a subscriber in 10% is also in 20%, and stays selected across \
-                restarts.
+                --from and --from-prefix read their source as kvctl import does; other keys are \
+                unchanged. Selection is deterministic: a subscriber in 10% is also in 20%, and \
+                stays selected across restarts.
 
                   kvctl rollout start config --from ./new --to 10%
+                  kvctl rollout start prod --from-prefix staging --exclude db/ --to name=web-1
                   kvctl rollout start config/limit 300 --to tier=canary
                   kvctl rollout start config/app.yaml --file app.yaml --to 10%
                 """)
 
         @Argument(
-            help: "The key, or with --from the key prefix; \"config\" then means \"config/\".")
+            help: """
+                The key, or with --from or --from-prefix the key prefix; "config" then means \
+                "config/".
+                """)
         var prefix: String
 
         @Argument(help: "The key's new value, or \"-\" for stdin.")
@@ -34,9 +38,13 @@ extension RolloutCommand {
         @Option(help: "The directory with the new values.", completion: .directory)
         var from: String?
 
+        @Option(help: ArgumentHelp("The prefix with the new values.", valueName: "source"))
+        var fromPrefix: String?
+
         @Option(
             help: ArgumentHelp(
-                "Target percentage or labels: 10%, or region=eu,tier=canary.", valueName: "target"))
+                "Target percentage, labels or subscriber: 10%, region=eu,tier=canary, or name=web-1.",
+                valueName: "target"))
         var to: String
 
         @Flag(help: "Continue if a subscriber fails to apply the values.")
@@ -52,15 +60,21 @@ extension RolloutCommand {
 
         @OptionGroup var globals: GlobalOptions
 
+        /// Nil for a rollout of one key.
+        private var origin: ImportSource.Origin? {
+            from.map { .directory($0) } ?? fromPrefix.map { .prefix(DirectoryPrefix($0.rawBytes)) }
+        }
+
         func validate() throws {
-            guard [value, file, from].count(where: { $0 != nil }) == 1 else {
-                throw ValidationError("give exactly one of a value, --file and --from")
+            guard [value, file, from, fromPrefix].count(where: { $0 != nil }) == 1 else {
+                throw ValidationError(
+                    "give exactly one of a value, --file, --from and --from-prefix")
             }
-            guard from != nil || files.exclude.isEmpty else {
-                throw ValidationError("--exclude requires --from")
+            guard origin != nil || files.exclude.isEmpty else {
+                throw ValidationError("--exclude requires --from or --from-prefix")
             }
             let namesKey: Bool = !prefix.isEmpty && !prefix.hasSuffix("/")
-            guard from != nil || namesKey else {
+            guard origin != nil || namesKey else {
                 throw ValidationError(
                     "a value needs a key; for the keys under a prefix, use --from DIRECTORY")
             }
@@ -70,14 +84,14 @@ extension RolloutCommand {
             let target: RolloutTarget = try Rollouts.target(to)
             let rollouts = Rollouts(try globals.makeClient(reason: reason))
             var rollout = Rollout(
-                prefix: from == nil ? prefix.rawBytes : DirectoryPrefix(prefix.rawBytes).bytes,
+                prefix: origin == nil ? prefix.rawBytes : DirectoryPrefix(prefix.rawBytes).bytes,
                 target: target, salt: String(UInt64.random(in: 0 ... .max), radix: 36))
             rollout.stopsOnFailure = !(continueOnFailure || goOn)
             rollout.reason = reason.text
             try await rollouts.checkNoOverlap(rollout.prefix)
             let changes: [ImportPlan.Change] =
-                if let from {
-                    try await start(rollout, from: from, rollouts)
+                if let origin {
+                    try await start(rollout, from: origin, rollouts)
                 } else {
                     [try await startOneKey(rollout, rollouts)]
                 }
@@ -115,21 +129,20 @@ extension RolloutCommand {
         }
 
         private func start(
-            _ rollout: Rollout, from directory: String, _ rollouts: Rollouts
+            _ rollout: Rollout, from origin: ImportSource.Origin, _ rollouts: Rollouts
         ) async throws -> [ImportPlan.Change] {
             let client: KVClient = rollouts.client
-            let tree: FileTree = try files.read(directory)
-            var plan = ImportPlan(
-                directory: directory.rawBytes, prefix: DirectoryPrefix(prefix.rawBytes))
-            try await plan.compare(tree.files, with: client)
+            let source: ImportSource = try await ImportSource.read(
+                origin, for: DirectoryPrefix(prefix.rawBytes), files, client)
+            let plan: ImportPlan = try await ImportPlan(source, client)
             for failure in plan.failures { Output.printError(failure) }
-            guard tree.failures.isEmpty, plan.failures.isEmpty else {
+            guard source.failureCount == 0, plan.failures.isEmpty else {
                 throw CommandFailure("some files could not be read, so the rollout was not started")
             }
             guard !plan.changes.isEmpty else {
                 throw CommandFailure(
-                    "the files in \(directory) match the stable values, so the rollout was not "
-                        + "started")
+                    "the \(source.wording.item)s in \(source.wording.name) match the stable values, "
+                        + "so the rollout was not started")
             }
             ImportCommand.show(plan.changes, globals.printer)
             await OverwriteNotes.print(for: plan, client, globals.printer)
@@ -139,11 +152,14 @@ extension RolloutCommand {
             } else {
                 await SlashHint.note(for: rollout.prefix, client)
             }
-            if let other = plan.changes.first(where: { !$0.key.starts(with: rollout.prefix) }) {
+            // Only the file with a directory's own value has a key outside the prefix.
+            if let other = plan.changes.first(where: { !$0.key.starts(with: rollout.prefix) }),
+                case .file(_, let path)? = other.content
+            {
                 let key = String(rawBytes: other.key)
                 throw CommandFailure(
                     "a rollout covers only the keys under \(key)/, not \(key) itself; remove the "
-                        + "file \(String(rawBytes: other.file ?? [])), and change that key with "
+                        + "file \(String(rawBytes: path)), and change that key with "
                         + "kvctl put")
             }
             try await rollouts.start(rollout) { try await stage(plan, if: $0, client) }

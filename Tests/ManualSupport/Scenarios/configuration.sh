@@ -13,6 +13,8 @@ scenario() {
     example prune
     prints "not found" kvctl get config/obsolete
     has_value config/limit 100
+    example copy
+    has_value prod/limit 100
     revision=$(kvctl get config/limit -w json | grep -oP '"mod_revision":\K\d+')
 
     example history
