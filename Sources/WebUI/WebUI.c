@@ -34,6 +34,9 @@ static const unsigned char changelog_js[] = {
 static const unsigned char changes_js[] = {
 #embed "Files/changes.js"
 };
+static const unsigned char changeset_js[] = {
+#embed "Files/changeset.js"
+};
 static const unsigned char changetable_js[] = {
 #embed "Files/changetable.js"
 };
@@ -45,6 +48,9 @@ static const unsigned char codefield_js[] = {
 };
 static const unsigned char commands_js[] = {
 #embed "Files/commands.js"
+};
+static const unsigned char compare_js[] = {
+#embed "Files/compare.js"
 };
 static const unsigned char conflict_js[] = {
 #embed "Files/conflict.js"
@@ -84,6 +90,9 @@ static const unsigned char gestures_js[] = {
 };
 static const unsigned char history_js[] = {
 #embed "Files/history.js"
+};
+static const unsigned char inlinediff_js[] = {
+#embed "Files/inlinediff.js"
 };
 static const unsigned char instances_js[] = {
 #embed "Files/instances.js"
@@ -148,6 +157,9 @@ static const unsigned char permissions_js[] = {
 static const unsigned char precedence_js[] = {
 #embed "Files/precedence.js"
 };
+static const unsigned char prefixdiff_js[] = {
+#embed "Files/prefixdiff.js"
+};
 static const unsigned char preview_js[] = {
 #embed "Files/preview.js"
 };
@@ -162,6 +174,9 @@ static const unsigned char reserved_js[] = {
 };
 static const unsigned char revert_js[] = {
 #embed "Files/revert.js"
+};
+static const unsigned char review_js[] = {
+#embed "Files/review.js"
 };
 static const unsigned char revoke_js[] = {
 #embed "Files/revoke.js"
@@ -237,10 +252,12 @@ static const martlet_web_asset assets[] = {
     ASSET(bytes, js),
     ASSET(changelog, js),
     ASSET(changes, js),
+    ASSET(changeset, js),
     ASSET(changetable, js),
     ASSET(cluster, js),
     ASSET(codefield, js),
     ASSET(commands, js),
+    ASSET(compare, js),
     ASSET(conflict, js),
     ASSET(current, js),
     ASSET(diff, js),
@@ -254,6 +271,7 @@ static const martlet_web_asset assets[] = {
     ASSET(gateway, js),
     ASSET(gestures, js),
     ASSET(history, js),
+    ASSET(inlinediff, js),
     ASSET(instances, js),
     ASSET(keypane, js),
     ASSET(keyrule, js),
@@ -275,11 +293,13 @@ static const martlet_web_asset assets[] = {
     ASSET(pendinglist, js),
     ASSET(permissions, js),
     ASSET(precedence, js),
+    ASSET(prefixdiff, js),
     ASSET(preview, js),
     ASSET(readers, js),
     ASSET(redraw, js),
     ASSET(reserved, js),
     ASSET(revert, js),
+    ASSET(review, js),
     ASSET(revoke, js),
     ASSET(rolloutcontrol, js),
     ASSET(rolloutlist, js),

@@ -5,7 +5,8 @@
 
 import { refreshBadges } from './badges.js';
 import { fromAddress, toAddress } from './bytes.js';
-import { ask, button, el, show as fill } from './dom.js';
+import { pendingSteps, removePending } from './changeset.js';
+import { ask, button, el, plural, show as fill } from './dom.js';
 import { discardDrafts, hasDrafts } from './editor.js';
 import { keepFocus } from './focus.js';
 import { ignoreRepeatedGestures } from './gestures.js';
@@ -14,18 +15,21 @@ import { Member } from './member.js';
 import { loadPermissions } from './permissions.js';
 import * as changes from './changes.js';
 import * as cluster from './cluster.js';
+import * as compare from './compare.js';
 import * as keys from './keys.js';
 import * as leases from './leases.js';
 import * as live from './live.js';
+import * as review from './review.js';
 import * as rules from './rules.js';
 import * as services from './services.js';
 
-const views = { keys, cluster, leases, live, changes, rules, services };
+const views = { keys, cluster, leases, live, changes, rules, services, compare, review };
 const shortcuts = [
   ['/', 'search keys and values'], ['↑ ↓', 'move in the list'],
   ['→ or Enter', 'open a prefix or key'], ['←', 'go to the parent prefix'],
   ['n', 'new key'], ['e', 'edit the open key'], ['Ctrl-S', 'review the edit, then save it'],
-  ['Esc', 'back, or close'], ['1 … 7', 'keys, cluster, leases, live, changes, rules, services'],
+  ['Esc', 'back, or close'],
+  ['1 … 9', 'keys, cluster, leases, live, changes, rules, services, compare, pending change'],
   ['?', 'this list'],
 ];
 
@@ -77,8 +81,10 @@ async function start() {
 }
 
 async function leave() {
-  if (hasDrafts() && !await ask('Log out and discard your unsaved edits?', '', 'Log out')) return;
+  const hasUnsaved = hasDrafts() || pendingSteps().length > 0;
+  if (hasUnsaved && !await ask('Log out and discard your unsaved edits?', '', 'Log out')) return;
   discardDrafts();
+  removePending(pendingSteps());
   logOut();
 }
 
@@ -89,6 +95,14 @@ function showMember() {
   const role = member.isLeader ? 'leader' : member.status?.isLearner ? 'learner' : 'follower';
   document.getElementById('member').textContent = !member.status
     ? '' : member.error ? `${member.name}, unreachable` : `${member.name}, ${role}`;
+}
+
+function showPending() {
+  const link = document.getElementById('pending');
+  const count = pendingSteps().length;
+  link.hidden = count === 0;
+  link.textContent = `Pending (${count})`;
+  link.title = `Your pending change of ${plural(count, 'key')}`;
 }
 
 const showShortcuts = () => ask('Keyboard shortcuts', el('table', { class: 'shortcuts' },
@@ -119,6 +133,7 @@ function pressed(event) {
 ignoreRepeatedGestures();
 keepFocus();
 page.member.addEventListener('change', showMember);
+addEventListener('pendingchange', showPending);
 addEventListener('userchange', () => current && start());
 addEventListener('keydown', pressed);
 document.getElementById('help').addEventListener('click', showShortcuts);

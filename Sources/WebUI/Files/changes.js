@@ -99,6 +99,7 @@ class ChangesView {
     const { signal } = this.#reading;
     show(this.foot, 'Loading …');
     this.isReading = true;
+    this.position = null;
     try {
       await this.showPage();
     } catch (error) {
@@ -119,6 +120,10 @@ class ChangesView {
       }, ending)),
     });
     const count = this.#cursors.length;
+    const position = JSON.stringify([count, next, changes.length === 0]);
+    // Screen readers announce the foot whenever it is drawn.
+    if (position === this.position) return;
+    this.position = position;
     show(this.foot, changes.length === 0 && !next && count === 1
       ? emptyHint('The change history has no changes here that you may read. By default, it retains only manual changes.',
         'kvctl put KEY VALUE -m REASON')

@@ -1,6 +1,6 @@
 // An edit that met a concurrent change: who made that change, and how the two combine.
 
-import { el } from './dom.js';
+import { button, el } from './dom.js';
 import { encodingOf } from './encodings.js';
 import { merge } from './merge.js';
 import { noteView, readNotes } from './notes.js';
@@ -44,13 +44,13 @@ function lineChoice({ mine, theirs, line, isInsertion }, index) {
 }
 
 /**
- * @param {Uint8Array} mine
+ * @param {Uint8Array | null} mine
  * @param {Pair | null} theirs
  */
 function valueChoice(mine, theirs) {
   const option = (label, bytes) => ({ label, result: bytes, view: bytes && valueView(bytes, inspect(bytes)) });
   return choice('conflict', 'The whole value', theirs
-    ? [option('Keep theirs', theirs.value), option('Keep mine', mine)]
+    ? [option('Keep theirs', theirs.value), option(mine ? 'Keep mine' : 'Delete it', mine)]
     : [option('Leave it deleted', null), option('Recreate it with my value', mine)]);
 }
 
@@ -58,13 +58,13 @@ export class Conflict {
   /**
    * @param {Uint8Array} key
    * @param {Pair | null} base What the edit started from; null for a new key.
-   * @param {Uint8Array} mine
+   * @param {Uint8Array | null} mine Null for a deletion.
    * @param {Pair | null} theirs What the key holds now; null if it was deleted.
    */
   constructor(key, base, mine, theirs) {
     this.title = !theirs ? 'The key was deleted concurrently'
       : base ? 'The key was modified concurrently' : 'This key already exists';
-    const values = base && theirs && [base.value, mine, theirs.value];
+    const values = base && mine && theirs && [base.value, mine, theirs.value];
     const encoding = values && encodingOf(...values);
     const merged = encoding && merge(...values.map(encoding.decode));
     if (!merged || merged.filter((part) => !Array.isArray(part)).length > maxChoices) {
@@ -84,6 +84,16 @@ export class Conflict {
 
   /** Whether `result()` can return the combined value, or null to leave the key deleted. */
   get isResolved() { return this.choices.every(({ isMade }) => isMade()); }
+
+  /**
+   * @param {() => void} proceed
+   * @returns {HTMLElement[]} The choices, and a button that is enabled once all are made.
+   */
+  controls(proceed) {
+    const next = button('Review the result', proceed, { class: 'main', disabled: !this.isResolved });
+    const change = () => { next.disabled = !this.isResolved; };
+    return [el('div', { class: 'choices', change }, this.choices.map(({ node }) => node)), next];
+  }
 }
 
 /**

@@ -22,21 +22,24 @@ export function keepCurrent(member, signal, read, { startsNow = false } = {}) {
   let seen = member.status?.header;
   let isDue = startsNow;
   let notBefore = 0;
-  async function check() {
+  function check() {
     const header = member.status?.header;
     const isNewCluster = Boolean(seen) && header.cluster_id !== seen.cluster_id;
     isDue = isDue || isNewCluster || header?.revision !== seen?.revision;
+    seen = seen ?? header;
     const began = performance.now();
     if (member.error || !isDue || began < notBefore) return;
     notBefore = Infinity;
-    try {
-      isDue = await read(isNewCluster) === false;
+    const succeeded = (result) => {
+      isDue = result === false;
       if (!isDue) seen = header;
       show(notice);
-    } catch (error) {
-      if (error.name !== 'AbortError') show(notice, `This may be out of date. ${error.message}`);
-    }
-    notBefore = performance.now() + pauseFactor * Math.min(performance.now() - began, longestReadMilliseconds);
+    };
+    const failed = (error) => show(notice, error.name !== 'AbortError' && `This may be out of date. ${error.message}`);
+    const pause = () => {
+      notBefore = performance.now() + pauseFactor * Math.min(performance.now() - began, longestReadMilliseconds);
+    };
+    Promise.resolve(isNewCluster).then(read).then(succeeded, failed).finally(pause);
   }
   member.addEventListener('change', check, { signal });
   if (startsNow) check();

@@ -1,6 +1,8 @@
 // Shows what differs between two texts, line by line.
 
+import { inOrder } from './bidi.js';
 import { button, el, plural } from './dom.js';
+import { changedRanges } from './inlinediff.js';
 import { hunksOf } from './linediff.js';
 import { markWhitespace } from './whitespace.js';
 
@@ -10,8 +12,9 @@ const rowsAtOnce = 2000;
 const signs = { div: ' ', del: '−', ins: '+' };
 
 /**
- * A line with its numbers in both texts, or a number of omitted lines.
- * @typedef {{tag: 'div' | 'del' | 'ins', text: string, old?: number, now?: number} | {omitted: number}} Row
+ * A line with its numbers in both texts, or a number of omitted lines. `other` is the line that it replaces, or
+ * that replaces it.
+ * @typedef {{tag: 'div' | 'del' | 'ins', text: string, other?: string, old?: number, now?: number} | {omitted: number}} Row
  */
 
 /**
@@ -32,8 +35,9 @@ function rowsOf(old, now) {
   }
   for (const { start, end, lines } of hunksOf(old, now)) {
     addContext(start, context);
-    parts.push(old.slice(start, end).map((text, index) => ({ tag: 'del', text, old: start + index + 1 })));
-    parts.push(lines.map((text, index) => ({ tag: 'ins', text, now: start + index + 1 + shift })));
+    const removed = old.slice(start, end);
+    parts.push(removed.map((text, index) => ({ tag: 'del', text, other: lines[index], old: start + index + 1 })));
+    parts.push(lines.map((text, index) => ({ tag: 'ins', text, other: removed[index], now: start + index + 1 + shift })));
     position = end;
     shift += lines.length - (end - start);
   }
@@ -45,9 +49,29 @@ function rowsOf(old, now) {
  * @param {Row} row
  * @param {boolean} marksReturns
  */
-function rowView({ tag, text, old, now, omitted }, marksReturns) {
+function lineView({ tag, text, other }, marksReturns) {
+  const body = text.trimEnd();
+  // A mark would split a right-to-left phrase, and reorder its parts.
+  const isPlain = other !== undefined && !body.includes('\r') && inOrder(body) === body;
+  if (!isPlain) return markWhitespace(text, marksReturns);
+  const ranges = tag === 'del' ? changedRanges(body, other.trimEnd()).del : changedRanges(other.trimEnd(), body).ins;
+  let end = 0;
+  const parts = ranges.filter(([from, to]) => from < to).map(([from, to]) => {
+    const unchanged = body.slice(end, from);
+    end = to;
+    return [unchanged, el('mark', {}, body.slice(from, to))];
+  });
+  return [parts, markWhitespace(text.slice(end), marksReturns)];
+}
+
+/**
+ * @param {Row} row
+ * @param {boolean} marksReturns
+ */
+function rowView(row, marksReturns) {
+  const { tag, old, now, omitted } = row;
   if (omitted) return el('div', { class: 'gap' }, plural(omitted, 'unchanged line'));
-  return el(tag, { 'data-old': old, 'data-new': now }, el('span', { class: 'sign' }, signs[tag]), markWhitespace(text, marksReturns));
+  return el(tag, { 'data-old': old, 'data-new': now }, el('span', { class: 'sign' }, signs[tag]), lineView(row, marksReturns));
 }
 
 /**

@@ -127,9 +127,9 @@ export async function attempt(place, action) {
 
 /**
  * Shows a dialog that holds the focus and gives it back; true if its action was chosen. `look` says what
- * the action is: `danger`, or `main` for one that destroys nothing.
+ * the action is: `danger`, or `main` for one that destroys nothing. `alternative` is another button.
  */
-export function ask(title, content, action = null, look = 'danger') {
+export function ask(title, content, action = null, look = 'danger', alternative = null) {
   return new Promise((resolve) => {
     const close = (result) => () => dialog.close(result);
     const submit = action && button(action, close('yes'), { class: look });
@@ -141,7 +141,8 @@ export function ask(title, content, action = null, look = 'danger') {
     }
     const dialog = el('dialog', { 'aria-labelledby': 'dialog-title', keydown },
       el('h2', { id: 'dialog-title' }, title), content,
-      el('div', { class: 'actions' }, submit, button(action ? 'Cancel' : 'Close', close(''), { autofocus: true })));
+      el('div', { class: 'actions' }, submit, alternative,
+        button(action ? 'Cancel' : 'Close', close(''), { autofocus: true })));
     dialog.addEventListener('close', () => {
       dialog.remove();
       resolve(dialog.returnValue === 'yes');

@@ -1,7 +1,8 @@
 // Changes a key's value: typed, compared, saved. What is saved replaces exactly the revision that
 // was compared with, so nobody's change is lost, whoever was faster.
 
-import { fromBase64, isEqual, keyFrom, keyText, toBase64 } from './bytes.js';
+import { isEqual, keyFrom, keyText } from './bytes.js';
+import { collect, pendingStep } from './changeset.js';
 import { CodeField } from './codefield.js';
 import { Conflict } from './conflict.js';
 import { ask, button, el, failure, say, show } from './dom.js';
@@ -33,12 +34,14 @@ export class Editor {
   constructor({ key, kv, folder, bytes, cautions, rebased, finished }) {
     const draft = drafts.get(draftName(key));
     this.key = key;
-    this.kv = draft ? draft.kv : kv;
+    const pending = key && pendingStep(key);
+    const base = pending ? pending.now : kv;
+    this.kv = draft ? draft.kv : base;
     this.saving = draft?.saving ?? new Saving();
     this.cautions = cautions;
     this.rebased = rebased;
     this.finished = finished;
-    this.typing = draft?.typing ?? typing(bytes ?? kv?.value ?? new Uint8Array());
+    this.typing = draft?.typing ?? typing(bytes ?? this.formerValue);
     this.name = key ? null : el('input', {
       id: 'new-key', value: draft?.name ?? keyText(folder), spellcheck: 'false',
       autocapitalize: 'off', autocomplete: 'off',
@@ -71,6 +74,14 @@ export class Editor {
   /** The key that saving writes. */
   get target() { return this.key ?? keyFrom(this.name.value); }
 
+  /** Such a key is saved only together with the others. */
+  get isPending() { return Boolean(this.key && pendingStep(this.key)); }
+
+  /** What remains if the edit is discarded. */
+  get formerValue() { return ((this.isPending && pendingStep(this.key).then) || this.kv)?.value ?? new Uint8Array(); }
+
+  get change() { return { key: this.target, now: this.kv, then: { value: this.value } }; }
+
   keepDraft() {
     const { kv, typing, saving, text, name } = this;
     drafts.set(draftName(this.key), { kv, typing, saving, text: text.value, name: name?.value });
@@ -86,7 +97,7 @@ export class Editor {
       this.validation.rule, this.field.node, this.validation.problem, this.problem,
       el('div', { class: 'actions' },
         button('Review', () => this.review(), { class: 'main', title: 'Ctrl-S' }),
-        button('Cancel', () => this.leave(), { title: 'Esc' }),
+        this.collectButton(), button('Cancel', () => this.leave(), { title: 'Esc' }),
         this.formatPlace, this.typing.hasReturns && this.lineEndChoice()));
     const place = this.name && !this.name.value.trim().match(/[^/]$/) ? this.name : this.text;
     place.focus();
@@ -132,21 +143,38 @@ export class Editor {
 
   complain(error) { this.problem.replaceChildren(failure(error)); }
 
-  /** Shows what would change. */
-  review() {
+  /** Reads the typed value. False after showing why it cannot be saved. */
+  accept() {
     try {
       this.value = this.typing.bytes(this.text.value);
       if (this.name && !this.name.value) throw new Error('Enter a key.');
       if (!mayEdit(this.target)) {
         throw new Error(`Your roles do not grant read and write permission for ${keyText(this.target)}.`);
       }
+      if (this.name && pendingStep(this.target)) throw new Error('Your pending change has this key already. Edit it there.');
+      if (!this.isPending && this.kv && isEqual(this.value, this.kv.value)) throw new Error('Nothing was changed.');
+      return true;
     } catch (error) {
-      return this.complain(error);
+      this.complain(error);
+      return false;
     }
-    if (this.kv && isEqual(this.value, this.kv.value)) {
-      return this.complain(new Error('Nothing was changed.'));
-    }
-    this.compare(this.name ? `New key ${keyText(this.target)}` : 'Review the change');
+  }
+
+  /** Shows what would change. */
+  review() {
+    if (this.accept()) this.compare(this.name ? `New key ${keyText(this.target)}` : 'Review the change');
+  }
+
+  collectButton(attributes = {}) {
+    return button(this.isPending ? 'Update the pending change' : 'Add to the pending change', () => this.collect(), attributes);
+  }
+
+  collect() {
+    // The review may show a merged value, whose line ends the text field does not keep.
+    if (this.step === 'write' && !this.accept()) return;
+    collect([this.change], this.saving);
+    say('The pending change is updated. Nothing is written until you save it.');
+    this.end(null);
   }
 
   compare(title, ...remarks) {
@@ -155,13 +183,14 @@ export class Editor {
     this.problem = el('div', {});
     this.saveButton = button('Save', () => this.save(), { class: 'main', title: 'Ctrl-S' });
     this.labelSave();
-    this.saving.offerFor(this.target);
+    this.saving.offerFor([this.change], () => this.save());
+    const actions = this.isPending ? [this.collectButton({ class: 'main' })] : [this.saveButton, this.collectButton()];
     const heading = el('h3', { tabindex: -1 }, title);
     show(this.node, heading, remarks, this.cautions,
-      comparison(before, this.value), this.validation.problem, this.saving.fields, this.problem,
-      el('div', { class: 'actions' }, this.saveButton, this.waysBack()));
+      comparison(before, this.value), this.validation.problem, !this.isPending && this.saving.fields, this.problem,
+      el('div', { class: 'actions' }, actions, this.waysBack()));
     // After a conflict, a repeated Enter must not save what the user has not read.
-    (remarks.length > 0 ? heading : this.saveButton).focus();
+    (remarks.length > 0 ? heading : actions[0]).focus();
     this.checking = this.validation.check();
   }
 
@@ -175,6 +204,7 @@ export class Editor {
 
   /** The editor takes no input meanwhile, because the outcome replaces or discards its text. */
   async save() {
+    if (this.isPending) return this.collect();
     const seen = this.validation.warning;
     this.node.inert = true;
     await this.checking;
@@ -188,26 +218,13 @@ export class Editor {
 
   /** Writes the value, and returns the editor's next step; nothing after an error. */
   async send() {
-    const key = toBase64(this.target);
-    const put = { key, value: toBase64(this.value), ignore_lease: this.kv !== null };
+    const { change } = this;
     try {
-      const answer = await this.saving.carryOut({
-        compare: [
-          { key, target: 'MOD', result: 'EQUAL', mod_revision: this.kv?.mod_revision ?? '0' },
-        ],
-        success: [{ request_put: put }],
-        failure: [{ request_range: { key } }],
-      });
-      if (answer.succeeded) {
-        say(`Saved at revision ${answer.header.revision}.${this.saving.remark}`);
-        return () => this.end(fromBase64(key));
-      }
-      return () => this.meet(answer.responses[0].response_range.kvs?.[0], fromBase64(key));
+      const { message, conflicts } = await this.saving.carryOut([change]);
+      if (conflicts) return () => this.meet(conflicts[0].theirs, change.key);
+      say(message);
+      return () => this.end(change.key);
     } catch (error) {
-      if (error.leavesDoubt) {
-        error.message +=
-          ' The outcome is unknown. Saving again is safe.';
-      }
       if (!this.validation.warning) this.validation.report(null);
       this.complain(error);
       return null;
@@ -215,12 +232,7 @@ export class Editor {
   }
 
   /** Somebody else has changed the key since it was read. */
-  meet(found, key) {
-    const theirs = found ? { ...found, key, value: fromBase64(found.value) } : null;
-    if (theirs && isEqual(theirs.value, this.value)) {
-      say(`Saved at revision ${theirs.mod_revision}.`);
-      return this.end(key);
-    }
+  meet(theirs, key) {
     const conflict = new Conflict(key, this.kv, this.value, theirs);
     if (conflict.isResolved) {
       return this.rebase(conflict, theirs, 'You changed different lines, so your edit is merged into the new value.');
@@ -228,13 +240,10 @@ export class Editor {
     // The base stays as it is until the user has chosen, so that saving meets the conflict again.
     this.step = 'resolve';
     const heading = el('h3', { tabindex: -1 }, conflict.title);
-    const proceed = button('Review the result', () => this.rebase(conflict, theirs, 'Your choices are applied.'),
-      { class: 'main', disabled: true });
+    const [choices, proceed] = conflict.controls(() => this.rebase(conflict, theirs, 'Your choices are applied.'));
     show(this.node, heading, conflict.node,
       el('p', {}, 'Nothing was saved. Choose what to keep where the changes conflict.'),
-      el('div', { class: 'choices', change: () => { proceed.disabled = !conflict.isResolved; } },
-        conflict.choices.map(({ node }) => node)),
-      el('div', { class: 'actions' }, proceed, this.waysBack()));
+      choices, el('div', { class: 'actions' }, proceed, this.waysBack()));
     heading.focus();
   }
 
@@ -256,7 +265,7 @@ export class Editor {
   }
 
   async leave() {
-    const isChanged = this.typing.newLineEnd || this.text.value !== typing(this.kv?.value ?? new Uint8Array()).text;
+    const isChanged = this.typing.newLineEnd || this.text.value !== typing(this.formerValue).text;
     if (isChanged && !await ask('Discard your edits?', '', 'Discard')) return;
     this.end(null);
   }

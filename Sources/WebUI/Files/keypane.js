@@ -1,6 +1,7 @@
 // One key: its value and what is known of it, and what can be done with it.
 
 import { isEqual, keyText, toBase64 } from './bytes.js';
+import { collect, pendingStep } from './changeset.js';
 import { keepCurrent } from './current.js';
 import { ask, attempt, button, el, failure, say, show, size } from './dom.js';
 import { Editor, hasDraft } from './editor.js';
@@ -11,6 +12,7 @@ import { readKey } from './listing.js';
 import { hexadecimal } from './member.js';
 import { mayEdit, mayRead, notPermitted } from './permissions.js';
 import { keySpan } from './spans.js';
+import { transactionOf } from './transaction.js';
 import { hiddenTraits, inspect, valueView } from './value.js';
 
 export class KeyPane {
@@ -133,11 +135,17 @@ export class KeyPane {
       el('div', { class: 'current' },
         kv ? el('dl', { class: 'facts' }, this.#facts(kv, content).map(([name, value]) =>
           el('div', {}, el('dt', {}, name), el('dd', {}, value)))) : el('p', {}, 'This key does not exist.'),
-        this.#status.facts,
+        this.#status.facts, this.#pendingRemark(),
         el('div', { class: 'actions' },
           isWritable ? actions : el('span', { class: 'quiet' }, 'You have read permission only.')),
         kv && valueView(kv.value, content), this.#status.activity),
       historyView(this.#key, this.#reading.signal, isWritable && ((value) => this.edit(value))));
+  }
+
+  #pendingRemark() {
+    const step = pendingStep(this.#key);
+    return step && el('p', { class: 'warning' }, `Your pending change ${step.then ? 'has a new value for' : 'deletes'} this key. `,
+      el('a', { href: this.page.address('review') }, 'Review it'));
   }
 
   #facts(kv, { kind }) {
@@ -181,15 +189,17 @@ export class KeyPane {
   }
 
   async delete() {
-    const { key, mod_revision, value, lease } = this.#kv;
+    const { key, value, lease } = this.#kv;
+    const step = { key, now: this.#kv, then: null };
     const facts = `${keyText(key)}, ${size(value.length)}${lease ? ', attached to a lease' : ''}`;
-    if (!await ask('Delete this key?', el('p', { class: 'names' }, facts), 'Delete')) return;
-    const name = toBase64(key);
+    const later = button('Add to the pending change', () => {
+      later.closest('dialog').close();
+      collect([step]);
+      this.#showValue();
+    });
+    if (!await ask('Delete this key?', el('p', { class: 'names' }, facts), 'Delete', 'danger', later)) return;
     await attempt(this.#problem, async () => {
-      const answer = await call('kv/txn', {
-        compare: [{ key: name, target: 'MOD', result: 'EQUAL', mod_revision }],
-        success: [{ request_delete_range: { key: name } }],
-      }, null, '');
+      const answer = await call('kv/txn', transactionOf([step]), null, '');
       if (!answer.succeeded) throw new Error('Nothing was deleted: the key has changed. Reload it first.');
       say(`Deleted ${keyText(key)}.`);
       this.changed(null);

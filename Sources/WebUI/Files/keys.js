@@ -107,6 +107,7 @@ class KeysView {
     folder.length > 0 && el('span', { class: 'tools' },
       el('a', { href: this.page.address('changes', { in: folder }) }, 'Changes'),
       el('a', { href: this.page.address('live', { in: folder }) }, 'Watch'),
+      el('a', { href: this.page.address('compare', { from: folder }) }, 'Compare'),
       mayRead(prefixSpan(folder)) && mayWrite(prefixSpan(folder)) &&
         button('Delete all …', () => this.deleteFolder(folder), { class: 'quiet' })));
   }
@@ -124,13 +125,15 @@ class KeysView {
     const values = new ListValues(signal);
     show(this.missing, values.node);
     this.isListed = false;
+    const prefix = text.startsWith('/') ? nothing : this.address.in ?? nothing;
+    const search = text && new Search(prefix, text, this.keysOnly.checked, signal);
     const refresh = (isNewCluster) => {
       if (isNewCluster) return this.read();
-      return text ? this.offerSearch() : this.refreshFolder(values, signal);
+      return search ? this.offerSearch(search) : this.refreshFolder(values, signal);
     };
     show(this.outdated, keepCurrent(this.page.member, signal, refresh));
     if (!text) return this.readFolder(null, values, signal);
-    this.find(new Search(text.startsWith('/') ? nothing : this.address.in ?? nothing, text, this.keysOnly.checked, signal));
+    this.find(search);
   }
 
   async readFolder(from, values, signal) {
@@ -190,8 +193,11 @@ class KeysView {
   }
 
   /** A search reads too much to repeat it unasked. */
-  offerSearch() {
+  offerSearch({ scan: { revision } }) {
+    if (revision === '0') return false;
+    if (Number(this.page.member.status.header.revision) <= Number(revision)) return true;
     show(this.outdated, 'The store has changed since this search. ', button('Search again', () => this.read()));
+    return true;
   }
 
   async find(search) {

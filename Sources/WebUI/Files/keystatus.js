@@ -2,6 +2,7 @@
 // Consul lock, a pending confirmation, a rollout and its readers. They are refreshed while the page is open.
 
 import { readApplications, readFailuresWith, unseenApplications } from './applications.js';
+import { toBase64 } from './bytes.js';
 import { el, failure, show } from './dom.js';
 import { describeRule } from './keyrule.js';
 import { describeLock, readLockOf } from './locks.js';
@@ -29,6 +30,20 @@ function rejectionsOf(key, reports) {
   const more = others.length > 0 ? ` and ${others.length} more` : '';
   return first ? [`The values that include this key have failed on ${first.name}${more}: ${first.refusal}`] : [];
 }
+
+/**
+ * What the user should know before saving a key.
+ * @param {Uint8Array} key
+ * @param {{reverted: string[]}[]} wills
+ * @param {{record: object} | null | undefined} rollout One that stages a value for the key.
+ * @returns {string[]}
+ */
+export const cautionsAbout = (key, wills, rollout) => [
+  wills.some(({ reverted }) => reverted.includes(toBase64(key))) &&
+    'A change of this key awaits confirmation. If you save now, it is not reverted.',
+  rollout && `A rollout stages another value for ${rollout.record.to}. ` +
+    'Saving does not change the staged value, and prevents its promotion.',
+].filter(Boolean);
 
 export class KeyStatus {
   /**
@@ -109,10 +124,8 @@ export class KeyStatus {
       show(this.lock, lock && describeLock(lock));
       this.showFailures([...failures, ...rejectionsOf(this.key, reports)]);
       this.showRollout(rollout);
-      show(this.cautions,
-        wills.length > 0 && el('p', {}, 'A change of this key awaits confirmation. If you save now, it is not reverted.'),
-        rollout?.values.length > 0 && el('p', {}, `A rollout stages another value for ${rollout.record.to}. ` +
-          'Saving does not change the staged value, and prevents its promotion.'));
+      const staging = rollout?.values.length > 0 ? rollout : null;
+      show(this.cautions, cautionsAbout(this.key, wills, staging).map((text) => el('p', {}, text)));
       await this.pending.show(wills, this.signal);
       await this.readers.show(readersOf(this.key, reports, applications, rollout), this.signal);
       show(this.trouble);

@@ -1,36 +1,25 @@
 // Reverts a change. The dialog starts with one key, and shows the effects of each wider scope.
 
-import { keyText, toBase64 } from './bytes.js';
+import { keyText } from './bytes.js';
 import { readChanges, revisionsText, truncationText } from './changelog.js';
 import { shellWord } from './commands.js';
 import { ask, el, failure, nameList, plural, show } from './dom.js';
 import { effectsLabel, effectsOf, effectsView } from './effects.js';
 import { call } from './gateway.js';
 import { parentOf } from './listing.js';
-import { pairOf, wayBack } from './memory.js';
+import { wayBack } from './memory.js';
 import { authorOf } from './notes.js';
 import { mayEdit, mayRead, mayWrite } from './permissions.js';
 import { classify, nameOf } from './reserved.js';
 import { prefixSpan } from './spans.js';
-import { commitSteps } from './transaction.js';
+import { commitSteps, presentPairs } from './transaction.js';
 import { isManual, isRevertible, isSame, knowsOldValue, mayLackBusyKeys, readCommand, undoCommand } from './undo.js';
 
 /** Of a revision, to decide whether to offer all of it. */
 const keysSampled = 1000;
-const keysPerRead = 50;
 const keysNamed = 5;
 
 /** @typedef {{name: string, includes: (key: Uint8Array) => boolean}} Area The keys that the user is looking at. */
-
-async function presentPairs(changes, signal) {
-  const pairs = [];
-  for (let start = 0; start < changes.length; start += keysPerRead) {
-    const success = changes.slice(start, start + keysPerRead).map(({ key }) => ({ request_range: { key: toBase64(key) } }));
-    const { responses } = await call('kv/txn', { success }, signal);
-    pairs.push(...responses.map(({ response_range: range }) => pairOf(range.kvs?.[0])));
-  }
-  return pairs;
-}
 
 /**
  * Such as `put --ttl`, or an import over it. Other leased keys belong to a process, as in Reversal.swift.

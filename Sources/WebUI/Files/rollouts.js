@@ -6,13 +6,13 @@ import {
 } from './bytes.js';
 import { shellWord } from './commands.js';
 import { call, codes } from './gateway.js';
-import { readKey } from './listing.js';
+import { foldersOf, readKey } from './listing.js';
 import { pairs, stateAt } from './memory.js';
 import { mayEdit, mayRead, mayWrite, mayWriteKey } from './permissions.js';
 import { reserved, rolloutsPrefix } from './reserved.js';
 import { prefixSpan } from './spans.js';
 import { covers, parseTarget, requireTarget } from './targets.js';
-import { commitSteps } from './transaction.js';
+import { commitSteps, isUnchanged } from './transaction.js';
 import { willsOf } from './wills.js';
 
 const { rollout: records, staged: newValues } = reserved;
@@ -111,9 +111,32 @@ export const mayWiden = ({ prefix }) => mayEdit(concat(records, prefix));
 export const mayEnd = ({ prefix }) => mayWiden({ prefix }) && mayRead(prefixSpan(prefix)) &&
   mayWrite(prefixSpan(concat(newValues, prefix))) && mayWrite(prefixSpan(concat(refusals, prefix, slash)));
 
-/** @param {Uint8Array} key */
-export const mayStartRollout = (key) => mayRead(prefixSpan(rolloutsPrefix)) &&
-  mayWiden({ prefix: key }) && mayWriteKey(concat(newValues, key));
+/**
+ * The prefix of a rollout of some keys: the only key, or else their innermost common folder, or their common start.
+ * @param {{key: Uint8Array}[]} steps
+ * @returns {Uint8Array}
+ */
+export function rolloutPrefixOf([{ key: first }, ...others]) {
+  if (others.length === 0) return first;
+  const end = first.findIndex((byte, index) => others.some(({ key }) => key[index] !== byte));
+  const common = end < 0 ? first : first.subarray(0, end);
+  return foldersOf(common).at(-1) ?? common;
+}
+
+/** @param {{key: Uint8Array}[]} steps */
+export const mayStartRollout = (steps) => mayRead(prefixSpan(rolloutsPrefix)) &&
+  mayWiden({ prefix: rolloutPrefixOf(steps) }) && steps.every(({ key }) => mayWriteKey(concat(newValues, key)));
+
+/**
+ * @param {import('./transaction.js').Step[]} steps
+ * @returns {string | null} Why they cannot be a rollout.
+ */
+export function obstacleToRollout(steps) {
+  if (steps.some(({ then }) => !then)) return 'A canary rollout cannot delete keys. Remove the deletions, and save them afterwards.';
+  const prefix = rolloutPrefixOf(steps);
+  if (prefix.length === 0) return 'A canary rollout needs keys with a common prefix. Remove some, and roll them out separately.';
+  return mayStartRollout(steps) ? null : `Your roles do not permit a rollout of ${keyText(prefix)}.`;
+}
 
 /**
  * Reads no staged values.
@@ -139,31 +162,28 @@ async function change(txn, reason) {
 }
 
 /**
- * Begins one with a single new value, for its key alone: with the one that `txn` would put, if its
- * condition holds that the key is still what the value was compared with.
+ * Stages the values of some steps in one transaction. That fails if one of their keys has changed since it was
+ * read, or if a rollout has started since the check for overlaps.
  */
-export async function startRollout(txn, { to, salt }, reason) {
-  const { key, value } = txn.success[0].request_put;
-  const prefix = fromBase64(key);
+export async function startRollout(steps, { to, salt }, reason) {
+  const obstacle = obstacleToRollout(steps);
+  if (obstacle) throw new Error(obstacle);
+  const prefix = rolloutPrefixOf(steps);
   const target = requireTarget(to);
-  const other = (await readRollouts()).find((rollout) =>
-    startsWith(rollout.prefix, prefix) || startsWith(prefix, rollout.prefix));
+  const { found, revision } = await pairs(records, 0);
+  const other = below(found, records).find(({ key }) => startsWith(key, prefix) || startsWith(prefix, key));
   if (other) {
-    throw new Error(`A rollout of ${keyText(other.prefix) || 'all keys'} is already in progress. End it ` +
+    throw new Error(`A rollout of ${keyText(other.key) || 'all keys'} is already in progress. End it ` +
       'first, under Changes.');
   }
-  const answer = await call('kv/txn', {
-    ...txn, compare: [...txn.compare, unchanged({ prefix, revision: '0' })],
+  const noNewRollout = { ...prefixRange(records), target: 'CREATE', result: 'LESS', create_revision: String(revision + 1) };
+  return call('kv/txn', {
+    compare: [...steps.map(isUnchanged), noNewRollout],
     success: [
-      { request_put: { key: toBase64(concat(newValues, prefix)), value } },
+      ...steps.map(({ key, then }) => ({ request_put: { key: toBase64(concat(newValues, key)), value: toBase64(then.value) } })),
       putRecord(prefix, { to: target.text, salt, ...(reason && { reason }) }),
     ],
   }, null, reason);
-  const found = answer.responses[0].response_range?.kvs?.[0];
-  if (!answer.succeeded && (found?.mod_revision ?? '0') === txn.compare[0].mod_revision) {
-    throw new Error('Another rollout was started concurrently. Nothing was saved.');
-  }
-  return answer;
 }
 
 /** Gives the new values to others, or to the same once more after a refusal. */

@@ -21,7 +21,7 @@ export class Search {
   constructor(prefix, text, keysOnly, signal) {
     this.prefix = prefix;
     this.pattern = new RegExp(text.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&'), 'iu');
-    this.scan = new ValueScan(signal, keysOnly);
+    this.scan = new ValueScan(signal, { keysOnly });
     this.start = prefix;
     /** The numbers of keys that were searched, and that remain. */
     this.seen = 0;

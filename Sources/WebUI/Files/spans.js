@@ -6,7 +6,7 @@ const zero = Uint8Array.of(0);
 const endOf = (bytes) => (bytes.length === 1 && bytes[0] === 0 ? null : bytes);
 
 /** Orders keys by their bytes; null comes last. */
-function compare(left, right) {
+export function compare(left, right) {
   if (left === null || right === null) return Number(left === null) - Number(right === null);
   const index = left.findIndex((byte, place) => byte !== right[place]);
   return index < 0 || index >= right.length ? left.length - right.length : left[index] - right[index];

@@ -33,10 +33,13 @@ export class TargetField {
   constructor({ to, salt = '' }) {
     this.salt = salt;
     this.reports = null;
-    this.input = el('input', { id: 'to', value: to, autocomplete: 'off', spellcheck: 'false', input: () => this.showReach() });
+    this.input = el('input', {
+      id: 'to', value: to, list: 'subscribers', autocomplete: 'off', spellcheck: 'false', input: () => this.showReach(),
+    });
+    this.names = el('datalist', { id: 'subscribers' });
     this.reach = el('p', { class: 'reach', role: 'status' });
     this.node = el('div', {},
-      el('label', { for: 'to' }, 'Subscribers: a percentage such as 10%, or labels such as region=eu '), this.input, this.reach);
+      el('label', { for: 'to' }, 'Subscribers, such as 10%, region=eu or name=web-1 '), this.input, this.names, this.reach);
   }
 
   /** @param {Uint8Array[]} keys Those that the rollout stages. */
@@ -46,6 +49,7 @@ export class TargetField {
     try {
       if (!mayReadReports()) throw new Error('You may not read martlet/instances/.');
       this.reports = (await readReports()).filter((report) => keys.some((key) => reads(report, key)));
+      show(this.names, namesOf(this.reports).map((name) => el('option', { value: `name=${name}` })));
       this.showReach();
     } catch (error) {
       show(this.reach, warning(`It is unknown whom this reaches. ${error.message}`));

@@ -27,7 +27,7 @@ export function parseTarget(input) {
  */
 export function requireTarget(text) {
   const target = parseTarget(text);
-  if (!target) throw new Error(`“${text}” is not a valid target. Enter 10%, or region=eu,tier=canary.`);
+  if (!target) throw new Error(`“${text}” is not a valid target. Enter 10%, region=eu,tier=canary, or name=web-1.`);
   return target;
 }
 
@@ -63,7 +63,7 @@ export function percentileOf(name, salt) {
  * @returns {boolean}
  */
 export const selects = ({ percentage, labels }, subscriber, salt) => (labels
-  ? [...labels].every(([name, value]) => subscriber.labels?.[name] === value)
+  ? [...labels].every(([name, value]) => subscriber.labels?.[name] === value || (name === 'name' && subscriber.name === value))
   : percentileOf(subscriber.name, salt) < percentage);
 
 /** Each rollout has its own, so that the canaries are not always the same subscribers. */

@@ -2,11 +2,14 @@
 
 import { toBase64 } from './bytes.js';
 import { call, newChangeID } from './gateway.js';
+import { pairOf } from './memory.js';
+
+const keysPerRead = 50;
 
 /** @typedef {{key: Uint8Array, now: object | null, then: {value: Uint8Array} | null, lease?: string}} Step */
 
 /** @param {Step} step */
-const isUnchanged = ({ key, now }) =>
+export const isUnchanged = ({ key, now }) =>
   ({ key: toBase64(key), target: 'MOD', result: 'EQUAL', mod_revision: now?.mod_revision ?? '0' });
 
 /**
@@ -21,6 +24,36 @@ function operationOf({ key, now, then, lease = now?.lease }) {
   return { request_put: { key: toBase64(key), value: toBase64(then.value), ...attachment } };
 }
 
+/** @param {Step[]} steps */
+export const transactionOf = (steps) => ({ compare: steps.map(isUnchanged), success: steps.map(operationOf) });
+
+/**
+ * @param {{key: Uint8Array}[]} items
+ * @param {AbortSignal | null} signal
+ * @returns {Promise<(object | null)[]>} What each key holds now.
+ */
+export async function presentPairs(items, signal) {
+  const pairs = [];
+  for (let start = 0; start < items.length; start += keysPerRead) {
+    const success = items.slice(start, start + keysPerRead).map(({ key }) => ({ request_range: { key: toBase64(key) } }));
+    const { responses } = await call('kv/txn', { success }, signal);
+    pairs.push(...responses.map(({ response_range: range }) => pairOf(range.kvs?.[0])));
+  }
+  return pairs;
+}
+
+/**
+ * The steps whose key has changed since it was read, each with what the key holds now.
+ * @param {Step[]} steps
+ * @param {AbortSignal | null} signal
+ * @returns {Promise<{step: Step, theirs: object | null}[]>}
+ */
+export async function conflictsOf(steps, signal = null) {
+  const present = await presentPairs(steps, signal);
+  return steps.map((step, index) => ({ step, theirs: present[index] }))
+    .filter(({ step, theirs }) => theirs?.mod_revision !== step.now?.mod_revision);
+}
+
 /**
  * Fails if a key has changed since it was read. The API does not reveal a member's limits, so the member decides
  * whether the transaction is too large.
@@ -33,7 +66,8 @@ function operationOf({ key, now, then, lease = now?.lease }) {
  * @param {object[]} [options.success] More operations.
  */
 export async function commitSteps(steps, { reason, command, reverts = 0, compare = [], success = [] }) {
-  const txn = { compare: [...compare, ...steps.map(isUnchanged)], success: [...steps.map(operationOf), ...success] };
+  const own = transactionOf(steps);
+  const txn = { compare: [...compare, ...own.compare], success: [...own.success, ...success] };
   const identity = { id: newChangeID(), reverts, finished: Number(reverts > 0) };
   const { succeeded } = await call('kv/txn', txn, null, { reason, identity }).catch((error) => {
     if (error.isOverLimit) {

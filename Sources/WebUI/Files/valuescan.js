@@ -15,11 +15,14 @@ const pairOverheadBytes = 100;
 export class ValueScan {
   /**
    * @param {AbortSignal} signal
-   * @param {boolean} keysOnly
+   * @param {{keysOnly?: boolean, isAtOneRevision?: boolean}} options
    */
-  constructor(signal, keysOnly = false) {
+  constructor(signal, { keysOnly = false, isAtOneRevision = false } = {}) {
     this.signal = signal;
     this.keysOnly = keysOnly;
+    this.isAtOneRevision = isAtOneRevision;
+    /** The store's revision at the first step. */
+    this.revision = '0';
     this.limit = keysOnly ? maxKeysPerStep : firstKeysPerStep;
     /** The bytes received so far, including those of cancelled responses. */
     this.byteCount = 0;
@@ -36,7 +39,8 @@ export class ValueScan {
     let answer;
     try {
       answer = await readPermitted(span, {
-        limit, serializable: true, keys_only: this.keysOnly, maxBytes: limit > 1 ? maxResponseBytes : Infinity,
+        revision: this.isAtOneRevision ? this.revision : '0', serializable: !this.isAtOneRevision,
+        limit, keys_only: this.keysOnly, maxBytes: limit > 1 ? maxResponseBytes : Infinity,
       }, this.signal);
     } catch (error) {
       if (error.code !== codes.tooLarge) throw error;
@@ -45,6 +49,7 @@ export class ValueScan {
       return this.step(span);
     }
     const { kvs, count } = answer;
+    if (this.revision === '0') this.revision = answer.revision;
     const bytes = kvs.reduce((sum, kv) => sum + kv.key.length + (kv.value?.length ?? 0) + pairOverheadBytes, 0);
     this.byteCount += bytes;
     if (kvs.length > 0) {

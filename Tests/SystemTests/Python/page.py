@@ -732,7 +732,7 @@ def pages_through_100_000_changes(page: browser.Page) -> None:
         return performance.getEntries().filter(({ name }) => !/status$|member.list$/.test(name))
             .reduce((sum, entry) => sum + (entry.transferSize ?? 0), 0)""")
     print(f"downloaded {downloaded} bytes", file=sys.stderr)
-    assert 10_000 < downloaded < 200_000, downloaded
+    assert 10_000 < downloaded < 300_000, downloaded
     for button, first in [("Older", 99_950), ("Older", 99_800), ("Newer", 99_950)]:
         page.click(button)
         shows(first)

@@ -85,11 +85,16 @@ struct WebUIWritingTests {
     }
 }
 
-@Suite("Updates of the web UI", .serialized, .needs(.browser, .pythonClients))
+@Suite("Updates and pending changes in the web UI", .serialized, .needs(.browser, .pythonClients))
 struct WebUIUpdateTests {
     @Test("every view is current or says that it is not, and keeps the focus")
     func updates() async throws {
         try expectOK([], try await webCluster(size: 1), script: "webui/updates.py")
+    }
+
+    @Test("keys are compared, copied and collected, and saved as one change")
+    func environments() async throws {
+        try expectOK([], try await webCluster(size: 1), script: "webui/environments.py")
     }
 }
 

@@ -3,6 +3,7 @@
 Usage: agreement.py PORT [BEHAVIOUR...], with the path of kvctl in KVCTL.
 """
 
+import base64
 import json
 import os
 import re
@@ -30,7 +31,7 @@ def evaluate(page: Page, function: str, *arguments: object) -> object:
     if not page.is_loaded:
         page.load("#/rules")
     return page.evaluate(f"""async (...values) => {{
-        const names = ['applications', 'instances', 'rollouts', 'targets', 'undo'];
+        const names = ['applications', 'bytes', 'instances', 'prefixdiff', 'rollouts', 'targets', 'undo'];
         const ui = Object.assign({{}}, ...await Promise.all(names.map((name) => import(`./${{name}}.js`))));
         return ({function})(...values);
     }}""", *arguments)
@@ -129,4 +130,22 @@ def applications(page: Page) -> None:
         assert swift == expected, (statuses, failure, swift)
 
 
-run([targets, widenings, selections, rollouts, instances, applications], globals())
+def comparisons(page: Page) -> None:
+    lease = call("lease/grant", {"TTL": 3600})["ID"]
+    for source, destination, keys, expected in cases.COMPARISONS:
+        call("kv/deleterange", {"key": b64("\0"), "range_end": b64("\0")})
+        for key, value in keys.items():
+            put(key, "".join(value), lease=lease if isinstance(value, list) else "0")
+        script = evaluate(page, """(...texts) => ui.comparePrefixes(...texts.map(ui.utf8).map(ui.directoryPrefix), null)
+            .then(({ differences }) => differences.filter(({ isAllowed }) => isAllowed).map(({ key, now, then }) =>
+                (!now ? '+' : then ? '~' : '-') + ui.textOf(key)), () => null)""", source, destination)
+        result = kvctl("import", "--from-prefix", source, "--prefix", destination, "--prune", "--force", "-w", "json")
+        written = json.loads(result.stdout or "{}")
+        signs = {"new": "+", "changed": "~", "deleted": "-"}
+        lines = [signs[kind] + base64.b64decode(key).decode() for kind in signs for key in written.get(kind, [])]
+        is_refused = result.returncode not in (0, 1)
+        swift = None if is_refused else sorted(lines, key=lambda line: line[1:])
+        assert swift == script == expected, (source, destination, keys, result, script)
+
+
+run([targets, widenings, selections, rollouts, instances, applications, comparisons], globals())

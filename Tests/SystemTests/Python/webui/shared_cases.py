@@ -20,6 +20,7 @@ SELECTIONS = [
     ("30%", "a", ["web-3", "wéb"]), ("60%", "a", ["web-2", "web-3", "wéb"]),
     ("30%", "b", ["web-2", "wéb"]), ("60%", "b", ["web-1", "web-2", "wéb"]),
     ("region=eu", "a", ["web-1", "web-2"]), ("region=eu,tier=a", "a", ["web-2"]), ("region=", "a", []),
+    ("name=web-3", "a", ["web-3"]), ("name=web-1,tier=a", "a", []), ("name=web-2,tier=a", "a", ["web-2"]),
 ]
 
 # A rollout's record, how much older the record was that a subscriber has failed with, and the rollout's state.
@@ -61,4 +62,22 @@ APPLICATIONS = [
     ([{"state": "unready", "reason": "crash"}], None, None, []),
     ([{**HELD, "invalid": True, "seen": 2, "prefixes": ["b/"]}], None, "web: invalid", [2]),
     ([{**HELD, "invalid": True, "seen": 2, "prefixes": ["b/"]}], CRASH, "web: crash", [1, 2, 3]),
+]
+
+# Two prefixes, the store's keys, and what makes the second prefix equal to the first: "+" creates, "~" changes and "-"
+# deletes a key. None if the prefixes are refused. A value in a list is attached to a lease.
+COMPARISONS = [
+    ("s/", "p/", {"s/a": "1", "s/b": "1", "s/c/d": "", "p/a": "1", "p/b": "1 ", "p/e": ""}, ["~p/b", "+p/c/d", "-p/e"]),
+    ("s", "p", {"s": "own", "s/": "1", "s2/a": "1", "p": "other", "p2/a": "1"}, ["+p/"]),
+    ("s-", "p/", {"s-a": "1", "s-.git/x": "1", "s-%value": "1", "s-b//..": "1"},
+     ["+p/%value", "+p/.git/x", "+p/a", "+p/b//.."]),
+    ("s/", "p/", {"s/\u00e9": "1", "p/e\u0301": "1", "s/v": "\u00e9", "p/v": "e\u0301"},
+     ["-p/e\u0301", "~p/v", "+p/\u00e9"]),
+    ("s/", "p/", {"s/a": "1", "s/b": ["1"], "s/c": ["1"], "p/a": ["1"], "p/c": "2", "p/d": ["1"]}, ["~p/a"]),
+    ("s/", "p/", {"s/a": "1", "p/a": "1"}, []),
+    ("s/", "p/", {"p/a": "1"}, []),
+    ("s/", "p/", {"s/a": ["1"], "p/b": "1"}, []),
+    ("s/", "martlet/x/", {"s/a": "1", "martlet/x/b": "1"}, ["+martlet/x/a"]),
+    ("s/", "s", {"s/a": "1"}, None), ("s/", "s/p/", {"s/a": "1"}, None), ("s/p/", "s/", {"s/p/a": "1"}, None),
+    ("", "p/", {"s/a": "1"}, None), ("s/", "", {"s/a": "1"}, None), ("martlet/rollouts/values/s/", "p/", {}, None),
 ]

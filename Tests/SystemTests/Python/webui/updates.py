@@ -15,7 +15,8 @@ INTERCEPT = """(method, status, replacement) => {
         const response = await original(url, options);
         if (!url.endsWith(method)) return response;
         const body = await response.json();
-        return Response.json({ ...body, ...replacement, header: { ...body.header, ...replacement.header } }, { status });
+        const header = { ...body.header, ...replacement.header };
+        return Response.json({ ...body, ...replacement, header }, { status });
     };
 }"""
 
@@ -55,12 +56,17 @@ def updates_the_key_list(page: Page) -> None:
 
 
 def says_what_is_not_current(page: Page) -> None:
-    put("/restored/key", "1")
-    page.load("#/keys?in=/restored/&key=/restored/key")
-    page.until("the member", lambda: page.text("#member"))
-    page.shows(".pane", "Edit")
+    def load() -> None:
+        page.load("#/keys?in=/restored/&key=/restored/key")
+        page.until("the member", lambda: page.text("#member"))
+        for place in ".entries", ".pane":
+            page.shows(place, "first")
+
+    put("/restored/key", "first")
+    load()
     page.evaluate(INTERCEPT, "maintenance/status", 200, {"header": {"cluster_id": "7"}})
     page.shows(".news", "The store was restored or replaced.")
+    load()
     page.evaluate(INTERCEPT, "kv/range", 429, {"code": 8, "message": "too many requests"})
     put("/restored/key", "2")
     for place in ".browser", ".pane":
