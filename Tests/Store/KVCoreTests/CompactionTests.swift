@@ -66,8 +66,9 @@ struct CompactionTests {
     func deletedValues() throws {
         let member = Member()
         for number in 0..<10 { member.put("k\(number)") }
-        weak let value = member.store.history[member.store.history.start].version
+        weak let value = member.changes.first?.storage
         member.delete("k", end: "l")
+        member.changes = []
         var view: StoreView? = member.store.takeView()
         member.compact(member.store.revision)
         let snapshot = member.snapshot()
