@@ -39,7 +39,7 @@ async function services(applications) {
     { limit: instancesRead, serializable: true }, null);
   const critical = kvs.filter(({ key, value }) => readEntry(keyText(fromBase64(key).subarray(defaultPrefix.length)),
     textOf(fromBase64(value)) ?? '')?.registered?.status === 'critical');
-  const withdrawn = withdrawnEntries(applications, defaultPrefix).length;
+  const withdrawn = withdrawnEntries(applications, defaultPrefix).filter(({ withdrawal }) => withdrawal.status === 'critical').length;
   return [count > kvs.length ? [count + withdrawn, 'unavailable instance'] : [critical.length + withdrawn, 'critical instance']];
 }
 

@@ -127,40 +127,41 @@ export function readEntry(key, value) {
 
 /**
  * The instances that `kvctl run --app` has taken out of service, as entries for `groupServices`.
+ * A healthy one that restarts in its turn is in maintenance, because a good change must raise no alarm.
  * @param {import('./applications.js').Application[]} applications
  * @param {Uint8Array} prefix
- * @returns {{service: string, id: string, withdrawnBy: string}[]}
+ * @returns {{service: string, id: string, withdrawal: {application: string, status: string}}[]}
  */
 export function withdrawnEntries(applications, prefix) {
-  return applications.flatMap(({ name, instances }) => {
-    const keys = instances.filter(({ available }) => !available).flatMap(({ options }) => listedKeys(options?.put));
-    return keys.filter((key) => startsWith(key, prefix)).flatMap((key) => {
+  return applications.flatMap(({ name, instances }) => instances.filter(({ available }) => !available).flatMap((instance) => {
+    const status = instance.state === 'updating' && !instance.unhealthy ? 'maintenance' : 'critical';
+    return listedKeys(instance.options?.put).filter((key) => startsWith(key, prefix)).flatMap((key) => {
       const [, service, id] = /^([^/]+)\/(.+)$/s.exec(textOf(key.subarray(prefix.length)) ?? '') ?? [];
-      return service ? { service, id, withdrawnBy: name } : [];
+      return service ? { service, id, withdrawal: { application: name, status } } : [];
     });
-  });
+  }));
 }
 
 const byKey = ([left], [right]) => (left < right ? -1 : 1);
 
 /**
  * The services, by name, as `{name, instances}`. An instance is `{id, registered, override, status, owner,
- * withdrawnBy}`. If only its override exists, `registered` and `status` are null. A withdrawn one is critical.
+ * withdrawal}`. If only its override exists, `registered` and `status` are null.
  */
 export function groupServices(entries) {
   const services = new Map();
-  for (const { service, id, registered, override, owner, withdrawnBy, fault } of entries) {
+  for (const { service, id, registered, override, owner, withdrawal, fault } of entries) {
     if (fault) continue;
     if (!services.has(service)) services.set(service, new Map());
     const earlier = services.get(service).get(id);
     services.get(service).set(id, {
       id, registered: registered ?? earlier?.registered ?? null,
       override: { ...earlier?.override, ...override },
-      owner: owner ?? earlier?.owner, withdrawnBy: withdrawnBy ?? earlier?.withdrawnBy,
+      owner: owner ?? earlier?.owner, withdrawal: withdrawal ?? earlier?.withdrawal,
     });
   }
   const withStatus = ([, instance]) => {
-    const own = instance.registered?.status ?? (instance.withdrawnBy ? 'critical' : null);
+    const own = instance.registered?.status ?? instance.withdrawal?.status ?? null;
     return { ...instance, status: own && ('drainReason' in instance.override ? 'maintenance' : own) };
   };
   const exists = ({ status, override }) => status || Object.keys(override).length > 0;

@@ -197,7 +197,7 @@ class ServicesView {
   }
 
   instanceRow(instance) {
-    const { id, registered, override, status, withdrawnBy } = instance;
+    const { id, registered, override, status, withdrawal } = instance;
     const isDrained = 'drainReason' in override;
     const action = (label, kind, run) =>
       mayWriteKey(concat(this.prefix, utf8(overrideKey(kind, this.name, id)))) && button(`${label} …`, () => run(this.prefix, this.service, instance), {
@@ -215,8 +215,8 @@ class ServicesView {
           el('span', { class: 'quiet' }, ` (registered ${registered.weight})`)),
       el('td', { class: 'details' },
         override.drainReason && el('p', {}, 'Drained: ', prose(override.drainReason)),
-        !registered && withdrawnBy &&
-          el('p', {}, 'Withdrawn until it is ready: ', el('a', { href: '#/changes' }, `application ${withdrawnBy}`)),
+        !registered && withdrawal &&
+          el('p', {}, 'Withdrawn until it is ready: ', el('a', { href: '#/changes' }, `application ${withdrawal.application}`)),
         failing.map((check) => el('div', {},
           el('p', { class: check.status }, `${check.name}: ${check.status}`),
           check.output && el('pre', { class: 'value' }, check.output))),
@@ -228,7 +228,7 @@ class ServicesView {
   }
 }
 
-function statusText({ registered, override, withdrawnBy }) {
-  const own = registered?.status ?? (withdrawnBy ? 'critical' : 'not registered');
+function statusText({ registered, override, withdrawal }) {
+  const own = registered?.status ?? withdrawal?.status ?? 'not registered';
   return 'drainReason' in override ? `drained (${own})` : own;
 }

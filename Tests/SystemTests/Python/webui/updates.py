@@ -116,12 +116,16 @@ def shows_trouble_first(page: Page) -> None:
     put("martlet/apps/shop/stopped/1", "shop: exit code 1")
     put("martlet/apps/mail/stalled/1", "waiting")
     put("martlet/apps/mail/options/1", json.dumps({"put": [b64("/services/mail/1"), b64("/elsewhere"), "?", 7]}))
+    # A restart in its turn is no alarm, unless the instance was sick before.
+    for name, status in {"2": {}, "3": {"unhealthy": True}}.items():
+        put(f"martlet/apps/mail/instances/{name}", json.dumps({"name": name, "state": "updating", **status}))
+        put(f"martlet/apps/mail/options/{name}", json.dumps({"put": [b64(f"/services/mail/{name}")]}))
     page.open("#/changes")
     page.until("the order", lambda: page.texts(".applications h2") == [
         f"Application {name}" for name in ("shop", "mail", "auth")])
     page.open("#/services")
-    page.shows(".service-list", "mail\t0\t0\t1\t0")
-    page.until("a badge", lambda: page.all('nav a[title="1 critical instance"]'))
+    page.shows(".service-list", "mail\t0\t0\t2\t1")
+    page.until("a badge", lambda: page.all('nav a[title="2 critical instances"]'))
     page.click("mail")
     page.shows(".instances", "Withdrawn until it is ready: application mail")
 
