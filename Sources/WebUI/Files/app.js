@@ -59,6 +59,8 @@ function show() {
   current?.view.close();
   const place = document.getElementById('view');
   place.replaceChildren();
+  // All views share this element, so a review would otherwise open past its first keys.
+  place.scrollTop = 0;
   place.className = name;
   for (const link of document.querySelectorAll('nav a')) {
     if (link.hash === `#/${name}`) link.setAttribute('aria-current', 'page');

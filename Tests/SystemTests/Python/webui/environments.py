@@ -111,6 +111,21 @@ def copies_picked_keys_as_one_change(page: Page) -> None:
     assert page.driver.switch_to.active_element.text == "Undo …"
 
 
+def starts_a_review_at_its_first_key(page: Page) -> None:
+    store("/long/", **{f"{number:02}": "1" for number in range(40)})
+    page.open("#/compare?from=/long/&to=/copy/")
+    page.shows(".counts", "40 only in /long/")
+    page.evaluate("() => document.querySelectorAll('.differences input').forEach((box) => box.click())")
+    assert page.evaluate("() => { const view = document.querySelector('main'); view.scrollTop = 500; "
+                         "return view.scrollTop; }") > 0
+    page.click("Review 40 keys …")
+    page.shows(".review", "Create 40 keys.")
+    assert page.evaluate("() => document.querySelector('main').scrollTop") == 0
+    page.click("Discard all …")
+    page.click("Discard", within="dialog")
+    page.shows(".review", "There is none.")
+
+
 def keeps_all_drafts_after_a_conflict(page: Page) -> None:
     store("/race/", calm="1", lines="a\nb\nc", gone="1")
     collect_edit(page, "/race/calm", "2")
@@ -202,6 +217,7 @@ def deletes_nothing_for_a_partly_readable_source(page: Page) -> None:
 
 
 run([
-    copies_with_kvctl, copies_picked_keys_as_one_change, keeps_all_drafts_after_a_conflict, stages_one_canary,
-    marks_the_changed_part_of_a_line, saves_one_edit_with_enter, deletes_nothing_for_a_partly_readable_source,
+    copies_with_kvctl, copies_picked_keys_as_one_change, starts_a_review_at_its_first_key,
+    keeps_all_drafts_after_a_conflict, stages_one_canary, marks_the_changed_part_of_a_line,
+    saves_one_edit_with_enter, deletes_nothing_for_a_partly_readable_source,
 ], globals())
