@@ -11,7 +11,7 @@
 /// 3. A replacement at any endpoint: a cluster that fences the client's, or that was restored from
 ///    it during the outage. No outage, however long, makes an earlier copy one.
 ///
-/// It skips the wait only if a replacement responds in its cluster's place, and that nowhere.
+/// The wait is short if its cluster responds nowhere, and a new one has just appeared in its place.
 struct ClusterAffinity {
     /// What one endpoint has responded in a survey.
     struct Sighting: Sendable {
@@ -43,12 +43,17 @@ struct ClusterAffinity {
 
     /// Longer than an election, also with the timeouts for several sites.
     static let waitBeforeMove: Duration = .seconds(15)
+    /// Enough for a load balancer to lead new connections to each of its servers.
+    static let shortWait: Duration = .seconds(2)
+    /// For how long after its start a member may have just appeared.
+    private static let maxNewUptime: Duration = .seconds(15)
     /// How long a client without requests can take to notice that its member has gone.
     private static let maxNoticeDelay: Duration = .seconds(15)
     private static let surveyInterval: Duration = .milliseconds(250)
 
     private var own: Contact?
     private var failingSince: ContinuousClock.Instant?
+    private var nextRedial: ContinuousClock.Instant?
     /// The clusters that have served beside the client's.
     private var neighbors: Set<UInt64> = []
     private var former: Set<UInt64> = []
@@ -95,6 +100,15 @@ struct ClusterAffinity {
         return true
     }
 
+    /// Returns whether the caller is to close its connections to other clusters, because the next ones
+    /// may reach its own through a load balancer. Each costs a login, so later ones are paced.
+    mutating func beginRedial(now: ContinuousClock.Instant) -> Bool {
+        guard let failingSince else { return false }
+        guard now - failingSince < Self.shortWait || nextRedial ?? now <= now else { return false }
+        nextRedial = now + Self.shortWait
+        return true
+    }
+
     /// Ends a survey. Each ignored cluster is reported once.
     ///
     /// - Parameter declared: see `EndpointRoster.declared`.
@@ -133,14 +147,21 @@ struct ClusterAffinity {
     ) -> Sighting? {
         let replacements: [Sighting] = candidates.filter { isReplacement($0, of: last) }
         let replacementInPlace: Sighting? = replacements.first { $0.endpoint == last.endpoint }
-        guard hasWaited(now: now) else { return hasRemnant ? nil : replacementInPlace }
-        if let chosen = candidates.first(where: { declared.contains($0.endpoint) }) {
-            return chosen
-        }
         let newcomerInPlace: Sighting? = candidates.first {
             $0.endpoint == last.endpoint && !$0.ran(at: last.sentAt)
         }
-        return replacementInPlace ?? newcomerInPlace ?? replacements.first
+        guard hasWaited(now: now) else {
+            guard !hasRemnant, now - (failingSince ?? now) >= Self.shortWait else { return nil }
+            return replacementInPlace ?? newcomerInPlace.flatMap { isNew($0, now: now) ? $0 : nil }
+        }
+        let chosen: Sighting? = candidates.first { declared.contains($0.endpoint) }
+        return chosen ?? replacementInPlace ?? newcomerInPlace ?? replacements.first
+    }
+
+    /// A restore that was prepared before the outage, or made from etcd's format, shows only this.
+    private func isNew(_ other: Sighting, now: ContinuousClock.Instant) -> Bool {
+        let isKnown: Bool = neighbors.contains(other.cluster) || former.contains(other.cluster)
+        return !isKnown && !other.ran(at: now - Self.maxNewUptime)
     }
 
     private func isReplacement(_ other: Sighting, of last: Contact) -> Bool {

@@ -12,6 +12,7 @@ struct EndpointRoster {
     private var listed: [Int]
     /// What was listed when a quorum last served the client at a listed endpoint.
     private var confirmed: [Int]
+    private var lastServing: Int?
     private var previous: (endpoints: [Int], credentials: Credentials)?
     /// The profile's endpoints, if the client was made for others, such as one member's.
     private let unusedEndpoints: [Endpoint]?
@@ -29,7 +30,8 @@ struct EndpointRoster {
     var active: [Int] { previous.map { $0.endpoints + listed } ?? listed }
 
     /// The endpoints that the operator has added to the profile since it last led to the client's
-    /// cluster. If that is gone, they name its successor.
+    /// cluster. If that is gone, they name its successor. So do all that remain once the operator
+    /// has removed the one in use, because the two edits may come in two steps.
     var declared: [Int] { listed.filter { !confirmed.contains($0) } }
 
     func credentials(for endpoint: Int) -> Credentials {
@@ -40,7 +42,9 @@ struct EndpointRoster {
     mutating func served(at endpoint: Int, provesQuorum: Bool) {
         guard listed.contains(endpoint) else { return }
         previous = nil
-        if provesQuorum { confirmed = listed }
+        guard provesQuorum else { return }
+        confirmed = listed
+        lastServing = endpoint
     }
 
     mutating func update(_ new: KVClientCredentials) {
@@ -65,6 +69,7 @@ struct EndpointRoster {
         previous = Self.overlap(endpoints, proven.endpoints.map { all[$0] }) ? nil : proven
         for endpoint in endpoints where !all.contains(endpoint) { all.append(endpoint) }
         listed = endpoints.compactMap { all.firstIndex(of: $0) }
+        if let lastServing, !listed.contains(lastServing) { confirmed = [] }
     }
 
     private static func overlap(_ first: [Endpoint], _ second: [Endpoint]) -> Bool {

@@ -85,11 +85,7 @@ extension KVClient {
             warn("moving to \(Self.name(new)) at \(endpoints[index]); \(Self.name(old)) is gone")
         case nil: break
         }
-        let isServed: Bool = pool.affinity.withLock { affinity in
-            sightings.contains { $0.hasQuorum && affinity.admits($0.cluster) }
-        }
-        guard !isServed else { return }
-        // Through a load balancer, the next connection may reach the client's cluster.
+        guard pool.affinity.withLock({ $0.beginRedial(now: .now) }) else { return }
         for sighting in sightings where !pool.isInCluster(sighting.endpoint) {
             pool.disconnect(sighting.endpoint)
         }

@@ -65,8 +65,8 @@ final class Login: Sendable {
             throw .retryable(
                 KVClientError(
                     .timedOut, endpoint: pool.endpoints[endpoint].description,
-                    cause:
-                        "no response to the login within \(GoDuration.text(rounding: waitLimit))",
+                    cause: "no response to the login within "
+                        + GoDuration.text(rounding: max(waitLimit, .zero)),
                     remedy:
                         "a login needs a leader: check that a majority is running, or raise the timeout"
                 ))

@@ -35,7 +35,7 @@ struct ClusterAffinityTests {
 
     enum Choice: Sendable {
         case stays
-        case movesAtOnce(to: Cluster)
+        case movesSoon(to: Cluster)
         case movesAfterWait(to: Cluster)
     }
 
@@ -93,10 +93,10 @@ struct ClusterAffinityTests {
     static let restores: [Situation] = [
         Situation(
             "a restore has the last endpoint",
-            Survey(last: .serving(.restore), other: .serving(.staging)), .movesAtOnce(to: .restore)),
+            Survey(last: .serving(.restore), other: .serving(.staging)), .movesSoon(to: .restore)),
         Situation(
             "a fencing restore has the last endpoint", Survey(last: .serving(.fencingRestore)),
-            .movesAtOnce(to: .fencingRestore)),
+            .movesSoon(to: .fencingRestore)),
         Situation(
             "a restore still waits for its majority", Survey(last: .withoutQuorum(.restore)), .stays
         ),
@@ -123,9 +123,9 @@ struct ClusterAffinityTests {
             .movesAfterWait(to: .fencingRestore)),
         Situation(
             "an earlier restore starts at the last endpoint",
-            Survey(last: .serving(.preparedRestore)), .movesAfterWait(to: .preparedRestore)),
+            Survey(last: .serving(.preparedRestore)), .movesSoon(to: .preparedRestore)),
         Situation(
-            "etcd has the last endpoint", Survey(last: .serving(.etcd)), .movesAfterWait(to: .etcd)),
+            "etcd has the last endpoint", Survey(last: .serving(.etcd)), .movesSoon(to: .etcd)),
     ]
 
     static let editedProfiles: [Situation] = [
@@ -191,15 +191,16 @@ struct ClusterAffinityTests {
     }
 
     private func check(_ situation: Situation) {
-        let expected: (atOnce: Cluster, afterWait: Cluster) =
+        let expected: (soon: Cluster, afterWait: Cluster) =
             switch situation.choice {
             case .stays: (.production, .production)
-            case .movesAtOnce(let cluster): (cluster, cluster)
+            case .movesSoon(let cluster): (cluster, cluster)
             case .movesAfterWait(let cluster): (.production, cluster)
             }
-        let early: ClusterAffinity = affinity(in: situation, after: .zero)
+        let early: ClusterAffinity = affinity(in: situation, after: ClusterAffinity.shortWait)
         let late: ClusterAffinity = affinity(in: situation, after: ClusterAffinity.waitBeforeMove)
-        #expect(early.admits(expected.atOnce.id))
+        #expect(affinity(in: situation, after: .zero).admits(Cluster.production.id))
+        #expect(early.admits(expected.soon.id))
         #expect(late.admits(expected.afterWait.id))
     }
 
@@ -263,6 +264,23 @@ struct ClusterAffinityTests {
         #expect(roster.declared == [1])
         roster.served(at: 1, provesQuorum: true)
         #expect(roster.active == [1])
+    }
+
+    @Test("removing the endpoint in use declares those that an earlier edit has added")
+    func twoEdits() throws {
+        var roster: EndpointRoster = try Self.roster(listing: "a,b")
+        roster.served(at: 0, provesQuorum: true)
+        roster.update(try Self.profile(listing: "b"))
+        #expect(roster.declared == [1])
+    }
+
+    @Test("a client redials other clusters only during an outage, and soon less often")
+    func redials() {
+        var affinity = ClusterAffinity()
+        let beforeOutage: Bool = affinity.beginRedial(now: start)
+        affinity.failed(now: start)
+        let seconds: [Int] = (0...7).filter { affinity.beginRedial(now: time($0)) }
+        #expect(!beforeOutage && seconds == [0, 1, 3, 5, 7])
     }
 
     @Test("an added endpoint is declared until a quorum serves the client through the profile")
