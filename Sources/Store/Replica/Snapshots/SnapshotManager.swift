@@ -117,7 +117,7 @@ struct SnapshotManager: ~Copyable {
 
     /// Whether a snapshot would free more than it writes, and enough to matter.
     private func hasShrunk(_ node: borrowing NodeState) -> Bool {
-        let stored: Int = Int(node.store.logicalBytes)
+        let stored: Int = Int(node.store.logicalBytes + node.store.changeHistoryBytes)
         return peakBytes - stored > max(stored, node.settings.snapshotLogBytes / 4)
     }
 
