@@ -12,7 +12,7 @@ struct CommandTurn: Sendable {
     }
 }
 
-/// The commands that come after a file's own in the pass that has last changed it.
+/// The commands that come after a file's own in a pass that has changed it.
 struct Followers: Sendable {
     /// With the first of its files.
     typealias Command = (group: FileGroup, path: String)

@@ -78,7 +78,9 @@ extension FilePlanner {
         }
         for file in ordered {
             let later: ArraySlice<Followers.Command> = commands.dropFirst(ends[file.group] ?? 0)
-            files[file.path]?.followers = Followers(pass: passCount, commands: later)
+            guard !later.isEmpty else { continue }
+            let first: ArraySlice<Followers> = files[file.path]?.followers.prefix(1) ?? []
+            files[file.path]?.followers = first + [Followers(pass: passCount, commands: later)]
         }
     }
 
@@ -88,14 +90,17 @@ extension FilePlanner {
     /// 2. The retry builds the new bundle.
     /// 3. Without another reload, the service would keep the old one, and be up to date.
     mutating func repeatFollowers(of round: Round) {
-        var passes: Set<Int> = []
+        var byPass: [Int: Followers] = [:]
         for path in round.changed {
-            guard let followers = round.candidates[path]?.followers,
-                passes.insert(followers.pass).inserted
-            else { continue }
+            for followers in round.candidates[path]?.followers ?? [] {
+                byPass[followers.pass] = followers
+                files[path]?.followers.removeAll { $0.pass == followers.pass }
+            }
+        }
+        for (pass, followers) in byPass.sorted(by: { $0.key < $1.key }) {
             for command in followers.commands
-            where schedules[command.group]?.passAtLastRun ?? 0 >= followers.pass {
-                repeatCommand(of: command.path, in: followers.pass)
+            where schedules[command.group]?.passAtLastRun ?? 0 >= pass {
+                repeatCommand(of: command.path, in: pass)
             }
         }
     }

@@ -223,7 +223,7 @@ package struct FilePlanner: Sendable {
         if file.isSettled {
             file.record.companion = nil
             file.passes = nil
-            file.followers = nil
+            file.followers = []
             if !file.isEdited { file.failure = nil }
             unsettled.remove(path)
         } else {

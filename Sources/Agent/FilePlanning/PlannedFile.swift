@@ -37,7 +37,8 @@ package struct PlannedFile: Sendable {
     var progress: Progress = .done
     /// The passes for which no round has begun.
     var passes: ClosedRange<Int>?
-    var followers: Followers?
+    /// Those of the latest pass, after those of the first that its command has yet to load.
+    var followers: [Followers] = []
     var failure: String?
     var isRemoved: Bool = false
 

@@ -63,7 +63,7 @@ struct Round: Sendable {
         let version: Int
         let change: Int
         let settings: FileSettings
-        let followers: Followers?
+        let followers: [Followers]
         var onDisk: FileContents = .missing
         var isChanged: Bool = false
     }

@@ -180,6 +180,21 @@ import Testing
         #expect(agent.running.isEmpty)
     }
 
+    @Test("they also run once more if the failed command gets corrected contents")
+    func correction() {
+        var agent = Agent(["key": "x-join", "cert": "load"])
+        agent.change("key", "cert")
+        _ = agent.end("x-join", .failed("exit code 1"))
+        _ = agent.end("x-join")
+        #expect(agent.end("load").isEmpty)
+        agent.change("key")
+        #expect(agent.end("x-join") == ["load"])
+        #expect(agent.end("load").isEmpty)
+        agent.wait(seconds: 60)
+        agent.change("key")
+        #expect(agent.end("x-join").isEmpty)
+    }
+
     @Test("a command that keeps failing repeats no other")
     func lastingFailure() {
         var agent = Agent(["a": "failing", "b": "working"])
