@@ -76,8 +76,8 @@ class Member:
         values = [encoded(os.urandom(value_bytes)) for _ in range(PUTS_PER_TRANSACTION)]
         for start in range(0, len(numbers), PUTS_PER_TRANSACTION):
             keys = [encoded(b"big/%012d" % number) for number in numbers[start:start + PUTS_PER_TRANSACTION]]
-            puts = ",".join(
-                f'{{"requestPut":{{"key":"{key}","value":"{value}"}}}}' for key, value in zip(keys, values, strict=False))
+            pairs = zip(keys, values, strict=False)
+            puts = ",".join(f'{{"requestPut":{{"key":"{key}","value":"{value}"}}}}' for key, value in pairs)
             self.call("kv/txn", f'{{"success":[{puts}]}}')
 
     def update_all(self) -> None:
