@@ -34,6 +34,7 @@ extension FilePlanner {
         case (.loadingNew, nil): return .loaded
         case (.loadingNew, let reason?):
             round.commandFailure = reason
+            keepCommandDue(round)
             round.suspects = suspects(of: round)[...]
             round.suspectedChanges = Set(
                 round.suspects.joined().compactMap { round.candidates[$0]?.change })
@@ -213,6 +214,16 @@ extension FilePlanner {
         return [.run(command)]
     }
 
+    /// The command may have stopped its service. If it ran only for files without a command, those
+    /// can leave the group, and nothing else would retry it.
+    private mutating func keepCommandDue(_ round: Round) {
+        let own: [String] = round.members.filter { files[$0]?.settings.group == round.group }
+        guard let path = own.first, own.allSatisfy({ files[$0]?.record.isLoaded == true }) else {
+            return
+        }
+        update(path) { $0.record.isLoaded = false }
+    }
+
     /// The files to restore, in at most two stages. The command runs after each.
     private func suspects(of round: Round) -> [[String]] {
         let unloaded: [String] = round.members.filter { path in
@@ -280,6 +291,10 @@ extension FilePlanner {
                 file.record.isLoaded = true
                 file.record.fallback = nil
                 if file.holdsDesired, file.decidedVersion == file.version { file.progress = .done }
+                // A list that keeps changing must not keep restarting a service that it once met.
+                if outcome == .loaded, file.decidedVersion >= file.joinedVersion {
+                    file.record.companion = nil
+                }
             }
         }
         for (path, pass) in round.repeats { repeatCommand(of: path, in: pass) }

@@ -161,7 +161,10 @@ package struct FilePlanner: Sendable {
             }
         }
         if Set(candidates.map { files[$0]?.settings.command }).count == 1 {
-            update(path) { $0.record.companion = candidates.min() }
+            update(path) { file in
+                file.record.companion = candidates.min()
+                file.joinedVersion = file.version
+            }
         }
         // It may as well be another program's file, which a stopped service must not hold up.
         if let current = files[path], schedules[group(of: current)]?.isDown == true {

@@ -33,6 +33,8 @@ package struct PlannedFile: Sendable {
     package internal(set) var isEdited: Bool = false
     /// The latest version that has been installed or rejected.
     var decidedVersion: Int = 0
+    /// The latest version that has changed together with its companion.
+    var joinedVersion: Int = 0
     var revisions: Set<Int64> = []
     var progress: Progress = .done
     /// The passes for which no round has begun.

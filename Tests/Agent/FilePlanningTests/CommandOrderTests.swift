@@ -26,9 +26,9 @@ import Testing
             advance()
         }
 
-        mutating func change(_ paths: String...) {
+        mutating func change(_ paths: String..., revisions: Set<Int64> = []) {
             value += 1
-            let files = paths.map { ($0, RenderedFile([value])) }
+            let files = paths.map { ($0, RenderedFile([value], revisions: revisions)) }
             planner.render(Dictionary(uniqueKeysWithValues: files), at: now)
             advance()
         }
@@ -145,6 +145,29 @@ import Testing
         agent.change("main")
         #expect(agent.running == ["installation"])
         #expect(agent.end("installation") == ["load"])
+    }
+
+    @Test("a file without a command that changes again during the command does not repeat it")
+    func busyList() {
+        var agent = Agent(["main": "load", "list": nil])
+        agent.change("main", "list")
+        agent.change("list")
+        #expect(agent.end("load").isEmpty)
+        #expect(agent.disk["list"] == .bytes([2]))
+    }
+
+    @Test("a command that has failed for a file without a command is retried")
+    func failureForOtherFile() {
+        var agent = Agent(["main": "load", "list": nil])
+        agent.change("main", revisions: [7])
+        agent.change("list", revisions: [7])
+        #expect(agent.end("load") == ["load"])
+        #expect(agent.end("load", .failed("start limit")) == ["load"])
+        #expect(agent.end("load", .failed("start limit")).isEmpty)
+        agent.change("list")
+        agent.wait(seconds: 10)
+        #expect(agent.running == ["load"])
+        #expect(agent.end("load").isEmpty)
     }
 
     @Test("commands that were due at a kill keep their order")
