@@ -149,14 +149,12 @@ final class VersionStorage: ManagedBuffer<VersionHeader, UInt8> {
     /// - Parameter steps: rises by the number of later versions.
     func version(at revision: Int64, steps: inout Int) -> VersionStorage? {
         if modRevision <= revision { return self }
-        // This version retains those that it passes. Retaining them here would write to each one.
-        defer { withExtendedLifetime(self) {} }
-        var candidate: Unmanaged<VersionStorage>? = .passUnretained(self)
-        while let later = candidate, later._withUnsafeGuaranteedRef({ $0.modRevision > revision }) {
-            candidate = later._withUnsafeGuaranteedRef { $0.unretainedPrevious }
+        var candidate: VersionStorage? = self
+        while let later = candidate, later.modRevision > revision {
+            candidate = later.previous
             steps += 1
         }
-        return candidate?.takeUnretainedValue()
+        return candidate
     }
 }
 

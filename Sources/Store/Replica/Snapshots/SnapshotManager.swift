@@ -128,7 +128,8 @@ struct SnapshotManager: ~Copyable {
 
     /// Starts a snapshot when the log since the last one exceeds both `snapshotLogBytes` and the
     /// last snapshot's size, so that snapshots at most double the bytes written. On a full disk, it
-    /// starts one as soon as that would free a segment.
+    /// starts one as soon as that would free a segment. A store that has shrunk gets one to free
+    /// its files, and a small store also after `snapshotEntries` entries.
     mutating func takeSnapshotIfDue(
         _ node: inout NodeState, _ corruption: borrowing CorruptionGuard
     ) {
