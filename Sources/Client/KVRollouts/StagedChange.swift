@@ -17,11 +17,9 @@ package struct StagedChange: Equatable, Sendable {
     var stable: Overrides = [:]
     var staged: Overrides = [:]
 
-    /// The keys that are known to add nothing to the change's effect; all if it has none so far.
+    /// The keys that are known to add nothing to a change that has an effect.
     func unusedKeys(_ differ: Comparison) -> [[UInt8]] {
-        guard isSelected else { return [] }
-        guard differ(stable, staged) else { return Array(staged.keys) }
-        guard (2...Self.maxExaminedKeys).contains(staged.count) else { return [] }
+        guard isSelected, (2...Self.maxExaminedKeys).contains(staged.count) else { return [] }
         let unused: [[UInt8]] = staged.keys.filter { key in
             var others: Overrides = staged
             others[key] = stable[key]

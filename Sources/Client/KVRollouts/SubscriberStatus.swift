@@ -27,6 +27,8 @@ public struct SubscriberStatus: Equatable, Sendable {
     /// The record revisions of the rollouts that alter nothing for its program, whether or not they
     /// select it. Subscribers before 0.9.0 omit them.
     package var unaffectedBy: [Int64]?
+    /// Those of the rollouts that select and affect it, but whose values its program has yet to read.
+    var unreadRollouts: [Int64] = []
     /// The staged keys without an effect so far, in the other rollouts that select it.
     var unusedKeys: [[UInt8]] = []
     /// Whether it has staged values, and does not serve with them at present.
@@ -46,7 +48,9 @@ public struct SubscriberStatus: Equatable, Sendable {
 
     /// Whether a rollout's value for a key makes a difference to the program, as far as is known.
     package func uses(_ key: some Collection<UInt8>, of rollout: Int64) -> Bool {
-        reads(key) && unaffectedBy?.contains(rollout) != true && !unusedKeys.contains(Array(key))
+        let hasEffect: Bool =
+            unaffectedBy?.contains(rollout) != true && !unreadRollouts.contains(rollout)
+        return hasEffect && reads(key) && !unusedKeys.contains(Array(key))
     }
 
     /// Whether the subscriber runs with a rollout's staged values.
@@ -72,6 +76,9 @@ public struct SubscriberStatus: Equatable, Sendable {
         }
         if let unaffectedBy {
             members.append(("unaffectedBy", .array(unaffectedBy.map(JSON.integer))))
+        }
+        if !unreadRollouts.isEmpty {
+            members.append(("unread", .array(unreadRollouts.map(JSON.integer))))
         }
         if !unusedKeys.isEmpty {
             members.append(("unused", .array(unusedKeys.map { .string(Base64.encode($0)) })))
@@ -115,6 +122,7 @@ public struct SubscriberStatus: Equatable, Sendable {
                     report.reader = String(untrusted: try reader.readString())
                 case "rollouts": report.appliedRollouts = try Self.readRevisions(&reader)
                 case "unaffectedBy": report.unaffectedBy = try Self.readRevisions(&reader)
+                case "unread": report.unreadRollouts = try Self.readRevisions(&reader)
                 case "unused":
                     try reader.readArray { reader throws(JSONReader.ParseError) in
                         report.unusedKeys.append(Base64.decode(try reader.readString()) ?? [])

@@ -106,15 +106,21 @@ public actor SubscriberStatusReporter {
     private func assessProgram() {
         let program: Program = program.withLock { $0 }
         var unaffectedBy: [Int64] = []
+        var unreadRollouts: [Int64] = []
         var unusedKeys: [[UInt8]] = []
         for change in changes {
-            if program.comparison(change.stable, change.staged) {
-                unusedKeys += change.unusedKeys(program.observedComparison ?? program.comparison)
-            } else {
+            if !program.comparison(change.stable, change.staged) {
                 unaffectedBy.append(change.rollout)
+            } else if change.isSelected,
+                program.observedComparison?(change.stable, change.staged) == false
+            {
+                unreadRollouts.append(change.rollout)
+            } else {
+                unusedKeys += change.unusedKeys(program.observedComparison ?? program.comparison)
             }
         }
         report.unaffectedBy = unaffectedBy
+        report.unreadRollouts = unreadRollouts
         report.unusedKeys = unusedKeys.sorted { $0.lexicographicallyPrecedes($1) }
         report.isUnready = report.isInRollout && (!program.isReady || isRangeEmptied)
         report.isInApplication = program.isInApplication

@@ -17,6 +17,7 @@ import { prefixSpan } from './spans.js';
  * @property {boolean} [inRollout]
  * @property {number[]} [rollouts] The revisions of the records of those that it has applied.
  * @property {number[]} [unaffectedBy] Those of the rollouts that alter nothing for it.
+ * @property {number[]} [unread] Those of the rollouts whose values its program has yet to read.
  * @property {string[]} [unused] The other staged keys without an effect, in Base64.
  * @property {boolean} [unready]
  * @property {boolean} [inApp] Whether its failure also shows as a stopped rolling change.
@@ -71,7 +72,8 @@ export function hasApplied(report, { revision, values }) {
  * @returns {boolean}
  */
 export const uses = (report, key, { revision }) => reads(report, key) &&
-  !report.unaffectedBy?.includes?.(Number(revision)) && !report.unused?.includes?.(toBase64(key));
+  !report.unaffectedBy?.includes?.(Number(revision)) && !report.unread?.includes?.(Number(revision)) &&
+  !report.unused?.includes?.(toBase64(key));
 
 /**
  * One report for each subscriber that rejects its values, except the instances of applications.

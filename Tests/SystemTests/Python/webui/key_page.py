@@ -196,6 +196,7 @@ def manages_a_rollout(page: Page) -> None:
     status = {"revision": int(revision), "inRollout": True, "rollouts": [int(revision)]}
     for fields, warning in (({"unready": True}, "Not ready with the staged values: web-1"),
                             ({"unused": [b64("/canary/new")]}, "No effect on any canary so far: /canary/new."),
+                            ({"unread": [int(revision)]}, "so far: /canary/limit"),
                             ({"unaffectedBy": [int(revision)]}, "so far: /canary/limit")):
         put("martlet/instances/web-1//canary/", json.dumps(status | fields))
         page.click("Promote …")
