@@ -43,7 +43,7 @@ extension FilePlanner {
             failAll(round, reason)
             return .stuck
         case (.restoring, _): round.enter(.loadingOld, commandSteps(of: round))
-        case (.loadingOld, nil): return .rolledBack(round.suspectedChanges)
+        case (.loadingOld, nil): return .rolledBack
         case (.loadingOld, _?):
             restoreLoaded(&round)
             if round.steps.isEmpty { keepNew(&round) }
@@ -280,8 +280,12 @@ extension FilePlanner {
         let wasDown: Bool = schedules[round.group]?.isDown == true
         for path in round.members {
             files[path]?.isInRound = false
-            guard let file = files[path], !file.record.isLoaded, group(of: file) == round.group
-            else { continue }
+            guard let file = files[path], !file.record.isLoaded else { continue }
+            guard group(of: file) == round.group else {
+                // Its command was edited meanwhile, and is still due. These contents have worked.
+                if hasSucceeded { update(path) { $0.record.fallback = nil } }
+                continue
+            }
             // Further retries would flip a file that may be another program's between its versions.
             let isUnsuspected: Bool =
                 file.record.fallback == nil || (wasDown && round.plan.new.isEmpty)
@@ -292,9 +296,10 @@ extension FilePlanner {
                 file.record.fallback = nil
                 if file.holdsDesired, file.decidedVersion == file.version { file.progress = .done }
                 // A list that keeps changing must not keep restarting a service that it once met.
-                if outcome == .loaded, file.decidedVersion >= file.joinedVersion {
-                    file.record.companion = nil
-                }
+                // Rejected contents stay with the service, because alone they would get no check.
+                let hasPassed: Bool =
+                    round.passed[path].map { $0.version >= file.joinedVersion } == true
+                if outcome == .loaded, hasPassed { file.record.companion = nil }
             }
         }
         for (path, pass) in round.repeats { repeatCommand(of: path, in: pass) }
@@ -304,7 +309,8 @@ extension FilePlanner {
         }
         let held: Set<Int> = round.plan.changes.intersection(
             round.members.compactMap { files[$0]?.change })
-        schedules[round.group]?.record(outcome, of: round.plan, held: held, at: now)
+        schedules[round.group]?.record(
+            outcome, of: round.plan, held: held, suspects: round.suspectedChanges, at: now)
         for path in round.members where files[path]?.isRemoved == true { remove(path) }
     }
 

@@ -18,8 +18,8 @@ struct RoundSchedule: Sendable {
     enum Outcome: Equatable {
         /// The service has loaded whatever passed the checks.
         case loaded
-        /// The command succeeded only without these changes.
-        case rolledBack(Set<Int>)
+        /// The command succeeded only with the old files.
+        case rolledBack
         /// The command failed with both versions.
         case down
         /// The command failed, and there is no other version; or a file could not be taken back.
@@ -43,13 +43,15 @@ struct RoundSchedule: Sendable {
         var time: Instant?
         var pause: Duration = .zero
         var rollbacks: Int = 0
+        /// Whether its changes have been scheduled alone. A large batch can shrink to that size.
+        var isDivided: Bool = false
 
         /// How often these changes may disturb a running service.
         var maxRollbacks: Int {
             switch kind {
             case .batch: 1 + RoundSchedule.maxRetries
             case .part: 1
-            case .union: 2
+            case .union: 3
             }
         }
     }
@@ -158,7 +160,10 @@ struct RoundSchedule: Sendable {
     }
 
     /// - Parameter held: the changes of the plan that are still not loaded.
-    mutating func record(_ outcome: Outcome, of plan: Plan, held: Set<Int>, at now: Instant) {
+    /// - Parameter suspects: those that were taken back after a failed command.
+    mutating func record(
+        _ outcome: Outcome, of plan: Plan, held: Set<Int>, suspects: Set<Int>, at now: Instant
+    ) {
         let isRetryOfAll: Bool = isDown && batches.allSatisfy(plan.changes.isSuperset)
         isTurnOfRetry = !plan.new.isEmpty || isRetryOfAll
         if !held.isDisjoint(with: plan.new) {
@@ -177,7 +182,7 @@ struct RoundSchedule: Sendable {
         case .loaded, .rolledBack:
             outage = nil
             for retry in tried {
-                postpone(retry, by: doubled(retry.pause), after: outcome, at: now)
+                postpone(retry, by: doubled(retry.pause), after: outcome, suspects, at: now)
             }
         case .down, .stuck:
             // The changes are not at fault, so they stay due.
@@ -185,7 +190,7 @@ struct RoundSchedule: Sendable {
             if isRetryOfAll, plan.new.isEmpty {
                 let pause: Duration = doubled(outage?.pause ?? .zero)
                 outage = (pause, now + pause)
-                for batch in batches { divide(batch, at: now) }
+                for batch in batches { divide(batch.intersection(suspects), at: now) }
             } else if outage == nil || !plan.new.isEmpty {
                 // New changes shorten the pause, and never extend it.
                 outage = (shortest, min(now + shortest, outage?.end ?? now + shortest))
@@ -194,13 +199,16 @@ struct RoundSchedule: Sendable {
     }
 
     private mutating func postpone(
-        _ tried: Retry, by pause: Duration, after outcome: Outcome, at now: Instant
+        _ tried: Retry, by pause: Duration, after outcome: Outcome, _ suspects: Set<Int>,
+        at now: Instant
     ) {
         var retry: Retry = tried
-        if case .rolledBack(let suspects) = outcome {
+        if outcome == .rolledBack {
             retry.rollbacks += 1
-            let isFirstOfBatch: Bool = retry.kind == .batch && retry.rollbacks == 1
-            if isFirstOfBatch { divide(suspects, at: now) }
+            if retry.kind == .batch, !retry.isDivided {
+                divide(suspects, at: now)
+                retry.isDivided = Self.divisibleSizes.contains(suspects.count)
+            }
         }
         retry.pause = pause
         retry.time = retry.rollbacks < retry.maxRollbacks ? now + pause : nil

@@ -5,6 +5,7 @@ struct CaseRun {
         case loneKey = "a key without a command changed alone"
         case noCheck = "only a check could find the good files"
         case noUsableFiles = "neither the old nor the new files work"
+        case unknownSuccess = "only files whose success the agent never learned work"
         case unknownStarts = "the agent could not count the starts"
     }
 
@@ -32,6 +33,7 @@ struct CaseRun {
     private var unseenPasses: [[String: [UInt8]]] = []
     private var judgedRunCount = 0
     private var hasRenderedBadFiles = false
+    private var pathsOnceBad: Set<String> = []
 
     init(_ scenario: FileCase, isTracing: Bool = false) {
         self.scenario = scenario
@@ -86,6 +88,7 @@ struct CaseRun {
         case .missedWrites:
             desired["limits"] = ModelMachine.bad
             hasRenderedBadFiles = true
+            pathsOnceBad.insert("limits")
             passes["limits"] = nil
             apply(.listDuringRestart)
         case .pairWithWait:
@@ -122,7 +125,10 @@ struct CaseRun {
         for path in changed.keys { passes[path] = passCount }
         desired.merge(files) { $1 }
         if !ModelMachine.isUsable(desired) { hasRenderedBadFiles = true }
-        if changed.count > 1 { unseenPasses.append(changed) }
+        // All bad contents are equal, so a command may find them from an earlier pass.
+        let bad = changed.filter { $1 == ModelMachine.bad }.keys
+        if changed.count > 1, pathsOnceBad.isDisjoint(with: bad) { unseenPasses.append(changed) }
+        pathsOnceBad.formUnion(bad)
         agent.render(files, revisions: [revision], isForced: false)
     }
 
@@ -201,6 +207,11 @@ struct CaseRun {
         let separable = scenario.gap == .allRetries ? disk(of: held) : [:]
         let newFilesWork = machine.canStart(with: desired.merging(separable) { $1 })
         guard oldFilesWork || newFilesWork else { return excuse(.noUsableFiles) }
+        let knownFilesWork = agent.knownSuccesses.contains {
+            $0.command != ModelMachine.otherCommand && machine.canStart(with: $0.disk)
+        }
+        let isUnmoved = machine.minimums.isEmpty
+        guard knownFilesWork || newFilesWork || isUnmoved else { return excuse(.unknownSuccess) }
         for path in stuck where !held.contains(path) {
             // Two files are always told apart, and so are any that a check can judge.
             let yields = stuck.count > 2 && !checksFindBadFiles && agent.advisesCheck(path)

@@ -73,6 +73,14 @@ struct FileCase {
         events = (0..<count).map { _ in pick(Event.allCases) }
     }
 
+    init(_ layout: Layout, _ checks: Checks, restarts: Bool, _ gap: Gap, _ events: Event...) {
+        self.layout = layout
+        self.checks = checks
+        self.restarts = restarts
+        self.gap = gap
+        self.events = events
+    }
+
     func settings(of path: String, command: String) -> FileSettings {
         var settings = FileSettings(template: path, command: command, check: nil)
         switch (checks, path) {

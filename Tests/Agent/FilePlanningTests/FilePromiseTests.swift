@@ -24,6 +24,36 @@ import Testing
         }
     }
 
+    @Test(
+        "rare sequences break no promise",
+        arguments: [
+            // A batch of four shrinks to a good and a bad change.
+            FileCase(
+                .allWithCommand, .expiry, restarts: true, .oneSecond, .badPair, .missedWrites,
+                .pair, .oneFailure),
+            // A rejected key without a command must not be installed alone.
+            FileCase(
+                .keyWithoutCommand, .wholeOnCertificate, restarts: false, .threeSteps, .deployment,
+                .pair, .badPair, .restart),
+            // The command is edited while it loads the only files that work.
+            FileCase(
+                .allWithCommand, .expiry, restarts: false, .threeSteps, .movedDatabase,
+                .editedCommand, .badLimits, .editedCommand),
+            // A corrected command inherits a needed change and a bad one.
+            FileCase(
+                .allWithCommand, .none, restarts: true, .allRetries, .mistypedCommand,
+                .movedDatabase, .key, .mistypedCommand),
+            FileCase(
+                .allWithCommand, .blind, restarts: false, .allRetries, .mistypedCommand, .badPair,
+                .key, .movedDatabase),
+        ])
+    func rareSequences(scenario: FileCase) {
+        let run = CaseRun(scenario)
+        #expect(
+            run.violation == nil && run.excuses.isSubset(of: [.unknownStarts]),
+            "\(CaseRun.describe(scenario))")
+    }
+
     private let machine = ModelMachine(
         FileCase(number: 0, events: 0), command: "reload", isTracing: false)
 

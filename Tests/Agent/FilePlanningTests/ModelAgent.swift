@@ -6,6 +6,9 @@ struct ModelAgent {
     private var records: [String: FileRecord] = [:]
     var planner = FilePlanner()
     private var steps: [(group: FileGroup, step: FileStep)] = []
+    /// The successful runs after which the agent has lived to save its records.
+    private(set) var knownSuccesses: [ModelMachine.Run] = []
+    private var unsavedSuccess: ModelMachine.Run?
 
     init(on machine: ModelMachine) { self.machine = machine }
 
@@ -13,6 +16,7 @@ struct ModelAgent {
     mutating func restart() {
         planner = FilePlanner()
         steps = []
+        unsavedSuccess = nil
     }
 
     mutating func define(_ path: String, _ settings: FileSettings) {
@@ -48,10 +52,13 @@ struct ModelAgent {
         steps += work.steps
         let changed = planner.takeRecords()
         records.merge(changed) { $1 }
+        if let run = unsavedSuccess.take() { knownSuccesses.append(run) }
         if !changed.isEmpty { try machine.step() }
         // The latest step goes first, so that one group runs as far ahead of the others as it may.
         guard let (group, step) = steps.popLast() else { return work.wakeTime }
-        planner.finish(group, try execute(step), at: machine.now)
+        let result = try execute(step)
+        if case (.run, .succeeded) = (step, result) { unsavedSuccess = machine.runs.last }
+        planner.finish(group, result, at: machine.now)
         return machine.now
     }
 
