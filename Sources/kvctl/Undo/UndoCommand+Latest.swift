@@ -19,7 +19,9 @@ extension UndoCommand {
         }
         let target: Target = try announce(choice.outcome, latest: facts.latest)
         if case .latest = target, (try? await reader.hasWrites(after: facts.latest)) == true {
-            Output.note("kvctl: there are later changes, but \(otherClientsHint)")
+            Output.note(
+                "kvctl: since then, a lease has ended or another client has written. Undo does not "
+                    + "choose such changes. \(revisionHint)")
         }
         return target
     }
@@ -89,13 +91,14 @@ extension UndoCommand {
         let scope: String = prefix.isEmpty ? "" : " of \(prefix.shellQuoted)"
         let remedy: String =
             UInt64(prefix) == nil
-            ? otherClientsHint : "if that is a revision, write --revision \(prefix)"
+            ? "undo does not choose the writes of other clients, such as etcdctl. \(revisionHint)"
+            : "if that is a revision, write --revision \(prefix)"
         return CommandFailure(
             "the change history has no manual change\(scope) that you may read; \(remedy)")
     }
 
-    private var otherClientsHint: String {
-        "undo does not choose the writes of other clients, such as etcdctl. Find the revision with "
-            + "kvctl history \(subtree.placeholderText) --prefix, and pass it as --revision"
+    private var revisionHint: String {
+        "To revert one, find it with kvctl history \(subtree.placeholderText) --prefix, and pass its "
+            + "--revision"
     }
 }

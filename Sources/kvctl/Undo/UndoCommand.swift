@@ -105,11 +105,11 @@ struct UndoCommand: AsyncParsableCommand {
         if dryRun || asks { try await plan.rehearse(client) }
         let result: String =
             difference.items.isEmpty
-            ? "already reverted \(target.change.name): no key was left"
+            ? "already reverted \(target.change.name): nothing was changed"
             : "reverted \(target.change.name): \(difference.summary)"
         guard !dryRun else {
-            if difference.items.isEmpty { Output.note("kvctl: \(result)") }
-            return Output.note("kvctl: dry run; nothing was changed")
+            let outcome: String = difference.items.isEmpty ? result : "nothing was changed"
+            return Output.note("kvctl: dry run; \(outcome)")
         }
         if asks { try ask(difference) }
 

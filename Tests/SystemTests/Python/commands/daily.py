@@ -158,8 +158,14 @@ def overrides(session: Session) -> None:
     revision = session.write("put c/a typo --ttl 1h")
     session.run(f"lease revoke {lease}")
     assert "1 key deleted" in session.run(f"undo --revision {revision} c/")
-    assert "already reverted" in session.run(f"undo --revision {revision} c/")
+    assert f"already reverted revision {revision}: nothing was changed" in session.run(f"undo --revision {revision} c/")
     assert "attached to a lease" in session.run("undo c/", 1)
+
+    session.run("put e/a permanent")
+    lease = session.run("lease grant 1h --print-id-only").strip()
+    session.run(f"put e/a fix --lease {lease}")
+    session.run(f"lease revoke {lease}")
+    assert "a lease has ended" in session.run("undo e/") and session.read("e/") == {"a": "permanent"}
 
     session.run("put c/b permanent")
     lease = session.run("lease grant 1h --print-id-only").strip()
