@@ -28,8 +28,11 @@ public struct InstanceKeys: Hashable, Sendable {
 
     /// The key prefix of a service's instances that are out of service.
     public func outOfServicePrefix(of service: String) -> String {
-        "\(prefix)\(Self.outOfService)/\(service)/"
+        "\(outOfServicePrefix)\(service)/"
     }
+
+    /// The key prefix of all instances that are out of service.
+    package var outOfServicePrefix: String { "\(prefix)\(Self.outOfService)/" }
 
     /// The parts of an instance's key.
     package struct Place: Hashable, Sendable {

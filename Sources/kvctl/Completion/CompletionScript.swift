@@ -6,10 +6,19 @@ enum CompletionScript {
     /// The first argument with which the scripts call `NameCompletion`.
     static let request: String = "---names"
 
+    /// Expands a path such as `~/bin/kvctl` or `$BIN/kvctl`, but runs no command substitution.
+    private static let namesFunction: String = #"""
+        _kvctl_names() {
+            local program
+            case $1 in *'('* | *'`'*) return 1 ;; esac
+            eval "program=$1" && shift && "$program" \#(request) "$@"
+        } 2>/dev/null </dev/null
+        """#
+
     private static let bash: String = #"""
         _kvctl() {
             local names
-            if ! names=$("$1" \#(request) "${COMP_LINE:0:COMP_POINT}" "${COMP_LINE:COMP_POINT}" "$2" 2>/dev/null </dev/null); then
+            if ! names=$(_kvctl_names "$1" "${COMP_LINE:0:COMP_POINT}" "${COMP_LINE:COMP_POINT}" "$2"); then
                 _kvctl_syntax "$@"
                 return
             fi
@@ -23,10 +32,12 @@ enum CompletionScript {
 
     private static let zsh: String = #"""
         _kvctl() {
-            local output
-            if ! output=$("${(Q)words[1]}" \#(request) "${words[1,CURRENT]}" " ${words[CURRENT+1,-1]}" 2>/dev/null </dev/null); then
-                _kvctl_syntax "$@"
-                return
+            local output insert=$compstate[insert]
+            if ! output=$(_kvctl_names "${words[1]}" "${words[1,CURRENT]}" " ${words[CURRENT+1,-1]}"); then
+                _kvctl_syntax "$@" || return
+                # Where an operand could stand, its description turns off the insertion of flags.
+                compstate[insert]=$insert
+                return 0
             fi
             local -a names=(${(f)output})
             compset -P 1 '--*='
@@ -41,7 +52,8 @@ enum CompletionScript {
         for (start, function) in [("#!/bin/bash", bash), ("#compdef", zsh)]
         where text.hasPrefix(start) {
             return text.replacing(
-                "\n_kvctl() {", with: "\n\(function)\n\n_kvctl_syntax() {", maxReplacements: 1)
+                "\n_kvctl() {", with: "\n\(namesFunction)\n\n\(function)\n\n_kvctl_syntax() {",
+                maxReplacements: 1)
         }
         return nil
     }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Glibc
 import KVClient
+import KVDiscovery
 import MartletClientCommand
 import MartletSettings
 
@@ -26,12 +27,13 @@ enum NameCompletion {
         signal(SIGALRM) { _ in _exit(ExitStatus.success) }
         ualarm(timeLimitMicroseconds, 0)
         let words: [String] = ShellLine(arguments[0] + arguments[1] + " ").finishedWords
-        let found: [[UInt8]] = (try? await names(at: position, makeClient(words))) ?? []
+        let found: [[UInt8]] = (try? await names(at: position, in: words)) ?? []
         let typed: [UInt8] = position.typed.rawBytes
         let names: [[UInt8]] = found.filter { $0.starts(with: typed) }
         var text = TextBuilder()
         // The last name keeps the shell from completing more than all names have in common.
-        for name in names.dropLast().prefix(maxNames - 1) + names.suffix(1) where isSafe(name) {
+        for name in names.dropLast().prefix(maxNames - 1) + names.suffix(1)
+        where isSafe(name, after: typed) {
             let rest: ArraySlice<UInt8> = name.dropFirst(typed.count)
             text.line(arguments.count > 2 ? line.continuing(arguments[2], with: rest) : name)
         }
@@ -41,10 +43,10 @@ enum NameCompletion {
     }
 
     /// Other users choose the names. None may control the terminal, or pass for a flag.
-    private static func isSafe(_ name: [UInt8]) -> Bool {
+    private static func isSafe(_ name: [UInt8], after typed: [UInt8]) -> Bool {
         guard let text = String(validating: name, as: UTF8.self) else { return false }
-        return !name.isEmpty && name.first != UInt8(ascii: "-")
-            && TerminalLines.escaped(text) == text
+        let beginsFlag: Bool = typed.isEmpty && name.first == UInt8(ascii: "-")
+        return !name.isEmpty && !beginsFlag && TerminalLines.escaped(text) == text
     }
 
     private static func makeClient(_ words: [String]) throws -> KVClient {
@@ -61,10 +63,12 @@ enum NameCompletion {
         return try globals.makeClient()
     }
 
-    private static func names(at position: NamePosition, _ client: KVClient) async throws
+    private static func names(at position: NamePosition, in words: [String]) async throws
         -> [[UInt8]]
     {
+        var client: KVClient { get throws { try makeClient(words) } }
         switch position.kind {
+        case .flag(let flags): return flags.map(\.rawBytes)
         case .key: return try await children(of: position.typed.rawBytes, client)
         case .lease:
             return try await client.leaseList().leases.map(\.id).sorted().map {
@@ -72,11 +76,34 @@ enum NameCompletion {
             }
         case .member:
             return try await client.memberList(linearizable: false).members.map(\.name.rawBytes)
-        case .application:
-            let root: [UInt8] = ApplicationKeys.root
-            return try await children(of: root, client).map {
-                Array($0.dropFirst(root.count).prefix { $0 != KeyPathMapping.slash })
-            }
+        case .application: return try await directories(in: ApplicationKeys.root, client)
+        case .service: return try await services(instanceKeys(words), client)
+        case .user: return try await client.userList().users.map(\.rawBytes)
+        case .role: return try await client.roleList().roles.map(\.rawBytes)
+        }
+    }
+
+    private static func instanceKeys(_ words: [String]) -> InstanceKeys {
+        let parts: [Substring] = words.flatMap { $0.split(separator: "=", maxSplits: 1) }
+        let prefix: Substring? = parts.drop { $0 != "--instances" }.dropFirst().first
+        return prefix.map { InstanceKeys(prefix: String($0)) } ?? InstanceKeys()
+    }
+
+    /// Unlike `ServiceCatalog`, this reads no instances, which takes too long in a large fleet.
+    private static func services(_ keys: InstanceKeys, _ client: KVClient) async throws -> [[UInt8]]
+    {
+        var names: Set<[UInt8]> = []
+        for root in [keys.prefix, keys.outOfServicePrefix] {
+            names.formUnion(try await directories(in: root.rawBytes, client))
+        }
+        return names.filter { $0.first != UInt8(ascii: ".") }
+            .sorted { $0.lexicographicallyPrecedes($1) }
+    }
+
+    private static func directories(in root: [UInt8], _ client: KVClient) async throws -> [[UInt8]]
+    {
+        try await children(of: root, client).map {
+            Array($0.dropFirst(root.count).prefix { $0 != KeyPathMapping.slash })
         }
     }
 

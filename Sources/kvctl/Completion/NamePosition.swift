@@ -3,13 +3,16 @@ import MartletClientCommand
 
 /// A place in a command line that takes a name from the cluster.
 struct NamePosition: Equatable {
-    enum Kind: Equatable {
-        case key, lease, application, member
+    enum Kind: Hashable {
+        case key, lease, application, member, service, user, role
+        /// One of these flags. The parser's script finds none for a default subcommand, or once a
+        /// global flag precedes the command.
+        case flag([String])
     }
 
-    /// The commands whose first operand is a name.
-    private static let operands: [Kind: [any ParsableCommand.Type]] = [
-        .key: [
+    /// The commands that take names, by the kinds of their first operands.
+    private static let operands: [[Kind?]: [any ParsableCommand.Type]] = [
+        [.key]: [
             GetCommand.self, PutCommand.self, DeleteCommand.self, WatchCommand.self,
             RunCommand.self,
             LockCommand.self, LocksCommand.self, ElectCommand.self, HistoryCommand.Show.self,
@@ -21,13 +24,22 @@ struct NamePosition: Equatable {
             ListCommand.self, TreeCommand.self, EditCommand.self, ExportCommand.self,
             SpaceCommand.self,
         ],
-        .lease: [
+        [.lease]: [
             LeaseCommand.Revoke.self, LeaseCommand.KeepAlive.self, LeaseCommand.TimeToLive.self,
         ],
-        .member: [
+        [.member]: [
             MemberCommand.Remove.self, MemberCommand.Replace.self, MemberCommand.Update.self,
             MemberCommand.Promote.self, MemberCommand.Resync.self, MoveLeaderCommand.self,
         ],
+        [.service]: [
+            ServiceCommand.Show.self, ServiceCommand.Drain.self, ServiceCommand.Resume.self,
+            ServiceCommand.Weight.self,
+        ],
+        [.user]: [UserCommand.Get.self, UserCommand.Delete.self, UserCommand.ChangePassword.self],
+        [.user, .role]: [UserCommand.GrantRole.self, UserCommand.RevokeRole.self],
+        [.role]: [RoleCommand.Get.self, RoleCommand.Delete.self],
+        [.role, nil, .key]: [RoleCommand.GrantPermission.self],
+        [.role, .key]: [RoleCommand.RevokePermission.self],
     ]
     private static let options: [String: Kind] = [
         "--prefix": .key, "--from-prefix": .key, "--lease": .lease, "--app": .application,
@@ -37,7 +49,7 @@ struct NamePosition: Equatable {
     /// The beginning of the name.
     let typed: String
 
-    /// Nil if `word`, after these arguments, is a command, a flag or anything else.
+    /// Nil if `word`, after these arguments, is left to the parser's script.
     init?(of word: String, after arguments: [String]) {
         if word.hasPrefix("--"), let equals = word.firstIndex(of: "=") {
             self.init(
@@ -45,8 +57,7 @@ struct NamePosition: Equatable {
                 after: arguments + [String(word[..<equals])])
             return
         }
-        guard !word.hasPrefix("-"), !arguments.contains("--"),
-            let kind = Self.kind(of: word, after: arguments)
+        guard !arguments.contains("--"), let kind = Self.kind(of: word, after: arguments)
         else { return nil }
         self.init(kind, typed: word)
     }
@@ -63,7 +74,7 @@ struct NamePosition: Equatable {
         while let argument = rest.popFirst() {
             if argument.hasPrefix("-") {
                 if takesValue(argument, in: command), rest.popFirst() == nil {
-                    return options[argument]
+                    return word.hasPrefix("-") ? nil : options[argument]
                 }
             } else if let subcommand = command.subcommand(named: argument) {
                 command = subcommand
@@ -72,23 +83,37 @@ struct NamePosition: Equatable {
             }
         }
         let configuration: CommandConfiguration = command.configuration
+        if word.hasPrefix("-") {
+            let isScriptLost: Bool =
+                configuration.defaultSubcommand != nil || arguments.first?.hasPrefix("-") == true
+            return isScriptLost ? .flag(flags(of: command).keys.sorted()) : nil
+        }
         let mayBeSubcommand: Bool = configuration.subcommands.contains {
             $0._commandName.hasPrefix(word)
         }
-        guard !mayBeSubcommand, operandCount == 0 || command == RunCommand.self else { return nil }
+        guard !mayBeSubcommand else { return nil }
         let leaf: any ParsableCommand.Type = configuration.defaultSubcommand ?? command
-        return operands.first { $0.value.contains { $0 == leaf } }?.key
+        let kinds: [Kind?] = operands.first { $0.value.contains { $0 == leaf } }?.key ?? []
+        // `run` takes any number of prefixes.
+        let index: Int = command == RunCommand.self ? 0 : operandCount
+        return index < kinds.count ? kinds[index] : nil
     }
 
-    /// The parser reveals a command's options only in its help.
     private static func takesValue(_ option: String, in command: any ParsableCommand.Type) -> Bool {
-        if ArgumentRewriting.globalsWithValue.contains(option) { return true }
-        return command.helpMessage(columns: 10_000).split(separator: "\n").contains { line in
-            guard line.hasPrefix("  -") else { return false }
-            let words: [Substring] = line.split { $0 == " " || $0 == "," }
+        ArgumentRewriting.globalsWithValue.contains(option) || flags(of: command)[option] == true
+    }
+
+    /// Whether each flag takes a value. The parser reveals a command's flags only in its help.
+    private static func flags(of command: any ParsableCommand.Type) -> [String: Bool] {
+        let leaf: any ParsableCommand.Type = command.configuration.defaultSubcommand ?? command
+        var flags: [String: Bool] = [:]
+        for line in leaf.helpMessage(columns: 10_000).split(separator: "\n")
+        where line.hasPrefix("  -") {
+            let words: [Substring] = line.split { " ,/".contains($0) }
             let names: ArraySlice<Substring> = words.prefix { $0.hasPrefix("-") }
-            return names.contains(option[...])
-                && words.dropFirst(names.count).first?.hasPrefix("<") == true
+            let takesValue: Bool = words.dropFirst(names.count).first?.hasPrefix("<") == true
+            for name in names { flags[String(name)] = takesValue }
         }
+        return flags
     }
 }

@@ -16,6 +16,10 @@ def check(martlet: Martlet, shell: list[str], setup: str) -> None:
         martlet.kvctl("put", key, "1")
     for name in ODD_NAMES:
         martlet.kvctl("put", f"/odd/{name}", "1")
+    for line in ("put /services/web/1 a:1", "put /services/.critical/db/1 a:1", "put /other/mail/1 a:1",
+                 "user add alice --no-password", "role add reader"):
+        martlet.kvctl(*line.split())
+    Path("my bin").symlink_to(martlet.programs)
     lease = martlet.kvctl("lease", "grant", "1h", "--print-id-only").stdout.strip()
     Path("folder").mkdir()
     terminal = Terminal(*shell, PATH=f"{martlet.programs}:{os.environ['PATH']}", HOME=os.getcwd(), TERM="xterm",
@@ -26,24 +30,32 @@ def check(martlet: Martlet, shell: list[str], setup: str) -> None:
 
     def last_word(line: str, ending: str) -> str:
         terminal.seen = ""
-        terminal.type(f"kvctl {line}{ending}\x01last \n")
+        terminal.type(f"{line}{ending}\x01last \n")
         terminal.wait_for("DONE2")
         terminal.seen = terminal.seen.split("DONE2")[1]
         terminal.wait_for("READY2")
         return Path("word").read_text()
 
-    def expect(line: str, word: str, ending: str = "") -> None:
+    def expect(line: str, word: str, ending: str = "", program: str = "kvctl") -> None:
+        line = f"{program} {line}"
         # On a slow machine, completion may give up.
         assert wait_for(lambda: last_word(line, ending) == word), (line, Path("word").read_text())
 
     for line, word in {
-        "get /s\t\t\t": "/shop/db/host", "history /s\t": "/shop/", "put -m 'a b' /s\t": "/shop/",
-        f"--endpoints {martlet.endpoint} del --prefix /s\t": "/shop/", "import . --prefix=/s\t": "--prefix=/shop/",
+        "get /sh\t\t\t": "/shop/db/host", "history /sh\t": "/shop/", "put -m 'a b' /sh\t": "/shop/",
+        f"--endpoints {martlet.endpoint} del --prefix /sh\t": "/shop/", "import . --prefix=/sh\t": "--prefix=/shop/",
         "lease revoke \t": lease, "rollout status --app \t": "shop", "member remove \t": "store",
         "get /odd/d:e=\t": "/odd/d:e=f@g", "get /x/a\\ \t": "/x/a b", "get /bad/\t": "/bad/",
         "rollb\t": "rollback", "top --on\t": "--once", "import fol\tx": "folder/x",
+        "get /a --pref\t": "--prefix", "put /a --tt\t": "--ttl", "history /a --pref\t": "--prefix",
+        f"--endpoints {martlet.endpoint} get /a --pref\t": "--prefix",
+        "service show w\t": "web", "service drain d\t": "db", "service show --instances /other \t": "mail",
+        "user get \t": "alice", "user grant-role alice \t": "reader", "role delete \t": "reader",
+        "role grant-permission reader read /sh\t": "/shop/",
     }.items():
         expect(line, word)
+    for program in r"~/my\ bin/kvctl", '"$HOME/my bin"/kvctl', f"{martlet.programs}/kvctl":
+        expect("get /sh\t", "/shop/", program=program)
     for name in ODD_NAMES:
         expect(f"get /odd/{name[0]}\t", f"/odd/{name}")
         for quote in "'\"":
