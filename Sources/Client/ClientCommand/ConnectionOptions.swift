@@ -48,8 +48,8 @@ package struct ConnectionOptions: ParsableArguments, Sendable {
     @Option(
         help: ArgumentHelp(
             """
-            Profile file, or the name of one in ~/.config/martlet (default: $MARTLET_PROFILE, or \
-            default).
+            Connection profile: a file, or the name of one in ~/.config/martlet (default: \
+            $MARTLET_PROFILE, or default).
             """,
             valueName: "name"))
     package var profile: String?

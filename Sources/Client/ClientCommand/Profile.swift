@@ -41,7 +41,7 @@ package struct Profile {
             path = "\(folder)/\(name ?? defaultName)\(fileExtension)"
         } else if let name {
             throw invalidSetting(
-                "cannot locate the profile \(name): neither HOME nor XDG_CONFIG_HOME is set",
+                "cannot locate the connection profile \(name): neither HOME nor XDG_CONFIG_HOME is set",
                 "pass the path of the file to --profile")
         } else {
             return nil
@@ -52,7 +52,7 @@ package struct Profile {
             let isMissing: Bool = reason == ENOENT || reason == ENOTDIR
             if name == nil, isMissing { return nil }
             throw invalidSetting(
-                "cannot read the profile \(path): \(String(cString: strerror(reason)))",
+                "cannot read the connection profile \(path): \(String(cString: strerror(reason)))",
                 remedy(for: folder, besides: path))
         }
         // Reading a pipe again would wait for ever.

@@ -31,17 +31,19 @@ final class ProfileReloader: Sendable {
             // A syntax error quotes its line, which may be a password.
             let reason: String =
                 error.remedy == Profile.syntaxRemedy
-                ? "the profile is invalid; run kvctl with it to see why" : "\(error)"
+                ? "the connection profile is invalid; run kvctl with it to see why" : "\(error)"
             if reported.withLock({ exchange(&$0, with: reason) }) != reason {
                 warn("keeping the previous credentials and endpoints: \(reason)")
             }
             throw error
         }
         reported.withLock { $0 = nil }
-        guard let credentials else { throw Self.refusal("the profile has no endpoints") }
+        guard let credentials else { throw Self.refusal("the connection profile has no endpoints") }
         let listed = Set((credentials.endpoints ?? []).map(\.authority))
         if servers.withLock({ exchange(&$0, with: listed) }).isDisjoint(with: listed) {
-            warn("the profile now has other endpoints; its credentials apply only to those")
+            warn(
+                "the connection profile now has other endpoints; its credentials apply only to those"
+            )
         }
         return credentials
     }
@@ -51,7 +53,7 @@ final class ProfileReloader: Sendable {
         let defaults: EnvironmentDefaults = try options.environmentDefaults(mayBlock: false)
         let user: KVClientUser? = try options.login.identity(defaults) {
             (_) throws(CommandFailure) in
-            throw CommandFailure("the profile's password is missing")
+            throw CommandFailure("the connection profile's password is missing")
         }
         let tls: KVClientTLS = try options.tls(defaults)
         let hasEndpoints: Bool = !options.endpoints.isEmpty || defaults["endpoints"] != nil

@@ -154,7 +154,7 @@ final class ConnectionPool: Sendable {
         guard order.contains(index) else {
             throw KVClientError(
                 .unreachable, endpoint: endpoints[index].description,
-                cause: "the profile no longer lists this endpoint")
+                cause: "the connection profile no longer lists this endpoint")
         }
         return state.withLock { state in
             let present: Slot = state.usableSlot(index)

@@ -3,10 +3,11 @@
 Usage: delivery.py SITUATION PROGRAMS PROVIDER_PROBE
 """
 
+import itertools
 import re
 import shutil
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -18,6 +19,8 @@ MANUAL = Path(__file__).resolve().parents[4] / "docs/reference/delivery.md"
 KEY = "/app/app.yaml"
 MISSING = f"wait.*{KEY[1:]}"
 STABLE, STAGED, REPAIRED = "16", "8", "32"
+#: The manual's names for KINDS.
+DELIVERERS = ["kvctl run", "kvctl watch", "Agent", "Provider"]
 GROUPS = {"First start": "new", "Restart": "restarted", "Running": "running", "Canary": "canary"}
 
 
@@ -70,16 +73,21 @@ SITUATIONS = {
 
 
 def documented(name: str) -> dict[str, list[str]]:
-    """The first word of each cell, by moment."""
-    table: dict[str, dict[str, list[str]]] = {}
-    rows: dict[str, list[str]] = {}
-    for line in MANUAL.read_text().splitlines():
-        cells = [cell.strip(" *") for cell in line.split("|")[1:-1]]
-        if len(cells) == 2 + len(KINDS) and cells[1] in GROUPS:
-            rows = table.setdefault(cells[0], {}) if cells[0] else rows
-            rows[cells[1]] = [re.split(r"\W", cell)[0] for cell in cells[2:]]
-    assert table.keys() == SITUATIONS.keys() and table[name].keys() == GROUPS.keys(), table
-    return table[name]
+    """The first word of each deliverer's result, by moment. A later row overrides an earlier one."""
+    def listed(cell: str, known: Iterable[str]) -> list[str]:
+        spellings = {each.lower(): each for each in known}
+        return list(known) if cell == "Any" else [spellings[part.strip(" `").lower()] for part in cell.split(",")]
+
+    section = MANUAL.read_text().split("\n## Situations\n")[1].split("\n## ")[0]
+    rule, differences = (
+        [[cell.strip() for cell in line.split("|")[1:-1]] for line in table.splitlines()[2:]]
+        for table in section.split("\n\n") if table.startswith("|"))
+    results: dict[tuple[str, str], str] = {}
+    for who, situations, moments, result in [["Any", "Any", *row] for row in rule] + differences:
+        if name in listed(situations, SITUATIONS):
+            cases = itertools.product(listed(moments, GROUPS), listed(who, DELIVERERS))
+            results |= dict.fromkeys(cases, re.split(r"\W", result)[0])
+    return {moment: [results[moment, who] for who in DELIVERERS] for moment in GROUPS}
 
 
 def outcome(deliverer: Deliverer, good: str, situation: Situation) -> str:
@@ -118,8 +126,8 @@ def check_canaries(store: Store, canaries: list[Deliverer], words: list[str], si
     """Each has its own rollout, because the first failure stops a rollout for all."""
     assert situation.bad_value
     for canary, word in zip(canaries, words, strict=True):
-        assert word == "Fails" and store.stage(situation.bad_value, canary.label) == 1, canary.name
-        expect([canary], ["Keeps"], STABLE, situation)
+        assert store.stage(situation.bad_value, canary.label) == 1, canary.name
+        expect([canary], [word], STABLE, situation)
         store.root("rollout", "abort", KEY)
         canary.stop()
 
