@@ -102,8 +102,9 @@ enum NameCompletion {
 
     private static func directories(in root: [UInt8], _ client: KVClient) async throws -> [[UInt8]]
     {
-        try await children(of: root, client).map {
-            Array($0.dropFirst(root.count).prefix { $0 != KeyPathMapping.slash })
+        try await children(of: root, client).compactMap { child in
+            let rest: ArraySlice<UInt8> = child.dropFirst(root.count)
+            return rest.firstIndex(of: KeyPathMapping.slash).map { Array(rest[..<$0]) }
         }
     }
 

@@ -37,6 +37,15 @@ extension ImportSource {
                     + "keys and keys attached to a lease are not copied")
         }
         for pattern in unmatched {
+            // The copy would overwrite the very keys that this pattern is meant to protect.
+            let isFullKey: Bool = [prefix.bytes, destination.bytes].contains {
+                $0.count > 1 && pattern.argument.rawBytes.starts(with: $0)
+            }
+            guard !isFullKey else {
+                throw CommandFailure(
+                    "--exclude \(pattern.argument.shellQuoted) matches no key, so nothing was "
+                        + "written; leave out the prefix, because patterns are relative to \(name)")
+            }
             Output.note(
                 "kvctl: note: --exclude \(pattern.argument.shellQuoted) matches no key; "
                     + "patterns are relative to \(name)")

@@ -163,7 +163,8 @@ struct Rollouts {
         Output.note(
             "kvctl: warning: \(rollout.target) matches no subscriber; "
                 + (count == 0
-                    ? "none is running for \(prefix). Start one with kvctl run or watch --as NAME"
+                    ? "none is running for \(prefix). Start one with kvctl run or watch --as NAME, "
+                        + "or look for a missing permission in its log"
                     : "kvctl rollout status \(prefix) lists the \(count) running, and kvctl rollout "
                         + "widen selects more"))
     }

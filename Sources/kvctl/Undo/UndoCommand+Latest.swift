@@ -98,7 +98,7 @@ extension UndoCommand {
     }
 
     private var revisionHint: String {
-        "To revert one, find it with kvctl history \(subtree.placeholderText) --prefix, and pass its "
-            + "--revision"
+        "To revert a client's write, find it with kvctl history \(subtree.placeholderText) --prefix, "
+            + "and pass its --revision"
     }
 }

@@ -17,7 +17,7 @@ def check(martlet: Martlet, shell: list[str], setup: str) -> None:
     for name in ODD_NAMES:
         martlet.kvctl("put", f"/odd/{name}", "1")
     for line in ("put /services/web/1 a:1", "put /services/.critical/db/1 a:1", "put /other/mail/1 a:1",
-                 "user add alice --no-password", "role add reader"):
+                 "put /services/wrong 1", "user add alice --no-password", "role add reader"):
         martlet.kvctl(*line.split())
     Path("my bin").symlink_to(martlet.programs)
     lease = martlet.kvctl("lease", "grant", "1h", "--print-id-only").stdout.strip()

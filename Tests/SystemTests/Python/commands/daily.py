@@ -187,6 +187,8 @@ def messages(session: Session) -> None:
     for line, code, text in [
         ("put c/a @git/a", 0, "--file git/a"), ("get c/*", 1, "no wildcard"), ("undo 12", 1, "--revision 12"),
         ("put k -f a", 2, "--file"), ("get -recurse c/", 2, "--prefix"), ("put k v EX 30", 2, "--ttl"),
+        ("import --from-prefix c/ --prefix d/ --exclude c/a", 1, "nothing was written; leave out the prefix"),
+        ("import --from-prefix c/ --prefix d/ --exclude d/a", 1, "nothing was written; leave out the prefix"),
         ("mv a b", 2, ">FILE && kvctl put"),
         ("lease grant --ttl 30", 2, "grant 30s"), ("member remove nobody", 2, "the members are store"),
         (f"member update store --peer-urls {session.members['store'].peer_url}", 0, "updated"),
