@@ -43,6 +43,11 @@ struct ScriptedRunTests {
         #expect(SimulationRun(seed: 2_027_032_864).run().violation == nil)
     }
 
+    @Test("the majority serves once a broken leader's delayed heartbeats have ended")
+    func delayedHeartbeats() {
+        #expect(SimulationRun(seed: 2_027_096_269).run().violation == nil)
+    }
+
     @Test("a member with a stale data directory stops at the handshake of a snapshot transfer")
     func snapshotHello() throws {
         let (simulation, leader, victim) = try runWithStaleCopy()

@@ -45,7 +45,7 @@ public enum Exemption: Int, CaseIterable, Sendable {
     case saturatedLink, timeForCatchUp, lagWithOlderRelease, backupWithoutQuorum, backupDuringAlarm
     case restorationWithCorruption, splitOfDifferentSources, splitWithoutWaiting
     case splitWithJoiners, splitWithAssumedWrites, timeForLargeResponse
-    case lockKeyInDoubt, lockKeyPossiblyGranted, readUnderEarlierConfiguration
+    case lockKeyInDoubt, lockKeyPossiblyGranted, readUnderEarlierConfiguration, timeForDelayedFrames
 
     /// Returns the condition, and counts the exemption if it holds.
     @discardableResult

@@ -11,6 +11,8 @@ struct SimulatedNetwork {
     private var cut: Set<Pair> = []
     private var connections: [Pair: UInt64] = [:]
     private var lastArrival: [Pair: Microseconds] = [:]
+    /// When the last frame that a fault has delayed arrives, by its sender.
+    private(set) var lastDelayedArrival: [Int: Microseconds] = [:]
     private var nextConnection: UInt64 = 1
 
     struct Pair: Hashable {
@@ -77,6 +79,7 @@ struct SimulatedNetwork {
         if profile.unreliableKinds.contains(kind), random.chance(profile.unreliablePermille) {
             if profile.keepsOrder { return [] }
             arrival += random.draw(0...profile.unreliableMicroseconds)
+            lastDelayedArrival[from] = max(arrival, lastDelayedArrival[from] ?? 0)
         }
         let pair = Pair(from: from, to: to)
         if profile.keepsOrder {

@@ -309,6 +309,23 @@ extension SimulationRun {
                 ? [] : [.tooManyRequests])
     }
 
+    /// A broken leader's delayed heartbeats can arrive for seconds, and each postpones the election.
+    /// If that has made the majority late, its time counts from the last of them.
+    func awaitDelayedFrames() {
+        guard let recovery else { return }
+        let isLate: Bool =
+            healedLeader == nil
+            || healed.contains { position in
+                isServing(members[position]) && !recovery.owed(by: position).isEmpty
+                    && !isOutrun(members[position], recovery)
+            }
+        let last: Microseconds =
+            network.lastDelayedArrival.filter { !healed.contains($0.key) }.values.max() ?? 0
+        if Exemption.timeForDelayedFrames.applies(if: isLate && last > recovery.start) {
+            runUntil(last + (recovery.deadline - recovery.start))
+        }
+    }
+
     func checkRecovery() {
         guard let recovery else { return }
         guarded { () throws(Violation) in

@@ -135,6 +135,7 @@ public final class SimulationRun {
         finishUpgrades()
         heal()
         runUntil(recovery?.deadline ?? now)
+        awaitDelayedFrames()
         checkRecovery()
         beginQuiescence()
         runUntilQuiet()
