@@ -9,8 +9,8 @@
         static let configuration = CommandConfiguration(
             commandName: "mutants", abstract: "Check that every planted bug is caught.")
 
-        @Option(help: "The maximum number of seeds to try for each bug.")
-        var seeds: UInt64 = 1_500
+        @Option(help: "The maximum number of seeds for each bug (default: 1500, or 40000 fleets).")
+        var seeds: UInt64?
 
         @Option(help: "The number of seeds that must catch each bug.")
         var wanted = 3
@@ -51,7 +51,7 @@
         var bug: Int
         /// The source file of the bug, which decides the kind of simulation.
         var file: String
-        var seeds: UInt64
+        var seeds: UInt64?
         var wanted: Int
         var jobs: Int
 
@@ -83,8 +83,10 @@
             workers.jobs = jobs
             workers.seedsPerProcess = 10
             workers.explainsTraps = false
+            // Both defaults take about six CPU-minutes, because a fleet's case is much cheaper.
+            let count: UInt64 = seeds ?? (workers.mode == .fleet ? 40_000 : 1_500)
             workers.run(
-                1..<seeds + 1,
+                1..<count + 1,
                 stop: { reports.withLock { $0.count { $0.violation != nil } } >= enough },
                 report: { report in reports.withLock { $0.append(report) } })
             var result = Result()
