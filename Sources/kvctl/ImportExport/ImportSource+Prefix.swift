@@ -16,12 +16,12 @@ extension ImportSource {
         try Self.checkSeparate(prefix.bytes, destination.bytes)
         var entries: [Entry] = []
         var leased: Set<[UInt8]> = []
-        var unmatched: [PathPattern] = exclusions
+        var keys: [[UInt8]] = []
         for pair in try await Self.pairs(under: prefix.bytes, client) {
             let relative: [UInt8] = Array(pair.key.dropFirst(prefix.bytes.count))
-            if exclusions.contains(where: { $0.covers(key: relative) }) {
-                unmatched.removeAll { $0.covers(key: relative) }
-            } else if pair.lease != 0 {
+            keys.append(relative)
+            if exclusions.contains(where: { $0.covers(key: relative) }) { continue }
+            if pair.lease != 0 {
                 leased.insert(relative)
             } else {
                 entries.append(
@@ -36,20 +36,8 @@ extension ImportSource {
                 "\(name) has no key to copy, so nothing was written; check --from-prefix. Excluded "
                     + "keys and keys attached to a lease are not copied")
         }
-        for pattern in unmatched {
-            // The copy would overwrite the very keys that this pattern is meant to protect.
-            let isFullKey: Bool = [prefix.bytes, destination.bytes].contains {
-                $0.count > 1 && pattern.argument.rawBytes.starts(with: $0)
-            }
-            guard !isFullKey else {
-                throw CommandFailure(
-                    "--exclude \(pattern.argument.shellQuoted) matches no key, so nothing was "
-                        + "written; leave out the prefix, because patterns are relative to \(name)")
-            }
-            Output.note(
-                "kvctl: note: --exclude \(pattern.argument.shellQuoted) matches no key; "
-                    + "patterns are relative to \(name)")
-        }
+        try await UnmatchedExclusions(source: prefix.bytes, destination: destination.bytes)
+            .check(exclusions, sourceKeys: keys, client)
         self.init(
             wording: Wording(
                 name: name, argument: "--from-prefix", item: "key", counterpart: "counterpart",

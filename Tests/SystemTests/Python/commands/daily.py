@@ -182,13 +182,26 @@ def overrides(session: Session) -> None:
     assert "reach back to that change for d/busy" in session.run(undo)
 
 
+def exclusions_of_a_copy(session: Session) -> None:
+    for key in "/staging/db/host", "/staging/limit", "/prod/local/a", "/prod/prod/secret":
+        session.run(f"put {key} 1")
+    before = session.read("/prod/")
+    copy = "import --from-prefix /staging/ --prefix /prod/ --prune --force --exclude"
+    for pattern in "/staging/db/", "staging/db/", "'**/staging/db/'", "/prod/db/host", "prod/local":
+        assert "nothing was written; leave out the prefix" in session.run(f"{copy} {pattern}", 1), pattern
+    assert session.read("/prod/") == before
+    for pattern in "'staging*'", "/staging/typo":
+        assert "matches no key" in session.run(f"{copy} {pattern} --dry-run"), pattern
+    assert "matches no key" not in session.run(f"{copy} /local/ --exclude /prod/secret")
+    assert session.read("/prod/").keys() == {"db/host", "limit", "local/a", "prod/secret"}
+
+
 def messages(session: Session) -> None:
+    exclusions_of_a_copy(session)
     files({"a": "1"})
     for line, code, text in [
         ("put c/a @git/a", 0, "--file git/a"), ("get c/*", 1, "no wildcard"), ("undo 12", 1, "--revision 12"),
         ("put k -f a", 2, "--file"), ("get -recurse c/", 2, "--prefix"), ("put k v EX 30", 2, "--ttl"),
-        ("import --from-prefix c/ --prefix d/ --exclude c/a", 1, "nothing was written; leave out the prefix"),
-        ("import --from-prefix c/ --prefix d/ --exclude d/a", 1, "nothing was written; leave out the prefix"),
         ("mv a b", 2, ">FILE && kvctl put"),
         ("lease grant --ttl 30", 2, "grant 30s"), ("member remove nobody", 2, "the members are store"),
         (f"member update store --peer-urls {session.members['store'].peer_url}", 0, "updated"),
