@@ -20,8 +20,8 @@ extension UndoCommand {
         let target: Target = try announce(choice.outcome, latest: facts.latest)
         if case .latest = target, (try? await reader.hasWrites(after: facts.latest)) == true {
             Output.note(
-                "kvctl: since then, a lease has ended or another client has written. Undo does not "
-                    + "choose such changes. \(revisionHint)")
+                "kvctl: undo chooses that change, although a lease has ended or another client has "
+                    + "written since. \(revisionHint)")
         }
         return target
     }
