@@ -69,6 +69,9 @@ scenario() {
     prints "permission denied" kvctl --user alice put /other value
     eventually grep '"user":"alice".*/app/greeting' /var/lib/martlet1/audit.jsonl
     fails kvctl get /app/greeting
+    example team
+    kvctl --user alice rollout start /app/greeting hi --to name=web-1
+    kvctl --user alice rollout abort /app/greeting
     example certificate-user
     has_value /app/greeting hello
 
