@@ -23,8 +23,8 @@ struct UnmatchedExclusions {
             let flag: String = "--exclude \(pattern.argument.shellQuoted)"
             guard !matchesWithPrefix(pattern, sourceKeys + destinationKeys) else {
                 throw CommandFailure(
-                    "\(flag) matches no key, so nothing was written; leave out the prefix, "
-                        + "because patterns are relative to \(name)")
+                    "\(flag) matches keys only with their prefix, so nothing was written; write "
+                        + "the pattern relative to \(name), or remove it")
             }
             Output.note("kvctl: note: \(flag) matches no key; patterns are relative to \(name)")
         }
@@ -34,8 +34,7 @@ struct UnmatchedExclusions {
         [source, destination].contains { prefix in
             // A pattern's leading slash only anchors it.
             let root: [UInt8] = Array(prefix.drop { $0 == KeyPathMapping.slash })
-            // One that matches the prefix itself, such as `staging*`, singles out no key.
-            return !pattern.covers(key: root) && keys.contains { pattern.covers(key: root + $0) }
+            return keys.contains { pattern.covers(key: root + $0) }
         }
     }
 

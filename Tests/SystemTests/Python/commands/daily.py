@@ -187,10 +187,11 @@ def exclusions_of_a_copy(session: Session) -> None:
         session.run(f"put {key} 1")
     before = session.read("/prod/")
     copy = "import --from-prefix /staging/ --prefix /prod/ --prune --force --exclude"
-    for pattern in "/staging/db/", "staging/db/", "'**/staging/db/'", "/prod/db/host", "prod/local":
-        assert "nothing was written; leave out the prefix" in session.run(f"{copy} {pattern}", 1), pattern
+    full_keys = "/staging/db/", "staging/db/", "'**/staging/db/'", "/prod/db/host", "prod/local"
+    for pattern in *full_keys, "'/staging/*'", "'**/staging/**'", "'staging*'":
+        assert "only with their prefix, so nothing was written" in session.run(f"{copy} {pattern}", 1), pattern
     assert session.read("/prod/") == before
-    for pattern in "'staging*'", "/staging/typo":
+    for pattern in "'*.md'", "/staging/typo":
         assert "matches no key" in session.run(f"{copy} {pattern} --dry-run"), pattern
     assert "matches no key" not in session.run(f"{copy} /local/ --exclude /prod/secret")
     assert session.read("/prod/").keys() == {"db/host", "limit", "local/a", "prod/secret"}
