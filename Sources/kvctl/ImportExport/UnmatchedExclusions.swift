@@ -31,11 +31,14 @@ struct UnmatchedExclusions {
     }
 
     private func matchesWithPrefix(_ pattern: PathPattern, _ keys: [[UInt8]]) -> Bool {
-        [source, destination].contains { prefix in
-            // A pattern's leading slash only anchors it.
-            let root: [UInt8] = Array(prefix.drop { $0 == KeyPathMapping.slash })
-            return keys.contains { pattern.covers(key: root + $0) }
+        [source, destination].flatMap(Self.trailingParts).contains { part in
+            keys.contains { pattern.covers(key: part + $0) }
         }
+    }
+
+    /// `shop/prod/` and `prod/` for `/shop/prod/`. A pattern's leading slash only anchors it.
+    private static func trailingParts(of prefix: [UInt8]) -> [[UInt8]] {
+        prefix.split(separator: KeyPathMapping.slash).map { Array(prefix[$0.startIndex...]) }
     }
 
     /// Without their prefix. Empty if some are unreadable: only `--prune` needs to read all.

@@ -196,6 +196,12 @@ def exclusions_of_a_copy(session: Session) -> None:
     assert "matches no key" not in session.run(f"{copy} /local/ --exclude /prod/secret")
     assert session.read("/prod/").keys() == {"db/host", "limit", "local/a", "prod/secret"}
 
+    session.run("put /eu/shop/staging/db/host 1")
+    nested = "import --from-prefix /eu/shop/staging/ --prefix /eu/shop/prod/ --exclude"
+    for pattern in "staging/db/", "shop/staging/db/", "prod/db/":
+        assert "only with their prefix" in session.run(f"{nested} {pattern}", 1), pattern
+    assert not session.read("/eu/shop/prod/")
+
 
 def messages(session: Session) -> None:
     exclusions_of_a_copy(session)
