@@ -177,7 +177,8 @@ actor FileDeployer {
         }
         files[path]?.redactors.append((contents, rendering.redactor))
         let isKnown: Bool = contents == planned.desired || contents == planned.installed.bytes
-        let isForced: Bool = files[path]?.isRedefined == true || (isKnown && isOverwritten(path))
+        let replacesEdit: Bool = rendering.replacesEdits && isKnown && isOverwritten(path)
+        let isForced: Bool = files[path]?.isRedefined == true || replacesEdit
         files[path]?.isRedefined = false
         if isForced || contents != planned.desired { stampsAfterFailure[path] = nil }
         return RenderedFile(contents, revisions: rendering.revisions, isForced: isForced)

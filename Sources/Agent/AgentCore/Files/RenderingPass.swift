@@ -11,6 +11,8 @@ struct RenderingPass {
         var redactor = ValueRedactor()
         /// The revisions of the key changes that caused it.
         var revisions: Set<Int64> = []
+        /// Whether it replaces another program's edits even if the contents are the same as before.
+        var replacesEdits: Bool = false
     }
 
     /// The new and edited definitions, and nil for the removed ones.

@@ -45,6 +45,8 @@ package actor TemplateEngine {
         var due: ContinuousClock.Instant?
         /// The revisions of the key changes since the last rendering.
         var revisions: Set<Int64> = []
+        /// Whether a change or an operator has asked for the next rendering.
+        var replacesEdits: Bool = false
     }
 
     /// Changes within this window are batched, such as a transaction's keys or instances that start
@@ -165,7 +167,10 @@ package actor TemplateEngine {
     /// Renders every template now, which replaces overwritten files and retries failed ones.
     func renderAgain() {
         let now: ContinuousClock.Instant = .now
-        for path in Array(templates.keys) { templates[path]?.due = now }
+        for path in Array(templates.keys) {
+            templates[path]?.due = now
+            templates[path]?.replacesEdits = true
+        }
         pass.retriesFailures = true
         wakeups.wake()
     }
@@ -182,7 +187,7 @@ package actor TemplateEngine {
         for path in Set(changed.flatMap { readers[$0] }) { markDirty(path) }
         guard isFirst || hasSettled else { return }
         for (path, watched) in templates where isFirst || !watched.retained.isEmpty {
-            markDirty(path)
+            markDirty(path, isChange: false)
         }
     }
 
@@ -213,7 +218,7 @@ package actor TemplateEngine {
             where watched.dependencies.contains(where: { $0.isAffected(written) }) {
                 templates[path]?.revisions.insert(revision)
             }
-            markDirty(path)
+            markDirty(path, isChange: !isFirst)
         }
     }
 
@@ -247,8 +252,11 @@ package actor TemplateEngine {
         }
     }
 
-    private func markDirty(_ path: String) {
+    /// - Parameter isChange: false if the data may be what the template has already read, as in a
+    ///   watch's first read. That is no reason to undo an operator's edit of the file.
+    private func markDirty(_ path: String, isChange: Bool = true) {
         guard let watched = templates[path] else { return }
+        if isChange { templates[path]?.replacesEdits = true }
         let now = ContinuousClock.now
         let since = watched.dirtySince ?? now
         let quietTime = watched.hasRendered ? watched.definition.quietTime : .zero
@@ -347,9 +355,12 @@ package actor TemplateEngine {
             templates[path]?.hasRendered = true
             templates[path]?.problem = nil
             templates[path]?.isRendering = true
+            templates[path]?.replacesEdits = false
             return RenderingPass.Rendering(
                 contents: contents, files: files, redactor: view.redactor,
-                revisions: watched.revisions)
+                revisions: watched.revisions,
+                replacesEdits: watched.replacesEdits || pass.renderings[path]?.replacesEdits == true
+            )
         }
         return nil
     }

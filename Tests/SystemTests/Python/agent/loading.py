@@ -49,6 +49,38 @@ def one_command(martlet: Martlet) -> None:
     assert "SIGHUP" in states(martlet)[-1]
 
 
+def hand_edit(martlet: Martlet) -> None:
+    """The first read of the services or of another template's prefix is no change of the edited file's data."""
+    def add(name: str, contents: str) -> None:
+        definition = {"contents": contents, "destination": f"{home}/{name}"}
+        define(martlet, f"a/templates/{name}.json", {"template": definition})
+
+    def root(*words: str) -> None:
+        martlet.kvctl("--user", "root:secret", *words)
+
+    def assert_edit_stays(others: int) -> None:
+        assert wait_for(lambda: states(martlet)[1:] == ["up to date"] * others)
+        assert "SIGHUP" in states(martlet)[0] and edited.read_text() == "by hand"
+
+    home = martlet.directory
+    edited = home / "edited"
+    for words in ("put app/db/host db1", "user add root:secret", "user grant-role root root", "user add agent:secret",
+                  "role add agent", "user grant-role agent agent", "role grant-permission agent read app --prefix",
+                  "auth enable"):
+        martlet.kvctl(*words.split())
+    add("edited", '{{key "app/db/host" | toLower}}')
+    martlet.start_agent("a", "--user", "agent:secret", healthy=False)
+    assert wait_for(lambda: states(martlet) == ["up to date"])
+    edited.write_text("by hand")
+    root("role", "grant-permission", "agent", "read", "/services/", "--prefix")
+    add("services", "{{len services}}")
+    assert_edit_stays(others=1)
+    add("tree", '{{len (tree "app")}}')
+    assert_edit_stays(others=2)
+    root("put", "app/db/host", "DB1")
+    assert wait_for(lambda: states(martlet) == ["up to date"] * 3) and edited.read_text() == "db1"
+
+
 def edited_command(martlet: Martlet) -> None:
     home = martlet.directory
     martlet.kvctl("put", "app/conf", "new")
@@ -147,4 +179,4 @@ def edited_definitions(martlet: Martlet) -> None:
     assert wait_for(lambda: has_errors(1))
 
 
-run_scenario(one_command, edited_command, failed_restore, node_drains, ordered_commands, edited_definitions)
+run_scenario(one_command, hand_edit, edited_command, failed_restore, node_drains, ordered_commands, edited_definitions)
