@@ -16,8 +16,8 @@ struct AgentStartTests {
     @Test(
         "its service has loaded what it reports, and drains stay with their node",
         arguments: [
-            "one_command", "hand_edit", "edited_command", "failed_restore", "node_drains",
-            "ordered_commands", "edited_definitions",
+            "one_command", "hand_edit", "replaced_edit", "edited_command", "failed_restore",
+            "node_drains", "ordered_commands", "edited_definitions",
         ])
     func fleet(scenario: String) throws {
         try PythonScript.check("agent/loading.py", [scenario, PythonScript.programs])

@@ -29,6 +29,8 @@ actor FileDeployer {
         var definition: TemplateDefinition
         /// Whether the definition has changed since the last rendering.
         var isRedefined: Bool = true
+        /// Those of the last rendering; nil if the next one has to replace an edit in any case.
+        var inputs: InputDigest?
         /// For each version that a check or a command may still quote.
         var redactors: [(contents: [UInt8], redactor: ValueRedactor)] = []
         /// The last comparison of the disk with the installed contents.
@@ -82,6 +84,9 @@ actor FileDeployer {
             if let definition { define(definition) } else { remove(template: template) }
         }
         if let order = pass.order { planner.setOrder(order) }
+        if pass.retriesFailures {
+            for path in Array(files.keys) { files[path]?.inputs = nil }
+        }
         var rendered: [String: RenderedFile] = [:]
         for (template, rendering) in pass.renderings.sorted(by: { $0.key < $1.key }) {
             var contents: [String: [UInt8]] = replaceSideFiles(of: template, with: rendering.files)
@@ -167,18 +172,22 @@ actor FileDeployer {
         [template] + (sideFiles[template] ?? []).sorted().filter(planner.manages)
     }
 
+    /// Returns nil if the file has to stay as it is.
     private func take(_ contents: [UInt8], at path: String, from rendering: RenderingPass.Rendering)
         -> RenderedFile?
     {
-        guard let planned = planner[path] else { return nil }
+        guard let planned = planner[path], let file = files[path] else { return nil }
+        // Templates are also rendered without a change, as after the first read of a prefix.
+        let isRepetition: Bool = !file.isRedefined && file.inputs == rendering.inputs
+        if isRepetition, isOverwritten(path, isLogged: true) { return nil }
+        files[path]?.inputs = rendering.inputs
         let inUse: [[UInt8]?] = [planned.installed.bytes, planned.record.fallback?.bytes]
         files[path]?.redactors.removeAll {
             $0.contents == contents || !(planned.isInRound || inUse.contains($0.contents))
         }
         files[path]?.redactors.append((contents, rendering.redactor))
         let isKnown: Bool = contents == planned.desired || contents == planned.installed.bytes
-        let replacesEdit: Bool = rendering.replacesEdits && isKnown && isOverwritten(path)
-        let isForced: Bool = files[path]?.isRedefined == true || replacesEdit
+        let isForced: Bool = file.isRedefined || (isKnown && isOverwritten(path))
         files[path]?.isRedefined = false
         if isForced || contents != planned.desired { stampsAfterFailure[path] = nil }
         return RenderedFile(contents, revisions: rendering.revisions, isForced: isForced)

@@ -6,13 +6,12 @@ import MartletTemplateFunctions
 struct RenderingPass {
     struct Rendering {
         let contents: [UInt8]
+        let inputs: InputDigest
         /// The files of `writeToFile`.
         var files: [WrittenFile] = []
         var redactor = ValueRedactor()
         /// The revisions of the key changes that caused it.
         var revisions: Set<Int64> = []
-        /// Whether it replaces another program's edits even if the contents are the same as before.
-        var replacesEdits: Bool = false
     }
 
     /// The new and edited definitions, and nil for the removed ones.
@@ -22,7 +21,7 @@ struct RenderingPass {
     /// Whether no definition can be missing from `order`.
     var isOrderComplete: Bool = false
     var renderings: [String: Rendering] = [:]
-    /// Whether an operator has asked to try failed contents again.
+    /// Whether an operator has asked to try failed contents again, and to replace edited files.
     var retriesFailures: Bool = false
 
     var isEmpty: Bool { order == nil && renderings.isEmpty && !retriesFailures }

@@ -15,31 +15,36 @@ struct LoadedTemplate {
     }
 
     private let definition: TemplateDefinition
+    /// The template's text; nil if its file is unreadable.
+    private(set) var source: [UInt8]?
     private var template: Result<ConfigurationTemplate, DefinitionError>
     /// The modification stamps of the template source and of the files that it has read.
     private var stamps: [String: FileStamp] = [:]
 
     init(_ definition: TemplateDefinition) {
         self.definition = definition
-        template = Self.read(definition)
+        source = Self.read(definition.source)
+        template = Self.parse(source, definition)
         if case .file(let path) = definition.source { stamps[path] = FileStamp(path) }
     }
 
-    private static func read(
-        _ definition: TemplateDefinition
+    private static func read(_ source: TemplateDefinition.Source) -> [UInt8]? {
+        switch source {
+        case .text(let text): Array(text.utf8)
+        case .file(let path): (try? Data(contentsOf: URL(filePath: path))).map { Array($0) }
+        }
+    }
+
+    private static func parse(
+        _ bytes: [UInt8]?, _ definition: TemplateDefinition
     ) -> Result<ConfigurationTemplate, DefinitionError> {
-        let bytes: [UInt8]
-        let name: String
-        switch definition.source {
-        case .text(let text):
-            bytes = Array(text.utf8)
-            name = "contents of " + definition.destination
-        case .file(let path):
-            guard let data = try? Data(contentsOf: URL(filePath: path)) else {
-                return .failure(DefinitionError(file: path, cause: "cannot read the template"))
+        let name: String =
+            switch definition.source {
+            case .text: "contents of " + definition.destination
+            case .file(let path): path
             }
-            bytes = Array(data)
-            name = path
+        guard let bytes else {
+            return .failure(DefinitionError(file: name, cause: "cannot read the template"))
         }
         let template = parse(bytes, name: name, definition, as: definition.dialect)
         guard case .failure = template, definition.isDialectGuessed else { return template }
@@ -134,7 +139,8 @@ struct LoadedTemplate {
         let changed = stamps.keys.filter { stamps[$0] != FileStamp($0) }
         for path in changed { stamps[path] = FileStamp(path) }
         if case .file(let path) = definition.source, changed.contains(path) {
-            template = Self.read(definition)
+            source = Self.read(definition.source)
+            template = Self.parse(source, definition)
         }
         return !changed.isEmpty
     }

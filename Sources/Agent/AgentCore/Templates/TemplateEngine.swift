@@ -45,8 +45,6 @@ package actor TemplateEngine {
         var due: ContinuousClock.Instant?
         /// The revisions of the key changes since the last rendering.
         var revisions: Set<Int64> = []
-        /// Whether a change or an operator has asked for the next rendering.
-        var replacesEdits: Bool = false
     }
 
     /// Changes within this window are batched, such as a transaction's keys or instances that start
@@ -167,10 +165,7 @@ package actor TemplateEngine {
     /// Renders every template now, which replaces overwritten files and retries failed ones.
     func renderAgain() {
         let now: ContinuousClock.Instant = .now
-        for path in Array(templates.keys) {
-            templates[path]?.due = now
-            templates[path]?.replacesEdits = true
-        }
+        for path in Array(templates.keys) { templates[path]?.due = now }
         pass.retriesFailures = true
         wakeups.wake()
     }
@@ -187,7 +182,7 @@ package actor TemplateEngine {
         for path in Set(changed.flatMap { readers[$0] }) { markDirty(path) }
         guard isFirst || hasSettled else { return }
         for (path, watched) in templates where isFirst || !watched.retained.isEmpty {
-            markDirty(path, isChange: false)
+            markDirty(path)
         }
     }
 
@@ -218,7 +213,7 @@ package actor TemplateEngine {
             where watched.dependencies.contains(where: { $0.isAffected(written) }) {
                 templates[path]?.revisions.insert(revision)
             }
-            markDirty(path, isChange: !isFirst)
+            markDirty(path)
         }
     }
 
@@ -252,11 +247,8 @@ package actor TemplateEngine {
         }
     }
 
-    /// - Parameter isChange: false if the data may be what the template has already read, as in a
-    ///   watch's first read. That is no reason to undo an operator's edit of the file.
-    private func markDirty(_ path: String, isChange: Bool = true) {
+    private func markDirty(_ path: String) {
         guard let watched = templates[path] else { return }
-        if isChange { templates[path]?.replacesEdits = true }
         let now = ContinuousClock.now
         let since = watched.dirtySince ?? now
         let quietTime = watched.hasRendered ? watched.definition.quietTime : .zero
@@ -355,12 +347,11 @@ package actor TemplateEngine {
             templates[path]?.hasRendered = true
             templates[path]?.problem = nil
             templates[path]?.isRendering = true
-            templates[path]?.replacesEdits = false
+            var inputs: InputDigest = view.inputs
+            inputs.add(bytes: watched.template.source ?? [])
             return RenderingPass.Rendering(
-                contents: contents, files: files, redactor: view.redactor,
-                revisions: watched.revisions,
-                replacesEdits: watched.replacesEdits || pass.renderings[path]?.replacesEdits == true
-            )
+                contents: contents, inputs: inputs, files: files, redactor: view.redactor,
+                revisions: watched.revisions)
         }
         return nil
     }

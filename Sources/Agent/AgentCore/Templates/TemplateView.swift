@@ -23,6 +23,7 @@ final class TemplateView: TemplateData {
     private(set) var dependencies: Set<TemplateDependency> = []
     /// Collects the values that the template has read.
     private(set) var redactor = ValueRedactor()
+    private(set) var inputs = InputDigest()
 
     init(
         _ definition: TemplateDefinition, _ keys: KeyCache, _ catalog: TemplateCatalog?,
@@ -44,6 +45,18 @@ final class TemplateView: TemplateData {
         let parts = definition.prefix.split(separator: "/")
         let isRooted = definition.dialect == .confd || definition.prefix.hasPrefix("/")
         return (isRooted ? "/" : "") + parts.map { $0 + "/" }.joined()
+    }
+
+    private func record(_ pair: StoredPair) {
+        redactor.add(pair.value)
+        // Without the revisions, because the watches ignore a write of an equal value.
+        inputs.add(bytes: pair.key)
+        inputs.add(bytes: pair.value)
+    }
+
+    private func recorded<Value: Hashable>(_ value: Value) -> LookupResult<Value> {
+        inputs.add(value)
+        return .known(value)
     }
 
     // MARK: - Keys
@@ -90,7 +103,7 @@ final class TemplateView: TemplateData {
         dependencies.insert(.key(stored))
         switch keys.pair(under: stored) {
         case .known(var pair):
-            redactor.add(pair?.value ?? [])
+            if let pair { record(pair) }
             pair?.key = key
             return .known(pair)
         case .notYet: return isOptional && keys.isDenied(.key(stored)) ? .known(nil) : .notYet
@@ -165,7 +178,7 @@ final class TemplateView: TemplateData {
             case .refused(let reason): return .refused(reason)
             }
         }
-        for pair in visible { redactor.add(pair.value) }
+        for pair in visible { record(pair) }
         return .known(visible)
     }
 
@@ -185,26 +198,32 @@ final class TemplateView: TemplateData {
 
     func services() -> LookupResult<[ServiceSummary]> {
         dependencies.insert(.catalog(.services))
-        return catalog.map { .known($0.services) } ?? .notYet
+        return catalog.map { recorded($0.services) } ?? .notYet
     }
 
     func instances(of service: String) -> LookupResult<[MartletTemplateFunctions.ServiceInstance]> {
         dependencies.insert(.catalog(.service(service.lowercased().exact)))
         guard let catalog else { return .notYet }
         return .known(
-            catalog.instances(matching: service).map {
-                MartletTemplateFunctions.ServiceInstance($0, on: catalog.node(of: $0))
+            catalog.instances(matching: service).map { instance in
+                let node: ServiceNode = catalog.node(of: instance)
+                inputs.add(instance)
+                inputs.add(node)
+                return MartletTemplateFunctions.ServiceInstance(instance, on: node)
             })
     }
 
     func nodes() -> LookupResult<[ServiceNode]> {
         dependencies.insert(.catalog(.nodes))
-        return catalog.map { .known($0.allNodes) } ?? .notYet
+        return catalog.map { recorded($0.allNodes) } ?? .notYet
     }
 
     func node(_ name: String) -> LookupResult<(node: ServiceNode?, services: Set<String>)> {
         dependencies.insert(.catalog(.node(name.lowercased().exact)))
-        return catalog.map { .known($0.node(named: name)) } ?? .notYet
+        guard let found = catalog?.node(named: name) else { return .notYet }
+        inputs.add(found.node)
+        inputs.add(found.services)
+        return .known(found)
     }
 
     var ownNode: String { machine.node }
@@ -220,12 +239,13 @@ final class TemplateView: TemplateData {
         }
         let contents = (try? Data(contentsOf: URL(filePath: path))).map { Array($0) }
         redactor.add(contents ?? [])
+        inputs.add(bytes: contents ?? [])
         return .known(contents)
     }
 
     func exists(_ path: String) -> LookupResult<Bool> {
         dependencies.insert(.file(path))
-        return .known(FileManager.default.fileExists(atPath: path))
+        return recorded(FileManager.default.fileExists(atPath: path))
     }
 
     func environment(_ name: String) -> [UInt8]? {
@@ -242,10 +262,12 @@ final class TemplateView: TemplateData {
 
     func addresses(of host: String) -> LookupResult<[String]> {
         dependencies.insert(.host(host))
-        return hosts.addresses(of: host)
+        let response: LookupResult<[String]> = hosts.addresses(of: host)
+        guard case .known(let addresses) = response else { return response }
+        return recorded(addresses)
     }
 
-    func interfaces() -> LookupResult<[InterfaceAddress]> { .known(NetworkInterfaces.addresses) }
+    func interfaces() -> LookupResult<[InterfaceAddress]> { recorded(NetworkInterfaces.addresses) }
 }
 
 extension MartletTemplateFunctions.ServiceInstance {

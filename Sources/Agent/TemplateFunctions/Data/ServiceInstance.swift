@@ -1,5 +1,5 @@
 /// A service name with the tags of its instances.
-public struct ServiceSummary: Sendable {
+public struct ServiceSummary: Sendable, Hashable {
     /// The service's name.
     public var name: String
     /// The tags, without duplicates.
@@ -13,7 +13,7 @@ public struct ServiceSummary: Sendable {
 }
 
 /// A node that hosts services.
-public struct ServiceNode: Sendable {
+public struct ServiceNode: Sendable, Hashable {
     /// The node name.
     public var name: String
     /// A unique ID, which distinguishes nodes with the same name.

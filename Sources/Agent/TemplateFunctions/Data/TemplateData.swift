@@ -113,7 +113,7 @@ public struct StoredPair: Sendable {
 }
 
 /// An address of one of this machine's interfaces.
-public struct InterfaceAddress: Sendable {
+public struct InterfaceAddress: Sendable, Hashable {
     /// The interface name, such as `eth0`.
     public var interface: String
     /// The IP address, such as `192.0.2.1` or `2001:db8::1`.

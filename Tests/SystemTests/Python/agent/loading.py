@@ -3,6 +3,7 @@
 Usage: loading.py SCENARIO PROGRAMS
 """
 
+import pathlib
 import subprocess
 
 from agent.starts import define, stored, template
@@ -13,6 +14,13 @@ from harness.processes import wait_for
 
 def states(martlet: Martlet) -> list[str]:
     return [each["state"] for each in martlet.api("a").get("/status").json["templates"]]
+
+
+def replace(path: pathlib.Path, text: str) -> None:
+    """Writes atomically, so that the agent sees one change."""
+    staged = path.with_suffix(".new")
+    staged.write_text(text)
+    staged.rename(path)
 
 
 def one_command(martlet: Martlet) -> None:
@@ -59,26 +67,55 @@ def hand_edit(martlet: Martlet) -> None:
         martlet.kvctl("--user", "root:secret", *words)
 
     def assert_edit_stays(others: int) -> None:
-        assert wait_for(lambda: states(martlet)[1:] == ["up to date"] * others)
-        assert "SIGHUP" in states(martlet)[0] and edited.read_text() == "by hand"
+        assert wait_for(lambda: states(martlet)[2:] == ["up to date"] * others)
+        assert all("SIGHUP" in state for state in states(martlet)[:2])
+        assert edited.read_text() == timed.read_text() == "by hand"
 
     home = martlet.directory
-    edited = home / "edited"
+    edited, timed = home / "edited", home / "edited-time"
     for words in ("put app/db/host db1", "user add root:secret", "user grant-role root root", "user add agent:secret",
                   "role add agent", "user grant-role agent agent", "role grant-permission agent read app --prefix",
                   "auth enable"):
         martlet.kvctl(*words.split())
     add("edited", '{{key "app/db/host" | toLower}}')
+    add("edited-time", '{{key "app/db/host"}} {{timestamp "15:04:05.000000000"}}')
     martlet.start_agent("a", "--user", "agent:secret", healthy=False)
-    assert wait_for(lambda: states(martlet) == ["up to date"])
+    assert wait_for(lambda: states(martlet) == ["up to date"] * 2)
     edited.write_text("by hand")
+    timed.write_text("by hand")
     root("role", "grant-permission", "agent", "read", "/services/", "--prefix")
     add("services", "{{len services}}")
     assert_edit_stays(others=1)
+    root("put", "app/db/host", "db1")
     add("tree", '{{len (tree "app")}}')
     assert_edit_stays(others=2)
     root("put", "app/db/host", "DB1")
-    assert wait_for(lambda: states(martlet) == ["up to date"] * 3) and edited.read_text() == "db1"
+    assert wait_for(lambda: states(martlet) == ["up to date"] * 4) and edited.read_text() == "db1"
+    assert timed.read_text().startswith("DB1 ")
+
+
+def replaced_edit(martlet: Martlet) -> None:
+    """A change of any input replaces an edit, although the contents stay the same."""
+    home = martlet.directory
+    output, source, included = home / "output", home / "source", home / "included"
+    reads = ['tree "app"', 'service "web"', f'file "{included}"']
+    text = "".join(f"{{{{$_ := {read}}}}}" for read in reads) + "rendered"
+    source.write_text(text)
+    included.write_text("old")
+    define(martlet, "a/templates/output.json", {"template": {"source": str(source), "destination": str(output)}})
+    martlet.start_agent("a")
+    assert wait_for(lambda: states(martlet) == ["up to date"])
+    for change in (
+        lambda: martlet.kvctl("put", "app/v", "1"),
+        lambda: martlet.kvctl("del", "app/v"),
+        lambda: define(martlet, "a/services/web.json", {"service": {"name": "web", "port": 80}}),
+        lambda: define(martlet, "a/services/web.json", {"service": {"name": "web", "port": 81}}),
+        lambda: replace(included, "new"),
+        lambda: replace(source, text + "{{/* a comment */}}"),
+    ):
+        output.write_text("by hand")
+        change()
+        assert wait_for(lambda: states(martlet) == ["up to date"] and output.read_text() == "rendered")
 
 
 def edited_command(martlet: Martlet) -> None:
@@ -179,4 +216,6 @@ def edited_definitions(martlet: Martlet) -> None:
     assert wait_for(lambda: has_errors(1))
 
 
-run_scenario(one_command, hand_edit, edited_command, failed_restore, node_drains, ordered_commands, edited_definitions)
+run_scenario(
+    one_command, hand_edit, replaced_edit, edited_command, failed_restore, node_drains, ordered_commands,
+    edited_definitions)
