@@ -11,6 +11,7 @@ struct EmptyServiceGuardTests {
         #"{{range service "OLD"}}old:{{.Port}} {{end}}{{range service "web"}}web:{{.Port}} {{end}}"#
 
     private var state = EmptyServiceGuard()
+    private var retained: [String] = []
 
     /// - Parameter old: the status of the service `old`; nil if it is not registered.
     private mutating func render(
@@ -22,16 +23,16 @@ struct EmptyServiceGuardTests {
             instances.append(ServiceInstance(service: "old", id: "1", host: "h", port: 7))
             instances[1].status = old
         }
-        let catalog = state.apply(
-            policy, to: TemplateCatalog(current: InstanceCatalog(instances)),
-            isAfterOutage: isAfterOutage)
         let definition = TemplateDefinition(.text(text), destination: "out")
-        let view = TemplateView(
-            definition, KeyCache(), catalog, HostAddresses(), on: .init(node: "n", address: "h"))
-        guard case .complete(let bytes, _) = LoadedTemplate(definition).render(view) else {
-            return "incomplete"
+        let (view, outcome) = state.render(
+            LoadedTemplate(definition), policy,
+            TemplateCatalog(current: InstanceCatalog(instances)), isAfterOutage: isAfterOutage
+        ) {
+            TemplateView(
+                definition, KeyCache(), $0, HostAddresses(), on: .init(node: "n", address: "h"))
         }
-        _ = state.record(view.dependencies, of: catalog)
+        guard case .complete(let bytes, _) = outcome else { return "incomplete" }
+        retained = state.record(view)
         return String(decoding: bytes, as: UTF8.self)
     }
 
@@ -48,6 +49,33 @@ struct EmptyServiceGuardTests {
     ) {
         #expect(render(text, policy, old: .passing, web: 1) == "old:7 web:1 ")
         for _ in 1...2 { #expect(render(text, policy, old: old, web: 2) == expected) }
+    }
+
+    @Test(
+        "an instance in the warning state is healthy only for a template that lists it",
+        arguments: [
+            (#"service "OLD""#, "passing"), (#"service "old|passing,warning""#, "warning"),
+            (#"service "old|any""#, "warning"),
+            (#"slice (service "old") 0 1"#, "passing"),
+            (#"or (service "old") (service "OLD|warning")"#, "warning"),
+        ])
+    mutating func warning(query: String, expected: String) {
+        let text = "{{range \(query)}}{{.Status}}{{end}}"
+        #expect(render(text, .always, old: .passing, web: 1) == "passing")
+        // As after a restart, which keeps only the instances.
+        state = EmptyServiceGuard(serving: Array(state.serving.values.joined()))
+        #expect(render(text, .always, old: .warning, web: 1) == expected)
+        #expect(retained == (expected == "passing" ? ["old"] : []))
+        #expect(render(text, .always, old: .critical, web: 1) == expected)
+        #expect(retained == ["old"])
+    }
+
+    @Test("instances that the file never had are not reported as kept")
+    mutating func neverListed() {
+        for status in [ServiceInstance.Status.warning, .critical] {
+            #expect(render(Self.named, .always, old: status, web: 1) == "web:1 ")
+            #expect(retained.isEmpty)
+        }
     }
 
     @Test(

@@ -1,7 +1,7 @@
 import KVDiscovery
 import MartletTextDecoding
 
-/// Keeps a service's last instances in a rendered file when it has none in service. The rest of the
+/// Keeps a service's last instances in a rendered file when it has no healthy one. The rest of the
 /// file stays up to date.
 package struct EmptyServiceGuard: Sendable {
     /// When the instances are kept.
@@ -13,7 +13,7 @@ package struct EmptyServiceGuard: Sendable {
         case always
     }
 
-    /// The instances of the services that the last rendering read, if one was in service. Names are
+    /// The instances of the services that the last rendering read, if one was healthy. Names are
     /// in lower case.
     private(set) var serving: [ExactText: [ServiceInstance]]
 
@@ -21,18 +21,49 @@ package struct EmptyServiceGuard: Sendable {
         serving = Dictionary(grouping: instances) { $0.service.lowercased().exact }
     }
 
-    /// The catalog to render.
-    func apply(_ policy: Policy, to catalog: TemplateCatalog, isAfterOutage: Bool)
-        -> TemplateCatalog
-    {
+    /// Renders a template, with the earlier instances of the services that have no healthy one.
+    func render(
+        _ template: LoadedTemplate, _ policy: Policy, _ current: TemplateCatalog?,
+        isAfterOutage: Bool, makeView: (TemplateCatalog?) -> TemplateView
+    ) -> (view: TemplateView, outcome: LoadedTemplate.Outcome) {
+        func catalog(after view: TemplateView?) -> TemplateCatalog? {
+            current.map { apply(policy, to: $0, isAfterOutage: isAfterOutage, after: view) }
+        }
+        let first: TemplateView = makeView(catalog(after: nil))
+        let outcome: LoadedTemplate.Outcome = template.render(first)
+        if first.areServicesPassing { return (first, outcome) }
+        // Only a rendering shows whether the template makes do with instances in the warning state.
+        let second: TemplateView = makeView(catalog(after: first))
+        guard second.catalog?.retained.keys != first.catalog?.retained.keys else {
+            return (first, outcome)
+        }
+        return (second, template.render(second))
+    }
+
+    /// Records a complete rendering, and returns the services whose instances it kept.
+    mutating func record(_ view: TemplateView) -> [String] {
+        guard let catalog = view.catalog else { return [] }
+        serving = [:]
+        for case .catalog(.service(let name)) in view.dependencies {
+            let instances: [ServiceInstance] = catalog.instances(matching: name.text)
+            if instances.contains(where: Self.healthTest(for: name, in: view)) {
+                serving[name] = instances
+            }
+        }
+        return serving.keys.filter { catalog.retained[$0] != nil }.sorted().map(\.text)
+    }
+
+    private func apply(
+        _ policy: Policy, to catalog: TemplateCatalog, isAfterOutage: Bool,
+        after view: TemplateView?
+    ) -> TemplateCatalog {
         var catalog: TemplateCatalog = catalog
         for (name, earlier) in serving where policy != .never {
+            let isHealthy: (ServiceInstance) -> Bool = Self.healthTest(for: name, in: view)
             let current: [ServiceInstance] = catalog.instances(matching: name.text)
-            guard !current.contains(where: \.status.isInService) else { continue }
+            guard !current.contains(where: isHealthy) else { continue }
             let ids: Set<ExactText> = Set(current.map(\.id.exact))
-            let hasVanished = earlier.contains {
-                $0.status.isInService && !ids.contains($0.id.exact)
-            }
+            let hasVanished: Bool = earlier.contains { isHealthy($0) && !ids.contains($0.id.exact) }
             if isAfterOutage, hasVanished {
                 catalog.retained[name] = earlier
                 catalog.retainedNames.formUnion(earlier.map(\.service.exact))
@@ -43,17 +74,11 @@ package struct EmptyServiceGuard: Sendable {
         return catalog
     }
 
-    /// Records a complete rendering, and returns the services whose instances it kept.
-    mutating func record(
-        _ dependencies: Set<TemplateDependency>, of catalog: TemplateCatalog
-    ) -> [String] {
-        serving = [:]
-        for case .catalog(.service(let name)) in dependencies {
-            let instances: [ServiceInstance] = catalog.instances(matching: name.text)
-            if instances.contains(where: \.status.isInService) {
-                serving[name] = instances
-            }
-        }
-        return serving.keys.filter { catalog.retained[$0] != nil }.sorted().map(\.text)
+    /// An instance in the warning state is healthy unless the template leaves it out of the file.
+    private static func healthTest(for name: ExactText, in view: TemplateView?)
+        -> (ServiceInstance) -> Bool
+    {
+        let needsPassing: Bool = view?.omitsWarnings(of: name) == true
+        return { needsPassing ? $0.status == .passing : $0.status.isInService }
     }
 }

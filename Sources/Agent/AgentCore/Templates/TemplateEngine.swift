@@ -304,13 +304,10 @@ package actor TemplateEngine {
         var emptyServices: EmptyServiceGuard =
             watched.emptyServices ?? loadGuard(of: watched.definition)
         templates[path]?.emptyServices = emptyServices
-        let catalog: TemplateCatalog? = catalog.map {
-            emptyServices.apply(
-                watched.definition.keepsLastInstances, to: $0, isAfterOutage: isAfterOutage)
-        }
-        let view = TemplateView(
-            watched.template.effectiveDefinition, keys, catalog, hosts, on: machine)
-        let outcome = watched.template.render(view)
+        let (view, outcome) = emptyServices.render(
+            watched.template, watched.definition.keepsLastInstances, catalog,
+            isAfterOutage: isAfterOutage
+        ) { TemplateView(watched.template.effectiveDefinition, keys, $0, hosts, on: machine) }
         setDependencies(view.dependencies, of: path)
         templates[path]?.template.track(view.dependencies)
         switch outcome {
@@ -330,16 +327,13 @@ package actor TemplateEngine {
             if watched.problem != trouble { log.error("\(fault)") }
             templates[path]?.problem = trouble
         case .complete(let contents, let files):
-            var retained: [String] = []
-            if let catalog {
-                retained = emptyServices.record(view.dependencies, of: catalog)
-                if watched.definition.keepsLastInstances == .always,
-                    emptyServices.serving != templates[path]?.emptyServices?.serving
-                {
-                    guardedFiles?.save(emptyServices, of: path)
-                }
-                templates[path]?.emptyServices = emptyServices
+            let retained: [String] = emptyServices.record(view)
+            if watched.definition.keepsLastInstances == .always,
+                emptyServices.serving != templates[path]?.emptyServices?.serving
+            {
+                guardedFiles?.save(emptyServices, of: path)
             }
+            templates[path]?.emptyServices = emptyServices
             if !retained.isEmpty, retained != watched.retained {
                 log.warning("\(Self.retentionText(retained))", metadata: ["file": "\(path)"])
             }

@@ -11,7 +11,7 @@ final class TemplateView: TemplateData {
 
     private let keys: KeyCache
     /// Nil until the instances have been read from the store.
-    private let catalog: TemplateCatalog?
+    let catalog: TemplateCatalog?
     private let machine: ServiceDefinition.Machine
     private let hosts: HostAddresses
     /// The prefix that is prepended to the template's keys.
@@ -24,6 +24,10 @@ final class TemplateView: TemplateData {
     /// Collects the values that the template has read.
     private(set) var redactor = ValueRedactor()
     private(set) var inputs = InputDigest()
+    /// Whether each service that the template has read has a passing instance.
+    private(set) var areServicesPassing: Bool = true
+    /// In lower case.
+    private var servicesWithWarningsUsed: Set<ExactText> = []
 
     init(
         _ definition: TemplateDefinition, _ keys: KeyCache, _ catalog: TemplateCatalog?,
@@ -204,13 +208,24 @@ final class TemplateView: TemplateData {
     func instances(of service: String) -> LookupResult<[MartletTemplateFunctions.ServiceInstance]> {
         dependencies.insert(.catalog(.service(service.lowercased().exact)))
         guard let catalog else { return .notYet }
+        let instances: [KVDiscovery.ServiceInstance] = catalog.instances(matching: service)
+        if !instances.contains(where: { $0.status == .passing }) { areServicesPassing = false }
         return .known(
-            catalog.instances(matching: service).map { instance in
+            instances.map { instance in
                 let node: ServiceNode = catalog.node(of: instance)
                 inputs.add(instance)
                 inputs.add(node)
                 return MartletTemplateFunctions.ServiceInstance(instance, on: node)
             })
+    }
+
+    func noteUseOfWarnings(of service: String) {
+        servicesWithWarningsUsed.insert(service.lowercased().exact)
+    }
+
+    /// Whether the template has read the service, but not its instances in the warning state.
+    func omitsWarnings(of name: ExactText) -> Bool {
+        dependencies.contains(.catalog(.service(name))) && !servicesWithWarningsUsed.contains(name)
     }
 
     func nodes() -> LookupResult<[ServiceNode]> {

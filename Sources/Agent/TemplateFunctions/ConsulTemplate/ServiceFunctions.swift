@@ -12,6 +12,7 @@ struct ServiceFunctions {
 
     private func instances(_ query: ServiceQuery, _ meter: Meter) throws -> Value {
         try data.check(datacenter: query.datacenter)
+        if query.states?.contains(.warning) ?? true { data.noteUseOfWarnings(of: query.name) }
         let near = query.near == "_agent" ? data.ownNode : query.near
         let instances = try instances(of: query.name, meter)
             .filter(query.matches)
@@ -37,6 +38,7 @@ struct ServiceFunctions {
         let (node, services) = try data.node(name).get("the nodes")
         var instances: [ServiceInstance] = []
         for service in services {
+            data.noteUseOfWarnings(of: service)
             instances += try self.instances(of: service, meter).filter {
                 $0.node.name == name && $0.service == service
             }

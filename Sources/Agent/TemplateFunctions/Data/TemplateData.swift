@@ -21,6 +21,8 @@ public protocol TemplateData {
     func services() -> LookupResult<[ServiceSummary]>
     /// All instances of a service, healthy or not; empty for an unknown service.
     func instances(of service: String) -> LookupResult<[ServiceInstance]>
+    /// Notes that the template also asks for the service's instances in the warning state.
+    func noteUseOfWarnings(of service: String)
     /// All nodes.
     func nodes() -> LookupResult<[ServiceNode]>
     /// One node, and the services that it has instances of.
@@ -72,6 +74,9 @@ extension TemplateData {
     public func isDenied(key: [UInt8]) -> Bool { false }
     /// The default suits stores without permissions.
     public func isDenied(prefix: [UInt8]) -> Bool { false }
+
+    /// The default does nothing.
+    public func noteUseOfWarnings(of service: String) {}
 
     /// The default rejects the lookup.
     public func addresses(of host: String) -> LookupResult<[String]> { .refused(Self.noNames) }
