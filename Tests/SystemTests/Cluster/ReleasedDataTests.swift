@@ -139,7 +139,7 @@ struct ReleasedDataTests {
 /// `Python/cluster/released.py` compares all of it with the record.
 extension ReleasedDataTests {
     private static let recordedVersions = [
-        "71f2882", "15df691", "1967df7", "40d0898", "3b482b6", "74afe57e", "4d9cc6de",
+        "71f2882", "15df691", "1967df7", "40d0898", "3b482b6", "74afe57e", "4d9cc6de", "f781ecea",
     ]
     /// The recorded change history must not age out.
     private static let flags = ["--kept-changes-days", "0"]
@@ -270,7 +270,7 @@ extension ReleasedDataTests {
 
     @Test(
         "an agent keeps its registrations, and the store its overrides", .needs(.curl, .xz),
-        arguments: ["15df691", "1967df7", "40d0898", "3b482b6", "74afe57e", "4d9cc6de"])
+        arguments: ["15df691", "1967df7", "40d0898", "3b482b6", "74afe57e", "4d9cc6de", "f781ecea"])
     func registrations(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         let (agent, port) = try startSecondAgent(version, for: cluster)
@@ -295,7 +295,7 @@ extension ReleasedDataTests {
 
     @Test(
         "a passing TTL check, an external node and a Consul lock survive", .needs(.curl, .xz),
-        arguments: ["1967df7", "40d0898", "3b482b6", "74afe57e", "4d9cc6de"])
+        arguments: ["1967df7", "40d0898", "3b482b6", "74afe57e", "4d9cc6de", "f781ecea"])
     func consulState(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try await startSingle(version, in: cluster)
@@ -319,7 +319,8 @@ extension ReleasedDataTests {
 
     @Test(
         "kvctl run starts from its cache, and then updates the cache and the directory",
-        .needs(.curl, .xz), arguments: ["1967df7", "40d0898", "3b482b6", "74afe57e", "4d9cc6de"])
+        .needs(.curl, .xz),
+        arguments: ["1967df7", "40d0898", "3b482b6", "74afe57e", "4d9cc6de", "f781ecea"])
     func clientFiles(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try unpack("\(version)/client.tar.xz", to: cluster.directory)
@@ -344,7 +345,7 @@ extension ReleasedDataTests {
 
     @Test(
         "a stopped change stays stopped, and a new instance starts with the good values",
-        .needs(.curl, .xz), arguments: ["40d0898", "3b482b6", "74afe57e", "4d9cc6de"])
+        .needs(.curl, .xz), arguments: ["40d0898", "3b482b6", "74afe57e", "4d9cc6de", "f781ecea"])
     func stoppedChange(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try unpack("\(version)/client.tar.xz", to: cluster.directory)
@@ -367,7 +368,7 @@ extension ReleasedDataTests {
 
     @Test(
         "an instance without a cache starts with the proven version of each prefix",
-        .needs(.curl, .xz), arguments: ["3b482b6", "74afe57e", "4d9cc6de"])
+        .needs(.curl, .xz), arguments: ["3b482b6", "74afe57e", "4d9cc6de", "f781ecea"])
     func provenVersion(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try await startSingle(version, in: cluster)
@@ -385,7 +386,7 @@ extension ReleasedDataTests {
 
     @Test(
         "an interrupted undo is completed, and a lock keeps its holder", .needs(.curl, .xz),
-        arguments: ["3b482b6", "74afe57e", "4d9cc6de"])
+        arguments: ["3b482b6", "74afe57e", "4d9cc6de", "f781ecea"])
     func interruptedCommands(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try await startSingle(version, in: cluster)
@@ -404,7 +405,10 @@ extension ReleasedDataTests {
     @Test(
         "a directory that was restored alone starts with its whole state",
         .needs(.curl, .python3, .xz),
-        arguments: [("3b482b6", "alone"), ("74afe57e", "restored"), ("4d9cc6de", "restored")])
+        arguments: [
+            ("3b482b6", "alone"), ("74afe57e", "restored"), ("4d9cc6de", "restored"),
+            ("f781ecea", "restored"),
+        ])
     func restoredAlone(version: String, archive: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try unpack("\(version)/\(archive).tar.xz", to: cluster.directory)
@@ -419,7 +423,7 @@ extension ReleasedDataTests {
 
     @Test(
         "a template that must not be empty keeps its last instances", .needs(.curl, .xz),
-        arguments: ["3b482b6", "74afe57e", "4d9cc6de"])
+        arguments: ["3b482b6", "74afe57e", "4d9cc6de", "f781ecea"])
     func guardedTemplate(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try await startSingle(version, in: cluster)
@@ -442,6 +446,13 @@ extension ReleasedDataTests {
         "the stops, stalls, drains and file records of 0.8.0 keep their meaning",
         .needs(.python3), arguments: ["unfinished_changes", "node_drain", "file_records"])
     func laterRecords(scenario: String) throws {
+        try PythonScript.check("cluster/released_records.py", [scenario, PythonScript.programs])
+    }
+
+    @Test(
+        "the recycled log, journal, statuses and tokens of 0.9.0 keep their meaning",
+        .needs(.python3), arguments: ["recycled_log", "file_journal", "statuses", "restored_token"])
+    func latestRecords(scenario: String) throws {
         try PythonScript.check("cluster/released_records.py", [scenario, PythonScript.programs])
     }
 

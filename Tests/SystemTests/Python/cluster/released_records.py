@@ -1,9 +1,14 @@
-"""Continues with the records that releases 0.7.0 and 0.8.0 were the first to write. Arguments: SCENARIO PROGRAMS."""
+"""Continues with the records that releases 0.7.0 to 0.9.0 were the first to write. Arguments: SCENARIO PROGRAMS."""
 
+import base64
 import contextlib
+import hashlib
+import hmac
 import json
 import shlex
+import subprocess
 import tarfile
+import urllib.request
 from pathlib import Path
 
 from harness import HANG_SECONDS
@@ -12,6 +17,7 @@ from harness.processes import wait_for
 
 RELEASE_0_7 = Path(__file__).resolve().parents[2] / "Released/74afe57e"
 RELEASE_0_8 = RELEASE_0_7.with_name("4d9cc6de")
+RELEASE_0_9 = RELEASE_0_7.with_name("f781ecea")
 ROOT = "--user=root:sample-root"
 
 
@@ -102,9 +108,9 @@ def unfinished_changes(martlet: Martlet) -> None:
         assert wait_for(Path(f"{app}.starts").read_text).split()[0] == proven
 
 
-def start_fifth(martlet: Martlet) -> None:
-    start_single(martlet, RELEASE_0_8)
-    unpack(RELEASE_0_8, "agent")
+def start_fifth(martlet: Martlet, release: Path = RELEASE_0_8) -> None:
+    start_single(martlet, release)
+    unpack(release, "agent")
     # The records name files by their relative paths.
     with contextlib.chdir("edge"):
         martlet.start_agent("fifth", ROOT, "--config=config", "--state=state", "--ttl=315360000s")
@@ -119,7 +125,7 @@ def node_drain(martlet: Martlet) -> None:
     assert wait_for(lambda: count(martlet, "/services/edge/edge-1") == 1)
 
 
-def file_records(martlet: Martlet) -> None:
+def file_records(martlet: Martlet, release: Path = RELEASE_0_8) -> None:
     """The agent was killed during two checks and four reloads. Of their contents, only those of `due` pass."""
     def files() -> dict[str, str]:
         return {file.stem: file.read_text() for file in Path("edge/config/templates").glob("*.conf")}
@@ -127,7 +133,7 @@ def file_records(martlet: Martlet) -> None:
     def commands() -> list[str]:
         return Path("edge/ran").read_text().split()
 
-    start_fifth(martlet)
+    start_fifth(martlet, release)
     wanted = dict.fromkeys(["settled", "loaded", "cert", "key", "side", "checked"], "good")
     assert wait_for(lambda: files() == {**wanted, "due": "better", "main": "main"}), files()
     assert wait_for(lambda: "due" in commands())
@@ -146,6 +152,47 @@ def pending_fence(martlet: Martlet) -> None:
     assert note["mod_revision"] == 3795200979041
 
 
+def file_journal(martlet: Martlet) -> None:
+    file_records(martlet, RELEASE_0_9)
+
+
+def recycled_log(martlet: Martlet) -> None:
+    """The last two segments came from the reserve, and still have the batches of their earlier use."""
+    unpack(RELEASE_0_9, "large")
+    martlet.start_store("--name=n3", "--data-dir=large")
+    filler = hashlib.shake_128(b"bulk").digest(70_000) * 15
+    get = [martlet.programs / "kvctl", "--endpoints", martlet.endpoint, "get", "--prefix", "bulk/", "--print-value-only"]
+    stored = subprocess.run([*get, "--command-timeout=5m"], capture_output=True, check=True).stdout
+    assert stored == b"".join(b"%07d %s\n" % (number, filler) for number in range(100, 200))
+
+
+def statuses(martlet: Martlet) -> None:
+    start_single(martlet, RELEASE_0_9)
+    shown = martlet.kvctl(ROOT, "rollout", "status").stdout
+    for text in "staged values, not ready", "has not been read again by: dock-1", "FAILED":
+        assert text in shown, shown
+    unpack(RELEASE_0_9, "client")
+    martlet.start("mill", [
+        martlet.programs / "kvctl", "--endpoints", martlet.endpoint, ROOT, "run", "mill/", "--app=mill",
+        "--cache=client/mill.cache", "--", "sh", "-c", "echo $MODE >>starts; exec sleep 1200"])
+    assert wait_for(Path("starts").read_text).split()[0] == "good"
+
+
+def restored_token(martlet: Martlet) -> None:
+    """The recorded token expires, so this signs its claims again with a later time."""
+    unpack(RELEASE_0_9, "restored")
+    martlet.start_store("--name=n2", "--data-dir=fencing", "--auth-token=jwt,priv-key=jwt.key,sign-method=HS256")
+    header, payload, _ = Path("alice.jwt").read_text().strip().split(".")
+    claims = json.loads(base64.urlsafe_b64decode(payload + "==")) | {"exp": 2**32}
+    signed = header.encode() + b"." + base64.urlsafe_b64encode(json.dumps(claims).encode()).rstrip(b"=")
+    signature = base64.urlsafe_b64encode(hmac.digest(Path("jwt.key").read_bytes(), signed, "sha256")).rstrip(b"=")
+    request = urllib.request.Request(
+        martlet.endpoint + "/v3/kv/range", json.dumps({"key": base64.b64encode(b"config/port").decode()}).encode(),
+        {"Authorization": (signed + b"." + signature).decode()})
+    with urllib.request.urlopen(request) as response:
+        assert json.load(response)["count"] == "1"
+
+
 run_scenario(
     identities, stopped_import, restores, interrupted_files, unfinished_changes, node_drain, file_records,
-    pending_fence, starts_store=False)
+    pending_fence, file_journal, recycled_log, statuses, restored_token, starts_store=False)
