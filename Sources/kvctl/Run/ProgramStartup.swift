@@ -84,13 +84,19 @@ struct ProgramStartup {
                 parts: options.once ? application.provenParts(ofJob:) : { [$0] })
         {
             guard let version = delivery.validVersion(of: proven),
-                version.values != newest.first?.values
+                version.values != newest.first?.values,
+                await !jobTakes(newest, insteadOf: version, application)
             else {
                 return newest
             }
             Output.printError(
                 "\(cause); starting with the proven values of revision \(version.revision)")
             return [version]
+        }
+        if let application, let saved = cached.first,
+            await jobTakes(newest, insteadOf: saved, application)
+        {
+            return newest
         }
         let loss: String =
             application == nil
@@ -99,5 +105,21 @@ struct ProgramStartup {
         let saved: [Version] = versions(after: loss)
         if saved.isEmpty { Output.printError("\(loss); trying the newest values") }
         return saved.isEmpty ? newest : saved
+    }
+
+    /// An instance decides this while it runs. A job gets what a new instance would start with.
+    private func jobTakes(
+        _ newest: [Version], insteadOf proven: Version, _ application: Application
+    )
+        async -> Bool
+    {
+        guard options.once, let newest = newest.first else { return false }
+        let failed: ConfigurationState? = await source.pastState(
+            at: application.failure?.revision ?? 0)
+        return newest.values
+            == ProgramRunner.State.valuesOfJob(
+                options.policy, prefixes: source.applicationPrefixes, in: application,
+                proven: proven, newest: newest,
+                failed: failed.flatMap(delivery.validVersion)?.values)
     }
 }

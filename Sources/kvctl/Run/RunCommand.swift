@@ -72,7 +72,10 @@ struct RunCommand: AsyncParsableCommand {
     var showValues: Bool = false
 
     @Flag(
-        help: "Read the configuration once, and ignore changes. With --app, use its proven values.")
+        help: """
+            Read the configuration once, and ignore changes. With --app, use the values that a new \
+            instance would get.
+            """)
     var once: Bool = false
 
     @Option(

@@ -40,7 +40,7 @@ struct RollingChangeTests {
         "a bad value is kept from the instances",
         arguments: [
             "sources", "supervisors", "canaries", "reloads", "stalls", "checks", "operators",
-            "profiles", "jobs",
+            "profiles", "jobs", "jobs_in_a_change",
         ])
     func proven(name: String) throws {
         try PythonScript.check("programs/proven.py", [name, PythonScript.programs])

@@ -342,5 +342,38 @@ def jobs(martlet: Martlet) -> None:
     assert run("--app shop") == "crash"
 
 
+def jobs_in_a_change(martlet: Martlet) -> None:
+    """A job gets what a new instance would, also if it reads more or less than the instances."""
+    def values() -> list[str]:
+        jobs = ("app/", "DB_V"), ("app/db/", "V")
+        return [martlet.kvctl("run", prefix, "--once", "--app=shop", "--", "printenv", name).stdout.strip()
+                for prefix, name in jobs]
+
+    def has_states(*states: str) -> bool:
+        return sorted(each["state"] for each in status(martlet).get("instances", [])) == sorted(states)
+
+    martlet.kvctl("put", "app/db/v", "old")
+    Path("ready-old").touch()
+    for name in "ab":
+        background(martlet, name, *"run app/ --app shop --min-uptime 0 --ttl 1h --as".split(), name,
+                   "--ready-command", f'test -e "ready-$DB_V" -o -e "{name}-$DB_V"', "--", "sleep", "1200")
+    assert wait_for(lambda: has_states("ready", "ready"))
+    settle(martlet)
+    martlet.kvctl("put", "app/db/v", "new")
+    assert wait_for(lambda: has_states("updating", "waiting"))
+    assert values() == ["old", "old"]
+    [first] = [each["name"] for each in status(martlet)["instances"] if each["state"] == "updating"]
+    Path(f"{first}-new").touch()
+    assert wait_for(lambda: has_states("ready", "updating"))
+    assert values() == ["new", "new"]
+
+    # The change stays open after a scale to zero.
+    for name in "ab":
+        martlet.kill(name)
+    martlet.kvctl("del", "--prefix", "martlet/apps/shop/instances/")
+    martlet.kvctl("put", "app/db/v", "later")
+    assert values() == ["later", "later"]
+
+
 if __name__ == "__main__":
-    run_scenario(sources, supervisors, canaries, reloads, stalls, checks, operators, profiles, jobs)
+    run_scenario(sources, supervisors, canaries, reloads, stalls, checks, operators, profiles, jobs, jobs_in_a_change)
