@@ -1,6 +1,7 @@
 // The Swift service of Tests/SystemTests/Python/programs/delivery.py.
 // Usage: ProviderProbe ENDPOINT NAME,LABELS. It keeps its settings in the file NAME/value, and is
-// unready while the file NAME-sick exists. Only its validation reads `pool` after the start.
+// unready while the file NAME-sick exists. It reads `pool` only at its start, and `nightly` only in
+// its validation.
 
 import Configuration
 import FoundationEssentials
@@ -32,6 +33,7 @@ struct ProviderProbe {
         options.validate = { snapshot in
             _ = snapshot.int(forKey: "workers")
             _ = snapshot.int(forKey: "pool")
+            _ = snapshot.int(forKey: "nightly")
         }
         options.secrets = ["password"]
         options.isReady = { access(name + "-sick", F_OK) != 0 }

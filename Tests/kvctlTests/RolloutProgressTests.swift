@@ -35,6 +35,16 @@ struct RolloutProgressTests {
         #expect(progress(["web/c/": status]).isComplete == isComplete)
     }
 
+    @Test("unread values keep a canary pending, but one of 0.9.0 only if no other has read them")
+    func unread() {
+        let done: String = #"{"revision":10,"inRollout":true,"rollouts":[11]}"#
+        let released: String = #"{"revision":10,"inRollout":true,"rollouts":[11],"unread":[11]}"#
+        let outdated: String = #"{"revision":10,"inRollout":true,"rollouts":[],"unread":[11]}"#
+        #expect(!progress(["a/c/": released]).isComplete)
+        #expect(progress(["a/c/": released, "b/c/": done]).isComplete)
+        #expect(progress(["a/c/": outdated, "b/c/": done]).summary.contains("read again by: a;"))
+    }
+
     @Test("a canary that leaves while it is unready is awaited until it is replaced")
     func replacement() {
         let done: String = #"{"revision":10,"inRollout":true}"#

@@ -15,17 +15,12 @@ final class SettingReads: Sendable {
     typealias Outcome = Result<ConfigValue?, KVConfigurationError>
 
     private struct State {
-        /// What the program last got; nil while only its validation has read the setting.
-        var outcomes: [Read: Outcome?] = [:]
+        /// What the program last got.
+        var outcomes: [Read: Outcome] = [:]
         var version: Int = 0
         var failing: Set<Read> = []
         var unlogged: [KVConfigurationError] = []
         var nextFailure: Latch = .init()
-
-        mutating func store(_ outcome: Outcome?, of read: Read) {
-            outcomes.updateValue(outcome, forKey: read)
-            version += 1
-        }
     }
 
     /// Further settings count as unread.
@@ -39,7 +34,7 @@ final class SettingReads: Sendable {
     var all: [Read] { state.withLock { Array($0.outcomes.keys) } }
 
     /// The results that the program has at present.
-    var inUse: [Read: Outcome] { state.withLock { $0.outcomes.compactMapValues { $0 } } }
+    var inUse: [Read: Outcome] { state.withLock { $0.outcomes } }
 
     /// Rises whenever `all` or `inUse` changes.
     var version: Int { state.withLock { $0.version } }
@@ -47,14 +42,13 @@ final class SettingReads: Sendable {
     /// Opens when another read begins to fail.
     var nextFailure: Latch { state.withLock { $0.nextFailure } }
 
-    /// - Parameter outcome: nil if the result does not reach the program.
-    func record(_ read: Read, outcome: Outcome?, failure: KVConfigurationError?) {
+    func record(_ read: Read, outcome: Outcome, failure: KVConfigurationError?) {
         let news: Latch? = state.withLock { state in
-            if let previous: Outcome? = state.outcomes[read] {
-                if let outcome, outcome != previous { state.store(outcome, of: read) }
-            } else {
-                guard state.outcomes.count < Self.maxReads else { return nil }
-                state.store(outcome, of: read)
+            let previous: Outcome? = state.outcomes[read]
+            guard previous != nil || state.outcomes.count < Self.maxReads else { return nil }
+            if outcome != previous {
+                state.outcomes[read] = outcome
+                state.version += 1
             }
             guard let failure, state.failing.insert(read).inserted else { return nil }
             state.unlogged.append(failure)

@@ -59,7 +59,7 @@ struct StoreFollower {
         stored.revision = revision
         provider.reports?.describeProgram { [stored] program in
             program.comparison = stored.comparison
-            program.observedComparison = stored.observedComparison
+            program.isOutdated = stored.isOutdated
         }
         var backoff = Backoff.afterRejection
         while true {

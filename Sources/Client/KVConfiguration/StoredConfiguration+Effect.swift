@@ -7,14 +7,16 @@ extension StoredConfiguration {
         { [self] in overridden(by: $0).differs(from: overridden(by: $1), in: reads.all) }
     }
 
-    /// Counts only the settings that the program has read again with the second variant's values.
-    /// It may read others only at its start.
-    var observedComparison: StagedChange.Comparison {
+    /// Whether the second variant changes a setting that the program has not read again. It may
+    /// read that one only at its start.
+    var isOutdated: StagedChange.Comparison {
         { [self] in
+            let stable: StoredConfiguration = overridden(by: $0)
             let staged: StoredConfiguration = overridden(by: $1)
-            let current = reads.inUse.filter { read, outcome in staged.outcome(of: read) == outcome
+            return reads.inUse.contains { read, outcome in
+                let wanted: SettingReads.Outcome = staged.outcome(of: read)
+                return wanted != outcome && wanted != stable.outcome(of: read)
             }
-            return overridden(by: $0).differs(from: staged, in: Array(current.keys))
         }
     }
 

@@ -15,9 +15,9 @@ extension StoredConfiguration: ConfigSnapshot {
         let read = SettingReads.Read(name: key.components, type: type)
         let outcome: SettingReads.Outcome = outcome(of: read)
         let hasFailed: Bool = if case .failure = outcome { true } else { false }
-        reads.record(
-            read, outcome: isBeingValidated ? nil : outcome,
-            failure: hasFailed ? failure(of: read) : nil)
+        if !isBeingValidated {
+            reads.record(read, outcome: outcome, failure: hasFailed ? failure(of: read) : nil)
+        }
         return outcome.map { LookupResult(encodedKey: self.key(of: key.components), value: $0) }
     }
 

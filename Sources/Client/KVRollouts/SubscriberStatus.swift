@@ -27,14 +27,18 @@ public struct SubscriberStatus: Equatable, Sendable {
     /// The record revisions of the rollouts that alter nothing for its program, whether or not they
     /// select it. Subscribers before 0.9.0 omit them.
     package var unaffectedBy: [Int64]?
-    /// Those of the rollouts that select and affect it, but whose values its program has yet to read.
-    var unreadRollouts: [Int64] = []
+    /// Those of the rollouts that select it, and change a setting that its program has yet to read
+    /// again. From 0.10.0 on, these do not count as applied.
+    package var unreadRollouts: [Int64] = []
     /// The staged keys without an effect so far, in the other rollouts that select it.
     var unusedKeys: [[UInt8]] = []
     /// Whether it has staged values, and does not serve with them at present.
     package var isUnready: Bool = false
     /// Whether its failures also show as a stopped change of `kvctl run --app`.
     package var isInApplication: Bool = false
+
+    /// Whether it has neither applied nor rejected any values yet.
+    package var isStarting: Bool { revision == 0 && !isInRollout && failureReason.isEmpty }
 
     /// The range, followed by the reader if there is one.
     package var label: String { range + readerSuffix }

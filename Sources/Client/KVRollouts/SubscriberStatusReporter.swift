@@ -14,8 +14,8 @@ public actor SubscriberStatusReporter {
         package var isReady: Bool = true
         package var isInApplication: Bool = false
         package var comparison: StagedChange.Comparison = { $0 != $1 }
-        /// Whether it has noticed the difference yet. Nil if it gets each value at once.
-        package var observedComparison: StagedChange.Comparison?
+        /// Whether it still uses an old value of a setting that the second variant changes.
+        package var isOutdated: StagedChange.Comparison = { _, _ in false }
     }
 
     /// The TTL of the lease.
@@ -23,7 +23,7 @@ public actor SubscriberStatusReporter {
 
     private let client: KVClient
     private var report: SubscriberStatus
-    /// Nil until the first report.
+    /// Nil until the first report, or the first staged values.
     private var publisher: (keys: KeyReconciler, task: Task<Void, Never>)?
     private var isRetired: Bool = false
     private let program: Mutex<Program> = Mutex(Program())
@@ -111,14 +111,13 @@ public actor SubscriberStatusReporter {
         for change in changes {
             if !program.comparison(change.stable, change.staged) {
                 unaffectedBy.append(change.rollout)
-            } else if change.isSelected,
-                program.observedComparison?(change.stable, change.staged) == false
-            {
+            } else if change.isSelected, program.isOutdated(change.stable, change.staged) {
                 unreadRollouts.append(change.rollout)
             } else {
-                unusedKeys += change.unusedKeys(program.observedComparison ?? program.comparison)
+                unusedKeys += change.unusedKeys(program.comparison)
             }
         }
+        report.appliedRollouts = Set(accepted.map(\.revision)).subtracting(unreadRollouts).sorted()
         report.unaffectedBy = unaffectedBy
         report.unreadRollouts = unreadRollouts
         report.unusedKeys = unusedKeys.sorted { $0.lexicographicallyPrecedes($1) }
@@ -136,6 +135,8 @@ public actor SubscriberStatusReporter {
     ///   applied these values.
     func recordDelivery(_ revision: Int64, rollouts: Set<DeliveredRollout>, hasChanges: Bool) async
     {
+        // A canary that never becomes ready has nothing to report, but a wait must know of it.
+        if publisher == nil, !rollouts.isEmpty { beginPublishing() }
         let haveRolloutsChanged = deliveries.last.map { $0.rollouts != rollouts } ?? false
         if hasChanges || deliveries.isEmpty {
             deliveries.append(Delivery(revision: revision, rollouts: rollouts))
@@ -171,7 +172,6 @@ public actor SubscriberStatusReporter {
         report.failureReason = ""
         accepted = rollouts
         report.isInRollout = !accepted.isEmpty
-        report.appliedRollouts = accepted.map(\.revision).sorted()
         try await publish()
     }
 
@@ -231,7 +231,13 @@ public actor SubscriberStatusReporter {
     }
 
     private func publish() async throws(KVClientError) {
-        guard !isRetired else { return }
+        try await beginPublishing()?.settle()
+    }
+
+    /// Writes the status in the background. Nil if the subscriber is retired.
+    @discardableResult
+    private func beginPublishing() -> KeyReconciler? {
+        guard !isRetired else { return nil }
         let keys: KeyReconciler =
             publisher?.keys ?? KeyReconciler(client, ttlSeconds: Self.ttlSeconds, isManaged: nil)
         if publisher == nil {
@@ -243,7 +249,7 @@ public actor SubscriberStatusReporter {
         }
         assessProgram()
         declareStatus(to: keys)
-        try await keys.settle()
+        return keys
     }
 
     /// Two copies of a subscriber share a key, which ends with the lease of its last writer. The

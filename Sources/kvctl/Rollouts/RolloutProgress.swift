@@ -16,13 +16,13 @@ struct RolloutProgress: Equatable {
 
     private(set) var applied: Set<Reader> = []
     private(set) var pending: Set<Reader> = []
-    /// The pending readers that have applied the values, but do not serve at present.
+    /// The pending readers that are starting, or have applied the values and do not serve at present.
     private var unready: Set<Reader> = []
     /// The staged keys that make a difference to no selected subscriber.
     private(set) var untestedKeys: [Data] = []
     /// If that is all of them, the other subscribers to which they would.
     var exposed: Set<String> = []
-    /// If that is all of them, the selected subscribers that have yet to read their settings again.
+    /// The selected subscribers that have yet to read their changed settings again.
     private var idle: Set<String> = []
     /// The number of selected readers when a wait began.
     private var firstCount: Int = 0
@@ -41,20 +41,22 @@ struct RolloutProgress: Equatable {
                 if isAffected { exposed.insert(reader.name) }
                 continue
             }
-            if isAffected { idle.insert(reader.name) }
+            if report.unreadRollouts.contains(entry.revision) { idle.insert(reader.name) }
             untested.removeAll { report.uses($0, of: entry.revision) }
-            if !report.hasApplied(rollout: entry.revision, stagedAt: stagedAt) {
-                pending.insert(reader)
-            } else if report.isUnready {
+            let hasApplied: Bool = report.hasApplied(rollout: entry.revision, stagedAt: stagedAt)
+            if report.isStarting || hasApplied && report.isUnready {
                 pending.insert(reader)
                 unready.insert(reader)
-            } else {
+            } else if hasApplied {
                 applied.insert(reader)
+            } else {
+                pending.insert(reader)
             }
         }
         if untested.count < staged.count {
             exposed = []
-            idle = []
+            // A subscriber of 0.9.0 reports unread values as applied.
+            idle.formIntersection(pending.map(\.name))
         }
         if selectedCount > 0 { untestedKeys = untested }
         firstCount = applied.count + pending.count
@@ -98,18 +100,14 @@ struct RolloutProgress: Equatable {
 
     /// What the selected subscribers cannot test; nil if there is nothing.
     var gap: String? {
+        guard idle.isEmpty else {
+            return "a changed setting has not been read again by: \(Self.list(Array(idle))); send "
+                + "it requests, or restart it if it reads that setting only at its start"
+        }
         guard !untestedKeys.isEmpty else { return nil }
         let keys: String = Self.list(untestedKeys.map { String(rawBytes: $0).shellQuoted })
-        return "no effect on any selected subscriber: " + keys + advice
-    }
-
-    private var advice: String {
-        guard idle.isEmpty else {
-            return
-                "; not read since the change by: \(Self.list(Array(idle))); send it requests, or "
-                + "restart it if it reads these settings only at its start"
-        }
-        return exposed.isEmpty ? "" : "; widen the rollout to one of: " + Self.list(Array(exposed))
+        return "no effect on any selected subscriber: " + keys
+            + (exposed.isEmpty ? "" : "; widen the rollout to one of: " + Self.list(Array(exposed)))
     }
 
     private static func list(_ items: [String]) -> String {

@@ -16,6 +16,7 @@ from harness.processes import wait_for
 from programs.deliverers import KINDS, Deliverer
 
 KEY = "/app/app.yaml"
+NOT_READ = "0 of 1 .*; a changed setting has not been read again by: provider-canary; .*restart"
 
 
 def status(store):
@@ -88,17 +89,26 @@ def start_only(store):
     store.kvctl("put", "/app/pool", "1")
     [canary] = start(store, ["provider"])
     store.kvctl("rollout", "start", "/app/pool", "0", "--to=100%")
-    await_refusal(store, "/app/pool", "1 of 1 .*: /app/pool; not read since the change by: provider-canary; .*restart")
+    await_refusal(store, "/app/pool", NOT_READ)
     canary.stop()
     canary.start()
     assert wait(store, "/app/pool") == 0
     store.kvctl("rollout", "promote", "/app/pool")
 
-    Path("new").mkdir()
-    Path("new/app.yaml").write_text("workers: 3")
-    Path("new/pool").write_text("2")
-    store.kvctl("rollout", "start", "/app/", "--from=new", "--to=100%")
-    assert wait(store, "/app/") == 0 and untested(store) == ["/app/pool"]
+    # The program reads only one of the file's settings again.
+    store.kvctl("del", "/app/pool")
+    store.kvctl("rollout", "start", KEY, "workers: 3\npool: 2", "--to=100%")
+    assert wait_for(lambda: canary.value() == "3")
+    await_refusal(store, KEY, NOT_READ)
+    canary.stop()
+    canary.start()
+    assert wait(store, KEY) == 0
+    store.kvctl("rollout", "promote", KEY)
+
+    # Neither a setting that only the validation reads, nor an earlier change of `pool`, blocks a canary.
+    store.kvctl("put", "/app/pool", "4")
+    store.kvctl("rollout", "start", "/app/nightly", "1", "--to=100%")
+    assert wait(store, "/app/nightly") == 0 and untested(store) == ["/app/nightly"]
 
 
 def readiness(store):
