@@ -20,7 +20,6 @@ declare -A debian=(
     [git]="git=git"
     [h2load]="h2load=nghttp2-client"
     [ip]="ip=iproute2"
-    [jq]="jq=jq"
     [linters]="python3=python3 shellcheck=shellcheck /usr/bin/eslint=eslint"
     [openssl]="openssl=openssl"
     [packaging]="dpkg-shlibdeps=dpkg-dev systemd-analyze=systemd"

@@ -29,6 +29,9 @@ struct ImportCommand: AsyncParsableCommand {
             or if the source is empty or only partly readable.
 
               kvctl import --from-prefix staging/ --prefix prod/ --exclude db/ --dry-run --diff
+
+            \(WriteWaitOptions.discussion) Unchanged keys count too, so a repeated import \
+            gives the same result.
             """)
 
     @Argument(help: "The source directory.", completion: .directory)
@@ -71,6 +74,8 @@ struct ImportCommand: AsyncParsableCommand {
 
     @OptionGroup var change: ChangeOptions
 
+    @OptionGroup var waiting: WriteWaitOptions
+
     @OptionGroup var globals: GlobalOptions
 
     private func origin() throws -> ImportSource.Origin {
@@ -88,12 +93,18 @@ struct ImportCommand: AsyncParsableCommand {
         guard dryRun || deployedBy == nil else {
             throw ValidationError("--deployed-by requires --dry-run")
         }
+        if dryRun, waiting.wait { throw ValidationError("--dry-run writes nothing; omit --wait") }
     }
 
     func run() async throws {
         let client = try globals.makeClient(reason: change.reason)
-        let source: ImportSource = try await ImportSource.read(
-            origin(), for: DirectoryPrefix(prefix.rawBytes), files, client)
+        let loop: WaitLoop = waiting.options.begin()
+        let source: ImportSource = try await loop.retrying {
+            try await ImportSource.read(
+                origin(), for: DirectoryPrefix(prefix.rawBytes), files, client)
+        }
+        var wait: WriteWait? = try await WriteWait(
+            for: .imported(source, prunes: prune), waiting, loop, client, globals)
         let (plan, difference) = try await plan(source, client)
         try await StoredRules.check(
             plan.changes.lazy.compactMap { change in
@@ -107,32 +118,13 @@ struct ImportCommand: AsyncParsableCommand {
         let findings: ImportWriter.Findings = writer.findings
         let failureCount =
             source.failureCount + plan.failures.count + plan.changes.count - written.count
-        let deleted: [ImportPlan.Change] = written.filter(\.isDeletion)
-        Output.note(
-            "kvctl: \(dryRun ? "would import" : "imported"): "
-                + "\(written.count { $0.kind == .new }) new, "
-                + "\(written.count { $0.kind == .changed }) changed, "
-                + (prune ? "\(deleted.count) deleted, " : "")
-                + "\(plan.unchangedCount) unchanged, "
-                + "\(source.skippedCount) skipped (\(source.wording.skipReason)), "
-                + "\(failureCount) failed")
-        note(findings, about: written, under: plan.prefix)
-        if globals.writeOut == .json {
-            let printer = globals.printer
-            var members: [(String, JSON)] = Self.json(written)
-            if prune { members.append(("deleted", .array(deleted.map { .base64($0.key) }))) }
-            members += [
-                ("unchanged", .integer(Int64(plan.unchangedCount))),
-                ("skipped", .integer(Int64(source.skippedCount))),
-                ("failed", .integer(Int64(failureCount))), ("dry_run", .bool(dryRun)),
-            ]
-            if let revision = findings.revision { members.append(("revision", .integer(revision))) }
-            if let difference {
-                members.append(("changes", .array(difference.items.map(Printer.json))))
-            }
-            Output.write(
-                (written.isEmpty ? printer : printer.awaitingConfirmation(of: changes))
-                    .jsonLine(.object(members)))
+        let result: [(String, JSON)] = summarize(
+            written, of: plan, source, failureCount: failureCount, findings, difference)
+        if failureCount > 0 || findings.unknownOutcome != nil { wait = nil }
+        let printer: Printer =
+            written.isEmpty ? globals.printer : globals.printer.awaitingConfirmation(of: changes)
+        if globals.writeOut == .json, wait == nil {
+            Output.write(printer.jsonLine(.object(result)))
         }
         if !dryRun, !written.isEmpty {
             changes.printConfirmationHint(globals)
@@ -150,6 +142,37 @@ struct ImportCommand: AsyncParsableCommand {
             throw CommandFailure("could not import \(Words.count(failureCount, noun))")
         }
         if exitCode, !written.isEmpty { throw CommandFailure("", status: ExitStatus.differs) }
+        try await wait?.run(printer) { $0.jsonLine(.object(result)) }
+    }
+
+    /// Prints the counts, and returns the properties of the JSON output.
+    private func summarize(
+        _ written: [ImportPlan.Change], of plan: ImportPlan, _ source: ImportSource,
+        failureCount: Int, _ findings: ImportWriter.Findings, _ difference: StateDifference?
+    ) -> [(String, JSON)] {
+        let deleted: [ImportPlan.Change] = written.filter(\.isDeletion)
+        Output.note(
+            "kvctl: \(dryRun ? "would import" : "imported"): "
+                + "\(written.count { $0.kind == .new }) new, "
+                + "\(written.count { $0.kind == .changed }) changed, "
+                + (prune ? "\(deleted.count) deleted, " : "")
+                + "\(plan.unchangedCount) unchanged, "
+                + "\(source.skippedCount) skipped (\(source.wording.skipReason)), "
+                + "\(failureCount) failed")
+        note(findings, about: written, under: plan.prefix)
+        guard globals.writeOut == .json else { return [] }
+        var members: [(String, JSON)] = Self.json(written)
+        if prune { members.append(("deleted", .array(deleted.map { .base64($0.key) }))) }
+        members += [
+            ("unchanged", .integer(Int64(plan.unchangedCount))),
+            ("skipped", .integer(Int64(source.skippedCount))),
+            ("failed", .integer(Int64(failureCount))), ("dry_run", .bool(dryRun)),
+        ]
+        if let revision = findings.revision { members.append(("revision", .integer(revision))) }
+        if let difference {
+            members.append(("changes", .array(difference.items.map(Printer.json))))
+        }
+        return members
     }
 
     private func note(
@@ -188,6 +211,7 @@ struct ImportCommand: AsyncParsableCommand {
         } else {
             Self.show(plan.changes, globals.printer)
         }
+        UnmatchedExclusions.warn(ofUnprotectedKeysIn: plan, source)
         await OverwriteNotes.print(for: plan, by: deployedBy, client, globals.printer)
         if plan.unchangedCount == 0 { await SlashHint.note(for: plan.prefix.bytes, client) }
         pruning?.noteExemptions(globals.printer)

@@ -50,6 +50,8 @@ struct ImportSource {
     var skippedCount: Int = 0
     /// The number of items that could not be read. Their errors have been printed.
     var failureCount: Int = 0
+    /// The `--exclude` patterns that match no file of a directory.
+    var unmatchedExclusions: [PathPattern] = []
     /// Whether the source would leave out a key, which is given without the destination prefix.
     let skips: ([UInt8]) -> Bool
 
@@ -74,7 +76,7 @@ extension ImportSource {
                 name: directory, argument: "the directory", item: "file", counterpart: "file",
                 skipReason: "not a regular file"),
             destination: destination, skippedCount: tree.skipped.count,
-            failureCount: tree.failures.count,
+            failureCount: tree.failures.count, unmatchedExclusions: tree.unmatched,
             skips: { tree.skips(KeyPathMapping.path(ofKey: $0)) })
         let root: [UInt8] = directory.rawBytes
         for file in tree.files {

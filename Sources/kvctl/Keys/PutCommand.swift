@@ -20,6 +20,8 @@ struct PutCommand: AsyncParsableCommand {
               tar c dir | kvctl put KEY -
               kvctl put KEY VALUE --ttl 10m   # deleted after ten minutes
               kvctl put KEY --from-rev 1234   # an earlier value; see kvctl history KEY
+
+            \(WriteWaitOptions.discussion)
             """)
 
     @Argument(help: "The key.")
@@ -54,6 +56,8 @@ struct PutCommand: AsyncParsableCommand {
 
     @OptionGroup var change: ChangeOptions
 
+    @OptionGroup var waiting: WriteWaitOptions
+
     @OptionGroup var globals: GlobalOptions
 
     func validate() throws {
@@ -63,6 +67,9 @@ struct PutCommand: AsyncParsableCommand {
                 "a value, --file, --from-rev and --ignore-value are mutually exclusive")
         }
         if let fromRev, fromRev <= 0 { throw ValidationError("--from-rev must be positive") }
+        if waiting.wait, ignoreValue {
+            throw ValidationError("--wait needs a value; omit it or --ignore-value")
+        }
         guard let ttl else { return }
         guard ttl.seconds > 0 else { throw ValidationError("--ttl must be positive, such as 30s") }
         guard lease.id == 0, !ignoreLease else {
@@ -132,6 +139,9 @@ struct PutCommand: AsyncParsableCommand {
     func run() async throws {
         let client = try globals.makeClient(reason: change.reason)
         var request = request(value: try await readValue(client))
+        var wait: WriteWait? = try await WriteWait(
+            for: .put(key: key.rawBytes, value: request.value), waiting, waiting.options.begin(),
+            client, globals)
         let writer = try await ChangeWriter(client, change)
         var granted: Etcd.LeaseGrantResponse?
         var replaced: Etcd.KeyValue?
@@ -152,7 +162,8 @@ struct PutCommand: AsyncParsableCommand {
             if ignoreValue || ignoreLease { await SlashHint.note(forKey: key.rawBytes, client) }
             throw error
         }
-        Output.write(globals.printer.awaitingConfirmation(of: writer).put(response, granted))
+        let printer: Printer = globals.printer.awaitingConfirmation(of: writer)
+        if wait?.printsResult != true { Output.write(printer.put(response, granted)) }
         if let granted {
             let command: String = "kvctl lease keep-alive \(LeaseText(granted.id))"
             Output.note(
@@ -169,6 +180,7 @@ struct PutCommand: AsyncParsableCommand {
         writer.printConfirmationHint(globals)
         noteFileReference()
         await WriteNotes.print(forPutOf: request.key, client)
+        try await wait?.run(printer) { $0.put(response, granted) }
     }
 
     /// Consul and curl read a file for `@NAME`.

@@ -116,6 +116,11 @@ struct TxnText {
                 guard put.value != nil || put.ignoreValue else {
                     throw CommandFailure.usage("in \"\(line)\": the value is missing")
                 }
+                guard !put.waiting.wait else {
+                    throw CommandFailure.usage(
+                        "in \"\(line)\": a transaction cannot wait; afterwards, run kvctl rollout "
+                            + "status --app NAME --wait")
+                }
                 operation.requestPut = put.request(value: (put.value ?? "").rawBytes)
             case "get":
                 operation.requestRange = try GetCommand.parse(Array(words.dropFirst())).request

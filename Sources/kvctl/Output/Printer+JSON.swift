@@ -6,16 +6,19 @@ import MartletJSONCoding
 
 extension Printer {
     func jsonLine(_ json: JSON) -> [UInt8] {
-        guard let confirmation, case .object(let members) = json else {
-            return Array((json.text + "\n").utf8)
-        }
-        let id = ("confirmation_id", JSON.string(LeaseText.hex(confirmation)))
-        return Array((JSON.object(members + [id]).text + "\n").utf8)
+        guard case .object(let members) = json else { return Array((json.text + "\n").utf8) }
+        return Array((JSON.object(members + additions).text + "\n").utf8)
+    }
+
+    func adding(_ properties: [(String, JSON)]) -> Printer {
+        var copy: Printer = self
+        copy.additions += properties
+        return copy
     }
 
     /// The printer for the result of a change that may need a confirmation.
     func awaitingConfirmation(of writer: ChangeWriter) -> Printer {
-        Printer(format: format, isHex: isHex, confirmation: writer.lease, showsFields: showsFields)
+        adding(writer.lease.map { [("confirmation_id", .string(LeaseText.hex($0)))] } ?? [])
     }
 
     /// A line of text, or with `-w json` an object.

@@ -1,14 +1,15 @@
 import FoundationEssentials
 import KVClient
 import MartletClientCommand
+import MartletJSONCoding
 import MartletSettings
 
 /// Formats responses in the selected output format. Commands write the result.
 struct Printer {
     let format: OutputFormat
     let isHex: Bool
-    /// The lease of a confirmed commit, which JSON output names as `confirmation_id`.
-    var confirmation: Int64?
+    /// Properties that JSON output adds to a command's result.
+    var additions: [(String, JSON)] = []
     /// Whether a response that has the format of `Fields` uses it.
     var showsFields: Bool = false
 

@@ -7,7 +7,7 @@ import MartletRollingCore
 import MartletTextDecoding
 
 /// The argument of `--app`, and the stored form of its `Application`.
-struct ApplicationKeys: ExpressibleByArgument, Sendable {
+struct ApplicationKeys: ExpressibleByArgument, Equatable, Sendable {
     /// What the web UI needs of an instance's command line. No other instance reads it.
     struct Options: Encodable, Sendable {
         /// A later one overrides an earlier one.
@@ -52,14 +52,21 @@ struct ApplicationKeys: ExpressibleByArgument, Sendable {
     /// All applications that the caller may read, by name.
     static func readAll(_ client: KVClient) async throws(KVClientError) -> [(String, Application)] {
         let (pairs, revision) = try await client.readableState(under: root)
+        return applications(in: pairs, revision).map { ($0.app.name, $0.state) }
+    }
+
+    /// Decodes the keys under `root`, and sorts the result by name.
+    static func applications(in pairs: [Etcd.KeyValue], _ revision: Int64)
+        -> [(app: ApplicationKeys, state: Application)]
+    {
         let groups: [Data: [Etcd.KeyValue]] = Dictionary(grouping: pairs) {
             $0.key.dropFirst(root.count).prefix { $0 != KeyPathMapping.slash }
         }
         return groups.compactMap { name, pairs in
             ApplicationKeys(argument: String(untrusted: name)).map {
-                ($0.name, $0.application(pairs, revision))
+                (app: $0, state: $0.application(pairs, revision))
             }
-        }.sorted { $0.0 < $1.0 }
+        }.sorted { $0.app.name < $1.app.name }
     }
 
     /// Passes on each new state, until the task is cancelled.

@@ -48,17 +48,30 @@ struct RollingChange {
     /// A stop takes precedence.
     var stall: String? { state.stopReason == nil ? state.stall : nil }
     private var skipsUnready: Bool { stall != nil && state.waitsForUnready }
+    private var unready: [String] { state.statuses.filter(\.isUnready).map(\.name) }
+
+    /// The stall, with the instances that cause it.
+    var stallWithNames: String? {
+        stall.map { $0 + (unready.isEmpty ? "" : ": \(Words.list(unready))") }
+    }
 
     /// Adds what has changed if the change has stopped, and the command that releases it.
     func explained(_ client: KVClient, _ globals: GlobalOptions) async -> RollingChange {
         var result: RollingChange = self
         result.causes = await SuspectChanges.explain(state, under: prefixes, client, globals)
-        if state.stopReason != nil || stall != nil {
-            let option: String = skipsUnready ? " --skip-unready" : ""
-            result.retryCommand = globals.connection.suggestion(
-                "kvctl rollout retry --app \(name.shellQuoted)\(option)")
-        }
+        if state.stopReason != nil || stall != nil { result.retryCommand = retryCommand(globals) }
         return result
+    }
+
+    func retryCommand(_ globals: GlobalOptions) -> String {
+        globals.connection.suggestion(
+            "kvctl rollout retry --app \(name.shellQuoted)\(skipsUnready ? " --skip-unready" : "")")
+    }
+
+    func textWithTitle(_ printer: Printer) -> [UInt8] {
+        var title = TextBuilder()
+        title.line("rolling change of --app \(printer.cell(Data(name.utf8)))")
+        return title.bytes + text(printer)
     }
 
     func text(_ printer: Printer) -> [UInt8] {
@@ -74,7 +87,6 @@ struct RollingChange {
         if let retryCommand {
             head.line("  to \(skipsUnready ? "go on without them" : "try again"): \(retryCommand)")
         }
-        let unready: [String] = state.statuses.filter(\.isUnready).map(\.name)
         if !unready.isEmpty {
             let names: String = unready.joined(separator: ", ")
             head.line("UNREADY or still starting, which counts against --max-unavailable: \(names)")

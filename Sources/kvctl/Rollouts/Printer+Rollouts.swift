@@ -42,7 +42,8 @@ extension Printer {
                 .map { "\($0.key)=\($0.value)" }
             lines.add([
                 "  " + report.subscriber.name, cell(Data(report.label.utf8)),
-                report.revision == 0 ? "" : "revision \(report.revision)",
+                report.isStarting
+                    ? "starting" : report.revision == 0 ? "" : "revision \(report.revision)",
                 report.isInRollout ? "staged values" + (report.isUnready ? ", not ready" : "") : "",
                 report.failureReason.isEmpty
                     ? "" : "FAILED: \(cell(Data(report.failureReason.utf8)))",
@@ -50,10 +51,7 @@ extension Printer {
             ])
         }
         text.raw(Array(lines.text.utf8))
-        for change in changes {
-            text.line("rolling change of --app \(cell(Data(change.name.utf8)))")
-            text.raw(change.text(self))
-        }
+        for change in changes { text.raw(change.textWithTitle(self)) }
         return text.bytes
     }
 

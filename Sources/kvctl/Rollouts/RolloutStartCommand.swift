@@ -139,6 +139,7 @@ extension RolloutCommand {
             guard source.failureCount == 0, plan.failures.isEmpty else {
                 throw CommandFailure("some files could not be read, so the rollout was not started")
             }
+            if case .prefix = origin { await noteOmittedDeletions(source, client) }
             guard !plan.changes.isEmpty else {
                 throw CommandFailure(
                     "the \(source.wording.item)s in \(source.wording.name) match the stable values, "
@@ -164,6 +165,18 @@ extension RolloutCommand {
             }
             try await rollouts.start(rollout) { try await stage(plan, if: $0, client) }
             return plan.changes
+        }
+
+        /// A directory may hold only the changed files, but a prefix is a whole configuration.
+        private func noteOmittedDeletions(_ source: ImportSource, _ client: KVClient) async {
+            guard let stale = try? await PrunePlan(source, client).stale, !stale.isEmpty else {
+                return
+            }
+            Output.note(
+                "kvctl: note: a rollout cannot delete keys, so it leaves "
+                    + "\(Words.count(stale.count, "key")) that \(source.wording.name) lacks: "
+                    + Words.list(stale.map { String(rawBytes: $0.key).shellQuoted })
+                    + ". Delete obsolete ones after the promotion")
         }
 
         private func stage(

@@ -12,20 +12,26 @@ import MartletSettings
 /// it. If another operator ends the rollout, the stable values show whether it was promoted.
 struct RolloutWait {
     private let rollouts: Rollouts
-    private let options: WaitOptions
+    private let loop: WaitLoop
+    private let globals: GlobalOptions
     /// The last read.
     private(set) var state: Rollouts.State
     /// The rollout when it was last seen.
     private(set) var entry: Rollouts.Entry
     private(set) var progress: RolloutProgress
+    /// The stalled rolling changes that keep pending subscribers from their turns.
+    private var stalled: [RollingChange] = []
 
     /// Fails if the prefix has no rollout.
     init(_ rollouts: Rollouts, prefix: String, _ options: WaitOptions, _ globals: GlobalOptions)
         async throws
     {
         self.rollouts = rollouts
-        self.options = options
-        (state, entry) = try await rollouts.find(prefix, isWaiting: options.wait, globals)
+        self.globals = globals
+        loop = options.begin()
+        (state, entry) = try await loop.retrying {
+            try await rollouts.find(prefix, isWaiting: options.wait, globals)
+        }
         progress = await Self.progress(of: entry, state, rollouts)
     }
 
@@ -41,8 +47,8 @@ struct RolloutWait {
 
     /// Waits, and reports the progress on stderr.
     mutating func run() async throws -> RolloutOutcome {
-        let options: WaitOptions = options
-        return try await options.poll {
+        let loop: WaitLoop = loop
+        return try await loop.poll {
             let appliedEarlier: Set<RolloutProgress.Reader> = progress.applied
             var ending: RolloutOutcome? = try await refresh()
             if ending == nil, entry.failures.isEmpty, progress.isComplete {
@@ -51,7 +57,28 @@ struct RolloutWait {
             }
             let success: RolloutOutcome? = progress.isComplete ? .applied : nil
             let outcome: RolloutOutcome? = entry.failures.isEmpty ? success : .failed
-            return (ending ?? outcome, progress.summary)
+            stalled = await findStalls()
+            return (ending ?? outcome, summary)
+        }
+    }
+
+    private var summary: String {
+        let stalls: [String] = stalled.map { "\($0.name) is stalled (\($0.stallWithNames ?? ""))" }
+        return ([progress.summary] + stalls).joined(separator: "; ")
+    }
+
+    /// Empty if the caller may not read the applications.
+    private func findStalls() async -> [RollingChange] {
+        let pending: Set<String> = Set(progress.pending.map(\.name))
+        guard
+            state.reports.contains(where: {
+                $0.isInApplication && pending.contains($0.subscriber.name)
+            }),
+            let changes = try? await RollingChange.all(rollouts.client)
+        else { return [] }
+        return changes.filter { change in
+            change.state.statuses.contains { $0.stall != nil && pending.contains($0.name) }
+                && change.stall != nil
         }
     }
 
@@ -73,7 +100,8 @@ struct RolloutWait {
         }
         guard let current else {
             guard !entry.rollout.isDraft else { return .aborted }
-            return try await rollouts.isStable(entry.values) ? .promoted : .aborted
+            let differences: [Data] = try await rollouts.keysDifferingFromStable(entry.values)
+            return differences.isEmpty ? .promoted : .aborted
         }
         let earlier: RolloutProgress = progress
         entry = current
@@ -90,9 +118,12 @@ struct RolloutWait {
         case .failed: throw CommandFailure(entry.failureAdvice ?? "")
         case .aborted: throw CommandFailure("another client aborted the rollout of \(prefix)")
         case .timedOut:
+            let next: String =
+                stalled.first.map { "repair the instances, or run: \($0.retryCommand(globals))" }
+                ?? "see kvctl rollout status \(prefix)"
             throw CommandFailure(
-                "timed out after \(options.limit): \(progress.summary). The rollout continues; see kvctl "
-                    + "rollout status \(prefix)", status: ExitStatus.timedOut)
+                "timed out after \(loop.limit): \(summary). The rollout continues; \(next)",
+                status: ExitStatus.timedOut)
         }
     }
 }

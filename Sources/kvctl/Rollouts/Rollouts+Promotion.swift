@@ -113,16 +113,16 @@ extension Rollouts {
         return (count, promotions.values.sorted(by: >))
     }
 
-    /// Whether these staged values are the stable ones now.
-    func isStable(_ values: [Etcd.KeyValue]) async throws -> Bool {
+    /// The keys of those staged values that are not the stable ones now.
+    func keysDifferingFromStable(_ values: [Etcd.KeyValue]) async throws -> [Data] {
+        var keys: [Data] = []
         for batch in Batches.of(values, byteCount: \.value.count) {
             let stable: [Data: Etcd.KeyValue] = try await client.pairs(
                 of: batch.map(Self.stableKey))
-            guard batch.allSatisfy({ stable[Self.stableKey($0)]?.value == $0.value }) else {
-                return false
-            }
+            keys += batch.filter { stable[Self.stableKey($0)]?.value != $0.value }.map(
+                Self.stableKey)
         }
-        return true
+        return keys
     }
 
     // MARK: - Preconditions

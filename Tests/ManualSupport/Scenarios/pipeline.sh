@@ -56,15 +56,13 @@ scenario() {
     commit 13
     job review review 0
     fails printed review 'note:'
-    job deploy deploy 1
-    fails printed deploy 'another user'
-    has_value /shop/workers $'4\r'
-    fails printed deploy '+ 4'
+    for _ in first repeated; do
+        job deploy deploy 1
+        printed deploy 'shop: the change has stopped'
+        printed deploy 'to undo: kvctl undo'
+        has_value /shop/workers $'13\r'
+    done
 
-    # Without an instance, nothing speaks against the change.
-    commit 5
-    fails sh -c "$(block deploy | sed 's/--app shop/--app crashed/')"
-    has_value /shop/workers $'5\r'
     kvctl import config --prefix /shop/ --exclude config/README.md --dry-run >logs/exclude 2>&1
     printed exclude 'matches no file'
     commit 4

@@ -28,7 +28,7 @@ struct ManualExampleTests {
 struct ManualApplicationExampleTests {
     @Test func configuration() throws { try check(.configuration) }
     @Test(.needs(.python3)) func reload() throws { try check(.reload) }
-    @Test(.needs(.git, .jq, .openssl)) func pipeline() throws { try check(.pipeline) }
+    @Test(.needs(.git, .openssl)) func pipeline() throws { try check(.pipeline) }
     @Test func leases() throws { try check(.leases) }
     @Test(.needs(.curl)) func gateway() throws { try check(.gateway) }
     @Test(.needs(.curl, .dig, .nginx, .python3)) func agent() throws { try check(.agent) }

@@ -203,8 +203,26 @@ def exclusions_of_a_copy(session: Session) -> None:
     assert not session.read("/eu/shop/prod/")
 
 
+def exclusions_of_a_directory(session: Session) -> None:
+    for key in "/live/a", "/live/db/host", "/live/db/port", "/live/old":
+        session.run(f"put {key} 1")
+    Path("live/db").mkdir(parents=True)
+    for name in "a", "db/port":
+        Path("live", name).write_text("2")
+    prune = "import live --prefix /live/ --prune --exclude"
+    assert "warning" not in session.run(f"{prune} db/ --exclude typo --dry-run")
+    for flags in "--dry-run", "":
+        said = session.run(f"{prune} /live/db/ {flags}")
+        assert "deletes /live/db/host, although --exclude /live/db/" in said and "overwrites /live/db/port," in said
+    assert session.read("/live/").keys() == {"a", "db/port"}
+
+    session.run("put /next/a 3")
+    assert "1 key that /next/ lacks: /live/db/port" in session.run("rollout start /live/ --from-prefix /next/ --to 1%")
+
+
 def messages(session: Session) -> None:
     exclusions_of_a_copy(session)
+    exclusions_of_a_directory(session)
     files({"a": "1"})
     for line, code, text in [
         ("put c/a @git/a", 0, "--file git/a"), ("get c/*", 1, "no wildcard"), ("undo 12", 1, "--revision 12"),

@@ -132,6 +132,7 @@ TABLE = {
         Row("Rollouts", [draft, "rollout promote {p}"], ABORT, OLD),
         Row("UndoCommand+Latest", ["put {p}k1 new", START, "undo {p}"], ABORT, K1),
         Row("UndoCommand+Latest", ["put {p}k1 new", START, "undo {p}"], UNDO, OLD, 1),
+        Row("WriteWait", [START, "put {p}k2 other --wait"], ABORT, OLD | {"k2": "other"}),
         Row("StagedOverrides", [START, "put {p}k1 new"], ABORT, K1),
         Row("Rollouts+Promotion", [START, "put {p}k1 other", "rollout promote {p}"], ABORT, OLD | {"k1": "other"}),
         Row("Rollouts+Promotion", [START, LATER, "rollout promote {p}"], CONFIRM + " --revert", OLD, 1),

@@ -1,0 +1,11 @@
+import Testing
+
+@Suite("Waits for a change", .serialized, .needs(.python3))
+struct WriteWaitTests {
+    @Test(
+        "a wait succeeds only if all instances run the values",
+        arguments: ["applications", "hidden_values", "permissions", "pauses", "unready_canaries"])
+    func scenario(name: String) throws {
+        try PythonScript.check("programs/write_waits.py", [name, PythonScript.programs])
+    }
+}

@@ -1,0 +1,183 @@
+"""What the exit code of `put --wait` and `import --wait` says about the instances.
+
+Usage: write_waits.py SCENARIO PROGRAMS
+"""
+
+import json
+import shlex
+import signal
+from pathlib import Path
+
+from harness import HANG_SECONDS
+from harness.martlet import KVCTL_TIMEOUTS, Martlet, run_scenario
+from harness.processes import wait_for
+
+WAIT = f"--wait --timeout={HANG_SECONDS}s"
+DEPLOY = f"import config --prefix /shop/ --prune --exclude secrets/ {WAIT}"
+ROOT = "--user=root:r"
+# It crashes with the value "NAME-crash", and is unready while the file NAME.sick exists.
+SERVER = '[ "$V" != "$0-crash" ] || exit 3; echo "$V" >$0.value; echo $$ >$0.pid; exec sleep 1200'
+
+
+def kvctl(martlet: Martlet, line: str, code: int = 0) -> str:
+    result = martlet.kvctl(*shlex.split(line), check=False)
+    assert result.returncode == code, result
+    return result.stdout + result.stderr
+
+
+def background(martlet: Martlet, name: str, line: str) -> None:
+    command = [martlet.programs / "kvctl", "--endpoints", martlet.endpoint, *KVCTL_TIMEOUTS, *shlex.split(line)]
+    martlet.start(name, command)
+
+
+def start(martlet: Martlet, name: str, prefix: str = "/shop/", app: str = "") -> None:
+    ready = f"kill -0 $(cat {name}.pid) && test ! -e {name}.sick"
+    background(martlet, name, f"{ROOT} run {prefix} --app {app or name} --as {name} --min-uptime 0 --ttl 1h "
+                              f"--ready-command '{ready}' -- sh -c {shlex.quote(SERVER)} {name}")
+    state = "starting" if Path(f"{name}.sick").exists() else "ready"
+    assert wait_for(lambda: states(martlet, app or name).get(name) == state)
+
+
+def states(martlet: Martlet, app: str) -> dict[str, str]:
+    text = martlet.kvctl(ROOT, "rollout", "status", "--app", app, "-w", "json", check=False).stdout
+    return {each["name"]: each["state"] for each in json.loads(text or "{}").get("instances", [])}
+
+
+def scale_to_zero(martlet: Martlet, name: str) -> None:
+    martlet.processes[name].terminate()
+    martlet.processes[name].wait()
+
+
+def runs(name: str) -> str:
+    return Path(f"{name}.value").read_text().strip()
+
+
+def write(value: str) -> None:
+    Path("config").mkdir(exist_ok=True)
+    Path("config/v").write_text(value)
+
+
+def result_of(martlet: Martlet, name: str) -> tuple[int, str]:
+    return martlet.processes[name].wait(HANG_SECONDS), martlet.log(name)
+
+
+def applications(martlet: Martlet) -> None:
+    assert "no running application reads /shop/v" in kvctl(martlet, f"put /shop/v 1 {WAIT}", 1)
+    for key in "/shop/secrets/v", "/other/v", "/shop/mail/v":
+        kvctl(martlet, f"put {key} 1")
+    for name, prefix in ("web", "/shop/"), ("worker", "/shop/"), ("vault", "/shop/secrets/"), ("other", "/other/"):
+        start(martlet, name, prefix)
+    # Neither of these stopped applications reads a key of the import.
+    for name, key in ("vault", "/shop/secrets/v"), ("other", "/other/v"):
+        assert f"{name}: the change has stopped" in kvctl(martlet, f"put {key} {name}-crash {WAIT}", 1)
+
+    # Only the deletion concerns this one, and the repeated import no longer sees that key.
+    start(martlet, "mail", "/shop/mail/")
+    write("2")
+    for _ in range(2):
+        assert "mail: the change has stopped" in kvctl(martlet, DEPLOY + " --force", 1)
+    scale_to_zero(martlet, "mail")
+    result = martlet.kvctl(*shlex.split(DEPLOY), "-w", "json")
+    assert runs("web") == runs("worker") == "2" and "no instance is running: mail" in result.stderr
+    assert "web: 1 of 1 instance up to date; worker: 1 of 1" in result.stderr
+    verdict = json.loads(result.stdout)
+    assert verdict["outcome"] == "applied" and [each["app"] for each in verdict["apps"]] == ["web", "worker"]
+
+    write("worker-crash")
+    for _ in range(2):
+        assert "worker: the change has stopped" in kvctl(martlet, DEPLOY, 1)
+    scale_to_zero(martlet, "worker")
+    assert "worker: the change has stopped" in kvctl(martlet, DEPLOY, 1)
+    kvctl(martlet, DEPLOY + " --app web")
+    background(martlet, "worker", "run /shop/ --app worker --min-uptime 0 --ttl 1h -- sleep 1200")
+    assert wait_for(lambda: states(martlet, "worker"))
+    assert "no running instance of other reads" in kvctl(martlet, DEPLOY + " --app web --app other", 1)
+    verdict = json.loads(martlet.kvctl(*shlex.split(f"put /shop/v 3 {WAIT} -w json")).stdout)
+    assert verdict["outcome"] == "applied" and verdict["header"]["revision"] and runs("web") == "3"
+
+    for line in "put k v --app web", "put k --ignore-value --wait", DEPLOY + " --dry-run":
+        kvctl(martlet, line, 2)
+
+
+def hidden_values(martlet: Martlet) -> None:
+    kvctl(martlet, "put /shop/v 1")
+    start(martlet, "web")
+    kvctl(martlet, "rollout start /shop/v 5000 --to 100%")
+    write("2")
+    for _ in range(2):
+        assert "a canary rollout hides /shop/v" in kvctl(martlet, DEPLOY, 1)
+    kvctl(martlet, f"put /shop/w 1 {WAIT}")
+    kvctl(martlet, f"put /shop/v 5000 {WAIT}")
+    kvctl(martlet, "rollout abort /shop/v")
+
+    # The instance ends up to date, but with what a colleague has written meanwhile.
+    for line, action, cause in (
+            (f"put /shop/v 3 {WAIT}", "put /shop/v 4", "no longer has what was written to /shop/v"),
+            (DEPLOY, "put /shop/added 1", "no longer has what was written to /shop/added"),
+            (f"put /shop/v 5 {WAIT}", "rollout start /shop/v 6 --to 100%", "hides /shop/v")):
+        martlet.processes["web"].send_signal(signal.SIGSTOP)
+        background(martlet, "wait", line)
+        assert wait_for(lambda: "0 of 1" in martlet.log("wait"))
+        kvctl(martlet, action)
+        martlet.processes["web"].send_signal(signal.SIGCONT)
+        code, log = result_of(martlet, "wait")
+        assert code == 1 and cause in log, log
+
+
+def permissions(martlet: Martlet) -> None:
+    for line in "put /shop/v 1", "user add root:r", "user add d:d", "role add d", "user grant-role d d", "auth enable":
+        kvctl(martlet, line)
+    start(martlet, "web")
+    start(martlet, "worker")
+    put = f"--user=d:d put /shop/v 2 {WAIT}"
+    kvctl(martlet, f"{ROOT} role grant-permission d write /shop/ --prefix")
+    for flags, missing, grant in (
+            (" --app web", 'read permission on prefix "martlet/apps/web/"', "read martlet/apps/web/ --prefix"),
+            (" --app web", 'write permission on key "martlet/apps/web/probe"', "write martlet/apps/web/probe"),
+            (" --app web", 'read permission on prefix "martlet/rollouts/"', "read martlet/rollouts/ --prefix"),
+            (" --app web", 'read permission on key "/shop/v"', "read /shop/v"),
+            ("", 'read permission on prefix "martlet/apps/"', "read martlet/apps/ --prefix"),
+            ("", 'write permission on key "martlet/apps/worker/probe"', "write martlet/apps/worker/probe")):
+        assert missing in kvctl(martlet, put + flags, 1)
+        assert martlet.kvctl(ROOT, "get", "/shop/v", "--raw").stdout == "1"
+        kvctl(martlet, f"{ROOT} role grant-permission d {grant}")
+    kvctl(martlet, put)
+    assert runs("web") == runs("worker") == "2"
+
+
+def pauses(martlet: Martlet) -> None:
+    kvctl(martlet, "put /shop/v 1")
+    start(martlet, "web")
+    kvctl(martlet, "rollout start /shop/staged 1 --to 100%")
+    waits = {"app": "rollout status --app web", "canary": "rollout status /shop/staged", "put": "put /shop/v 2"}
+    martlet.stop("store")
+    for name, line in waits.items():
+        martlet.start(name, [martlet.programs / "kvctl", "--endpoints", martlet.endpoint, *f"{line} {WAIT}".split()])
+    assert wait_for(lambda: all("retrying" in martlet.log(name) for name in waits))
+    martlet.start_store()
+    for name in waits:
+        assert result_of(martlet, name)[0] == 0, martlet.log(name)
+
+
+def unready_canaries(martlet: Martlet) -> None:
+    kvctl(martlet, "put /shop/v 1")
+    start(martlet, "good", app="web")
+    Path("sick.sick").touch()
+    start(martlet, "sick", app="web")
+    kvctl(martlet, "rollout start /shop/v 2 --to name=good")
+    promote = "rollout promote /shop/v --wait --timeout 1s"
+    assert wait_for(lambda: "unready instances: sick" in kvctl(martlet, promote, 4))
+    assert "kvctl rollout retry --app web --skip-unready" in kvctl(martlet, promote, 4)
+    kvctl(martlet, "rollout abort /shop/v")
+
+    # An instance that has never been ready has reported nothing so far.
+    kvctl(martlet, "rollout start /shop/v 3 --to 100%")
+    kvctl(martlet, "rollout retry --app web --skip-unready")
+    assert wait_for(lambda: "1 of 2 selected subscribers applied the staged values; pending: sick (not ready)"
+                    in kvctl(martlet, promote, 4))
+    Path("sick.sick").unlink()
+    kvctl(martlet, f"rollout promote /shop/v {WAIT}")
+
+
+if __name__ == "__main__":
+    run_scenario(applications, hidden_values, permissions, pauses, unready_canaries)
