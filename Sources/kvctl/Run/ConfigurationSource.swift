@@ -41,7 +41,8 @@ struct ConfigurationSource: Sendable {
     /// One for each prefix, with `--as`.
     let subscriptions: [Subscription]
     let cache: ConfigurationCache?
-    /// A key whose change makes the source read the values again.
+    /// A key whose change makes the source read the values again. With one, each state also says when
+    /// its values were written, which an application's instances and jobs need.
     var probe: [UInt8]?
     private let triggers:
         (stream: AsyncStream<Void>, continuation: AsyncStream<Void>.Continuation) =

@@ -211,7 +211,7 @@ struct RunCommand: AsyncParsableCommand {
         var source = try ConfigurationSource(
             client, prefixes: prefixes.map { DirectoryPrefix($0.rawBytes).bytes },
             subscriber: delivery.subscriber, cachePath: cache)
-        source.probe = joinedApp?.probe
+        source.probe = rolling.app?.probe
         if explain { return try await printExplanation(source) }
         if policy.registers, !rolling.hasCheck {
             Output.printError(
