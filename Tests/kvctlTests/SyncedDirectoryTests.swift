@@ -51,6 +51,31 @@ import Testing
         #expect(try files() == ["a/%value": "1", "a/b": "2", "%2E%2E/x": "3"])
     }
 
+    @Test("each changed, new or deleted file gets an event with its name after the switch")
+    func events() throws {
+        var directory = SyncedDirectory(root)
+        try write(["same": "1", "changed": "1", "deleted": "1"], to: &directory)
+        let events = inotify_init1(Int32(IN_NONBLOCK))
+        defer { close(events) }
+        try #require(
+            inotify_add_watch(events, root, UInt32(IN_MOVED_TO | IN_CREATE | IN_DELETE)) >= 0)
+        try write(["same": "1", "changed": "2", "new": "1"], to: &directory)
+
+        var bytes = [UInt8](repeating: 0, count: 1 << 16)
+        var rest = bytes.withUnsafeMutableBytes {
+            Array($0.prefix(read(events, $0.baseAddress, $0.count)))
+        }[...]
+        var names: [String] = []
+        while !rest.isEmpty {
+            let length = Int(rest.withUnsafeBytes { $0.loadUnaligned(as: inotify_event.self).len })
+            rest = rest.dropFirst(MemoryLayout<inotify_event>.size)
+            names.append(String(decoding: rest.prefix(length).prefix { $0 != 0 }, as: UTF8.self))
+            rest = rest.dropFirst(length)
+        }
+        let afterSwitch = names.drop { $0 != "..data" }.filter { !$0.hasPrefix("..") }
+        #expect(afterSwitch.sorted() == ["changed", "deleted", "new"] && !names.contains("same"))
+    }
+
     @Test("a reader that has resolved ..data keeps seeing one version")
     func snapshot() throws {
         var directory = SyncedDirectory(root)

@@ -7,6 +7,8 @@ import MartletSettings
 /// Each version of the files is a hidden directory, and the link `..data` names the current one.
 /// Every visible file is a link through `..data`, so replacing that one link changes them all. A
 /// link's target also shows that kvctl wrote it, and nothing else is ever replaced or removed.
+/// Afterwards each changed file's link is replaced by an equal one, for programs that read the file
+/// which an inotify event names.
 struct SyncedDirectory {
     /// File contents by relative path.
     typealias Files = [[UInt8]: [UInt8]]
@@ -90,6 +92,12 @@ struct SyncedDirectory {
         guard current == nil || !unlinked.isEmpty || files != written else { return }
         try checkForOtherFiles(at: unlinked, files, directories, root)
 
+        let previous: Files = current == nil ? existingFiles ?? [:] : written
+        // New links are made here, because each one would be another event in the directory itself.
+        let scratch: [UInt8] = Self.newVersionName()
+        guard root.makeDirectory(scratch) else { throw FileIO.failure("cannot write to", path) }
+        defer { root.removeTree(scratch) }
+
         let name: [UInt8] = Self.newVersionName()
         do throws(CommandFailure) {
             let version: OpenDirectory = try writeVersion(name, files, directories, root)
@@ -97,7 +105,7 @@ struct SyncedDirectory {
             for directory in directories { root.makeDirectory(directory) }
             for path in unlinked { _ = Self.link(path, root) }
             oldPaths.formUnion(unlinked)
-            try Self.replace(Self.currentLink, withLinkTo: name, root)
+            try Self.replace(Self.currentLink, withLinkTo: name, madeIn: scratch, root)
             current = version
             written = files
         } catch {
@@ -112,10 +120,11 @@ struct SyncedDirectory {
         }
         oldVersions = [name]
         oldPaths = Set(files.keys)
-        // Until now, an identical file or an old link or directory was in the way of these.
+        // Until now, an identical file or an old link or directory may have been in the way.
         for directory in directories { root.makeDirectory(directory) }
-        for path in unlinked where !Self.isOwnLink(path, root) {
-            try Self.replace(path, withLinkTo: Self.target(of: path), root)
+        let changed: [[UInt8]] = files.keys.filter { files[$0] != previous[$0] }
+        for path in Set(changed).union(unlinked) {
+            try Self.replace(path, withLinkTo: Self.target(of: path), madeIn: scratch, root)
         }
     }
 
@@ -245,11 +254,10 @@ struct SyncedDirectory {
         root.symbolicLink(path, to: target(of: path))
     }
 
-    private static func replace(_ path: [UInt8], withLinkTo target: [UInt8], _ root: OpenDirectory)
-        throws(CommandFailure)
-    {
-        let temporary: [UInt8] = newVersionName()
-        defer { root.remove(temporary) }
+    private static func replace(
+        _ path: [UInt8], withLinkTo target: [UInt8], madeIn scratch: [UInt8], _ root: OpenDirectory
+    ) throws(CommandFailure) {
+        let temporary: [UInt8] = FileTree.join(scratch, currentLink)
         guard root.symbolicLink(temporary, to: target), root.rename(temporary, to: path) else {
             throw root.failure("cannot create the link", path)
         }
