@@ -32,6 +32,15 @@ final class HeldPorts: @unchecked Sendable {
         }
     }
 
+    /// Holds the port that the kernel chooses for an endpoint with port 0, and returns it.
+    func holdFreePort(for endpoint: Endpoint, logger: Logger) throws(StartupError) -> Int {
+        precondition(endpoint.port == 0, "the endpoint has a port already")
+        try hold([endpoint], logger: logger)
+        guard let port = try? loop.submit({ [self] in listeners.last?.localAddress?.port }).wait()
+        else { preconditionFailure("a bound socket has a port") }
+        return port
+    }
+
     /// Listens for join requests and sends `response`. Other empty members may be waiting for
     /// this response, as this member waits for theirs.
     func respond(

@@ -63,8 +63,10 @@ struct Endpoint: Hashable, Sendable, CustomStringConvertible {
 }
 
 extension [Endpoint] {
-    /// Returns the first endpoint that has the same host and port as one of `others`.
+    /// Returns the first endpoint that has the same host and port as one of `others`. Each one with
+    /// port 0 gets a port of its own.
     func first(sharedWith others: [Endpoint]) -> Endpoint? {
-        first { endpoint in others.contains { $0.address == endpoint.address } }
+        first { endpoint in endpoint.port != 0 && others.contains { $0.address == endpoint.address }
+        }
     }
 }

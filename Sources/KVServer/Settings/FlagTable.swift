@@ -37,7 +37,7 @@ enum FlagTable {
             .supported("Data directory. (default: ./NAME.martlet)")),
         Flag(
             "listen-client-urls", .member, .list, defaultValue: "http://localhost:2379",
-            .supported("Comma-separated URLs to listen on for clients.")),
+            .supported("Comma-separated URLs to listen on for clients. Port 0 means a free port.")),
         Flag(
             "listen-client-http-urls", .member, .list,
             .supported(
@@ -47,7 +47,7 @@ enum FlagTable {
                 """)),
         Flag(
             "listen-peer-urls", .member, .list, defaultValue: "http://localhost:2380",
-            .supported("Comma-separated URLs to listen on for peers.")),
+            .supported("Comma-separated URLs to listen on for peers. Port 0 means a free port.")),
         Flag(
             "heartbeat-interval", .member, .number, defaultValue: "100",
             .supported("Interval between leader heartbeats, in milliseconds.")),

@@ -21,18 +21,22 @@ enum Server {
     private static let isStopRequested = Atomic(false)
 
     /// Serves until SIGTERM or SIGINT, or until a fatal error.
-    static func run(_ configuration: ServerConfiguration, logger: Logger) throws(StartupError) {
+    static func run(_ requested: ServerConfiguration, logger: Logger) throws(StartupError) {
         signal(SIGPIPE, SIG_IGN)
         let openFiles = OpenFiles.raiseLimit()
-        let lock = try lock(configuration.dataDirectory)
-        let applyRecord = try ApplyRecord(directory: configuration.dataDirectory)
+        let lock = try lock(requested.dataDirectory)
+        let applyRecord = try ApplyRecord(directory: requested.dataDirectory)
         // Until the node runs there is nothing to transfer or finish, so a signal exits
         // immediately.
         let early = SignalWatch(signals: stopSignals) { _ in
             applyRecord.recordOrderlyStop()
             _exit(ExitStatus.done.rawValue)
         }
-        let loop = SocketLoop(idlePolling: configuration.idlePoll)
+        let loop = SocketLoop(idlePolling: requested.idlePoll)
+        // These stay held, so that no other process gets them before the node listens.
+        let freePorts = HeldPorts(loop: loop)
+        let configuration: ServerConfiguration = try requested.withFreePorts(
+            heldBy: freePorts, logger: logger)
         let security = try ConnectionSecurity(
             configuration.tls, timeouts: configuration.peerTimeouts, loop: loop, logger: logger)
         let ports = HeldPorts(loop: loop)
@@ -119,6 +123,7 @@ enum Server {
             }
         }
         withExtendedLifetime(lock) {}
+        withExtendedLifetime(freePorts) {}
         Glibc.exit(code == ExitCode.restart ? ExitStatus.done.rawValue : code)
     }
 

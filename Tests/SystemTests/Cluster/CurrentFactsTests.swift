@@ -33,6 +33,9 @@ struct CurrentFactsTests {
     @Test("behind one address, doctor and member replace ask whom the leader hears")
     func oneAddress() throws { try check("one_address") }
 
+    @Test("a member with port 0 logs and advertises the ports that it got")
+    func chosenPorts() throws { try check("chosen_ports") }
+
     @Test("a quiet watch learns a revision to resume from before its stream ends")
     func quietWatch() throws { try check("quiet_watch") }
 

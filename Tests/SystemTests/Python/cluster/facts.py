@@ -6,6 +6,7 @@
 import contextlib
 import functools
 import json
+import re
 import shutil
 import signal
 import socket
@@ -17,7 +18,7 @@ from pathlib import Path
 from harness import HANG_SECONDS, pki
 from harness.gateway import Gateway, encoded
 from harness.martlet import Martlet, run_scenario
-from harness.ports import free_ports
+from harness.ports import HOST, free_ports
 from harness.processes import wait_for
 
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -259,7 +260,21 @@ def deleted_lock_key(martlet):
     assert waiter.wait(HANG_SECONDS) == 0, martlet.log("waiter")
 
 
+def chosen_ports(martlet):
+    anywhere = f"http://{HOST}:0"
+    for start in range(2):
+        martlet.start("n1", [martlet.programs / "kvserver", "--data-dir=n1", "--log-format=json",
+                             "--listen-client-urls", anywhere, "--listen-peer-urls", anywhere])
+        serving = json.loads(wait_for(lambda: re.search('.*"serving".*', martlet.log("n1")))[0])
+        assert len({anywhere, serving["clients"], serving["peers"]}) == 3, serving
+        martlet.endpoint = serving["clients"]
+        martlet.kvctl("put", f"start/{start}", "1")
+        assert wait_for(lambda: martlet.endpoint in martlet.kvctl("member", "list").stdout)
+        assert martlet.kvctl("get", "--prefix", "--count-only", "start/").stdout == f"{start + 1}\n"
+        martlet.stop("n1")
+
+
 run_scenario(
     rebuilt_founder, wrong_address, missing_tls, separate_authorities, unhealthy_members, one_address, quiet_watch,
-    deleted_lock_key, restarted_restore, used_restore,
+    deleted_lock_key, restarted_restore, used_restore, chosen_ports,
     kind=functools.partial(Martlet, members=("n1", "n2", "n3")), starts_store=False)
