@@ -7,6 +7,7 @@ package struct InstanceRecord {
     private var host = ""
     private var port: Int?
     private var address = ""
+    private(set) var endpoints: [[UInt8]] = []
     private var tags: [String] = []
     private var metadata: [String: String] = [:]
     private var status = ServiceInstance.Status.passing
@@ -143,6 +144,10 @@ package struct InstanceRecord {
             case "host": host = try reader.text()
             case "port": port = try reader.count(upTo: 65_535)
             case "addr", "address": address = try reader.text()
+            case "endpoints" where try reader.kind() == .array:
+                try reader.readArray { (reader) throws(JSONReader.ParseError) in
+                    endpoints.append(Array(try reader.textOrEmpty().utf8))
+                }
             case "weight": weight = try reader.count(upTo: Int(Int32.max))
             case "warningweight": warningWeight = try reader.count(upTo: Int(Int32.max))
             case "node": node = try reader.text()

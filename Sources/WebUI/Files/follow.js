@@ -7,8 +7,8 @@ import { pairs } from './memory.js';
 const retryMilliseconds = 2000;
 
 /**
- * Follows a prefix until `signal` aborts. `reader.replace` gets all pairs as `{key, value}`, at the
- * start and after every interruption. `reader.change` gets the changed pairs, with a null value for
+ * Follows a prefix until `signal` aborts. `reader.replace` gets all pairs as `{key, value, lease}`,
+ * at the start and after every interruption. `reader.change` gets the changed pairs, with a null value for
  * a deleted key. `reader.fail` gets the cause of each interruption.
  */
 export async function follow(prefix, signal, reader) {
@@ -23,7 +23,7 @@ export async function follow(prefix, signal, reader) {
           throw new CallError(answer.cancel_reason ?? 'The watch fell behind.', codes.outOfRange);
         }
         reader.change((answer.events ?? []).map(({ type, kv }) => ({
-          key: fromBase64(kv.key), value: type === 'DELETE' ? null : fromBase64(kv.value),
+          key: fromBase64(kv.key), value: type === 'DELETE' ? null : fromBase64(kv.value), lease: kv.lease,
         })));
       });
     } catch (error) {

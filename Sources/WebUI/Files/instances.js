@@ -36,6 +36,10 @@ function parseAddress(text) {
   return port > 0 && port <= 65535 && !lacksBrackets ? { host: match[1] ?? match[2], port } : null;
 }
 
+/** The address of the first URL that has one, whatever its scheme. */
+const parseEndpoints = (urls) => (Array.isArray(urls) ? urls : []).filter(isText)
+  .map((url) => parseAddress(/^[^:]*:\/\/([^/?#]*)/.exec(url)?.[1] ?? '')).find(Boolean);
+
 function count(value, limit, name) {
   if (!/^\d+$/.test(value) || Number(value) > limit) {
     throw new Error(`${name} is not a number from 0 to ${limit}`);
@@ -58,7 +62,7 @@ const members = (text) => Object.fromEntries(Object.entries(JSON.parse(text))
   .filter(([, value]) => value !== null).map(([name, value]) => [name.toLowerCase(), value]));
 
 /** An instance as its owner registered it, without the override that its record may reflect. */
-function readInstance(id, isHidden, value) {
+function readInstance(id, isHidden, value, isLeased) {
   const isRecord = value.trimStart().startsWith('{');
   const record = isRecord ? members(value) : {};
   const malformed = ['host', 'addr', 'address', 'node'].find((name) => !isText(record[name] ?? ''));
@@ -67,8 +71,8 @@ function readInstance(id, isHidden, value) {
   const { host, port } = (record.host
     ? { host: record.host, port: ownPort }
     : parseAddress(isRecord ? record.addr ?? record.address ?? '' : value)) ??
-    parseAddress(id.split('/').pop()) ?? {};
-  if (!host) throw new Error('it has neither host:port nor a JSON object with host or Addr');
+    parseAddress(id.split('/').pop()) ?? parseEndpoints(record.endpoints) ?? {};
+  if (!host) throw new Error('it has neither host:port nor a JSON object with host, Addr or endpoints');
   const applied = isObject(record.appliedoverride) ? record.appliedoverride : {};
   const stored = state(record.status);
   const hidden = isHidden && isInService(stored) ? 'critical' : stored;
@@ -79,6 +83,7 @@ function readInstance(id, isHidden, value) {
   return {
     address: (host.includes(':') ? `[${host}]` : host) + (port ? `:${port}` : ''),
     node: record.node ?? '',
+    hasAgent: isLeased && isText(record.nodeaddress) && record.nodeaddress !== '',
     zone: isText(record.zone) ? record.zone : '',
     metadata: Object.entries([record.metadata, record.meta].find(isObject) ?? {}).filter(([, text]) => isText(text)),
     tags: list(record.tags, isText, 'tags'),
@@ -110,13 +115,13 @@ function readOwner(key, value) {
  * What a key without the prefix holds: `{service, id, registered}`, `{service, id, override}`,
  * `{service, id, owner}`, `{fault}`, or null if it is none of these.
  */
-export function readEntry(key, value) {
+export function readEntry(key, value, isLeased = false) {
   const isHidden = key.startsWith(outOfService);
   const place = /^([^/]+)\/(.+)$/s.exec(isHidden ? key.slice(outOfService.length) : key);
   try {
     if (place) {
       const [, service, id] = place;
-      return { service, id, registered: readInstance(id, isHidden, value) };
+      return { service, id, registered: readInstance(id, isHidden, value, isLeased) };
     }
     if (key.startsWith(owners)) return readOwner(key, value);
     return key.startsWith(overrides) ? readOverride(key, value) : null;

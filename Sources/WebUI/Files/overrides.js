@@ -53,15 +53,22 @@ async function change(prefix, target, { title, content, action, look, value, don
   }
 }
 
-export function drain(prefix, service, { id }) {
+/** Only an agent applies an override to the instance's own key, as in OverrideChange.swift. */
+const unaffectedCallers = (registered, effect, remedy) => registered && !registered.hasAgent && el('p', { class: 'bad' },
+  'No agent owns this instance, so its key stays as it is. Callers that read the keys themselves, such as ' +
+  `etcd’s gRPC resolver, go-zero, Kratos and go-kit, ${effect}. ${remedy}`);
+
+export function drain(prefix, service, { id, registered }) {
   return change(prefix, { kind: 'drain', service, id }, {
     title: `Drain ${service.name}/${id}?`, action: 'Drain', look: 'danger',
     content: [
       el('p', {}, 'The instance receives no new traffic until it is resumed, even if it restarts.'),
+      unaffectedCallers(registered, 'keep using it', 'To stop their calls, stop the instance.'),
       isLastInService(service, id) &&
         el('p', { class: 'bad' }, `This is the last instance of ${service.name} in service.`),
     ],
-    value: (reason) => reason, done: `${id} is drained.`,
+    value: (reason) => reason,
+    done: `${id} is drained${registered && !registered.hasAgent ? ', except for callers that read its key' : ''}.`,
   });
 }
 
@@ -89,7 +96,8 @@ export function setWeight(prefix, service, { id, override, registered }) {
   return change(prefix, { kind: 'weight', service, id }, {
     title: `Weight of ${service.name}/${id}`, action: 'Save', look: 'main',
     content: [el('label', { for: 'weight' }, 'Weight'), weight,
-      el('p', { class: 'quiet' }, 'Leave it empty to use the registered weight.')],
+      el('p', { class: 'quiet' }, 'Leave it empty to use the registered weight.'),
+      unaffectedCallers(registered, 'ignore the weight', 'To apply it, let them use an agent’s DNS or proxy.')],
     value, done: `The weight of ${id} is saved.`,
   });
 }

@@ -132,9 +132,9 @@ class ServicesView {
   }
 
   take(pairs) {
-    for (const { key, value } of pairs) {
+    for (const { key, value, lease } of pairs) {
       const name = decoder.decode(key.subarray(this.prefix.length));
-      const entry = value && readEntry(name, decoder.decode(value));
+      const entry = value && readEntry(name, decoder.decode(value), Boolean(lease));
       if (entry) this.entries.set(name, entry);
       else this.entries.delete(name);
     }

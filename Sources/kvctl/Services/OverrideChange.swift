@@ -126,6 +126,22 @@ struct OverrideChange {
         for name in names.prefix(options.globals.writeOut == .json ? 1 : names.count) {
             Output.write(printer.done("\(name) \(done)", header))
         }
+        if value != nil { noteUnaffectedCallers(kind) }
+    }
+
+    /// Only an agent applies an override to the instance's own key.
+    private func noteUnaffectedCallers(_ kind: InstanceKeys.OverrideKind) {
+        guard let instance = instances.first(where: { !catalog.hasAgent($0) }) else { return }
+        let name: String = options.globals.printer.cell(Data("\(service)/\(instance.id)".utf8))
+        let effect: String =
+            switch kind {
+            case .drain: "keep using it. To stop their calls, stop the instance"
+            case .weight: "ignore the weight. To apply it, let them use an agent's DNS or proxy"
+            }
+        Output.note(
+            "kvctl: warning: no agent owns \(name), so its key stays as it is. Callers that read the "
+                + "keys themselves, such as etcd's gRPC resolver, go-zero, Kratos and go-kit, \(effect)"
+        )
     }
 
     private func commit(_ operations: [KVTransaction.Operation]) async throws -> Etcd.ResponseHeader

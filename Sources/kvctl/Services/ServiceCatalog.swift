@@ -25,6 +25,7 @@ struct ServiceCatalog {
     private let options: ServiceCommand.Options
     /// The values of the `OverrideOwner` keys.
     private var owners: [[UInt8]: [UInt8]] = [:]
+    private var leasedKeys: Set<Data> = []
 
     init(_ directory: ServiceDirectory, _ options: ServiceCommand.Options) {
         self.directory = directory
@@ -37,6 +38,7 @@ struct ServiceCatalog {
         var directory = ServiceDirectory(keys: options.keys)
         _ = directory.take(.state(pairs, revision: revision))
         self.init(directory, options)
+        leasedKeys = Set(pairs.filter { $0.lease != 0 }.map(\.key))
         let ownersPrefix: String = OverrideOwner.prefix(options.keys)
         for pair in pairs where pair.key.starts(with: ownersPrefix.utf8) {
             owners[Array(pair.key)] = Array(pair.value)
@@ -112,6 +114,14 @@ struct ServiceCatalog {
     func storedIDs(ofNode node: String, in service: Service) -> [String] {
         let own: [String] = service.ids.filter { belongs($0, of: service.name, to: node) }
         return Set(own.map(\.exact)).sorted().map(\.text)
+    }
+
+    /// Only agents record their node's address. An external node's instances have it too, but no lease.
+    func hasAgent(_ instance: ServiceInstance) -> Bool {
+        let keys: [String] = [true, false].map {
+            options.keys.key(service: instance.service, id: instance.id, isInService: $0)
+        }
+        return !instance.nodeAddress.isEmpty && keys.contains { leasedKeys.contains(Data($0.utf8)) }
     }
 
     func hasOwner(_ id: String, in service: Service) -> Bool {

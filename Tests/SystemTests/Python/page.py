@@ -580,6 +580,7 @@ def operates_services(page: browser.Page) -> None:
         page.click(action, within="dialog")
 
     submit("Drain …", "Drain", markup)
+    page.shows("#notice", "except for callers that read its key")
     page.shows(".instances", "Drained: " + markup)
     page.shows(".foot", "1 critical, 1 maintenance.")
     assert get("/services/.override:web:drain:a") == markup.encode()

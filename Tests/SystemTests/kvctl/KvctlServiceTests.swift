@@ -57,7 +57,11 @@ struct KvctlServiceTests {
                 """#)
         let json: String = try harness.kvctl("service", "show", "web", "-w", "json").output
         #expect(json.contains(#""override":{"drained":true,"reason":"kernel update"}"#))
-        #expect(try harness.kvctl("service", "drain", "web", "a").errors.contains("no instance in"))
+        let drained: String = try harness.kvctl("service", "drain", "web", "a").errors
+        #expect(drained.contains("no instance in") && drained.contains("no agent owns web/a"))
+        #expect(
+            try harness.kvctl("service", "weight", "web", "a", "1").errors.contains(
+                "ignore the weight"))
         #expect(try harness.kvctl("service", "resume", "web", "d/1", "-m", "retired").code == 0)
         #expect(try harness.kvctl("service", "resume", "web", "c").errors.contains("critical"))
         let history: String = try harness.kvctl("history", "/services/.override:", "--prefix")

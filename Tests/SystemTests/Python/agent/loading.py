@@ -160,7 +160,9 @@ def node_drains(martlet: Martlet) -> None:
         assert b'service_registered{service="web",id="web"} 1' in api.get("/metrics").body
 
     def service(*words: str) -> list[str]:
-        return martlet.kvctl("service", *words).stdout.splitlines()
+        result = martlet.kvctl("service", *words)
+        assert "no agent owns" not in result.stderr
+        return result.stdout.splitlines()
 
     join("a", "127.0.0.1")
     martlet.kill("a")
