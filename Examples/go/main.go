@@ -15,8 +15,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"syscall"
+	"time"
 	"unicode/utf8"
 )
+
+// drainTime lets callers notice the deregistration before the listener closes.
+const drainTime = 2 * time.Second
 
 type settings struct {
 	Greeting string `json:"greeting"`
@@ -54,12 +58,25 @@ func (s *service) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	json.NewEncoder(w).Encode(map[string]any{"settings": current, "peers": s.peers.Load()})
 }
 
+// checkAddress refuses an address such as ":8000", on which a server can listen but which no peer can dial.
+func checkAddress(address string) error {
+	host, port, err := net.SplitHostPort(address)
+	number, _ := strconv.Atoi(port)
+	if err != nil || host == "" || net.ParseIP(host).IsUnspecified() || number < 1 {
+		return errors.New("--address must be a HOST:PORT that peers can reach, such as 10.0.0.5:8000")
+	}
+	return nil
+}
+
 func main() {
 	s := &service{}
 	s.peers.Store(&[]string{})
 	flag.StringVar(&s.address, "address", "127.0.0.1:8000", "HOST:PORT to listen on and register")
 	flag.Int64Var(&s.ttlSeconds, "ttl", 20, "seconds for which the registration outlives a crash")
 	flag.Parse()
+	if err := checkAddress(s.address); err != nil {
+		log.Fatal(err)
+	}
 
 	listener, err := net.Listen("tcp", s.address)
 	if err != nil {
@@ -75,6 +92,7 @@ func main() {
 	running, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	s.run(running)
+	time.Sleep(drainTime)
 
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()

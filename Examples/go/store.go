@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log"
 	"math/rand/v2"
+	"net"
 	"os"
 	"regexp"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 )
 
 const (
@@ -48,17 +50,38 @@ func (s *service) run(ctx context.Context) {
 	}
 }
 
+// endpoints reads MARTLET_ENDPOINTS as kvctl does: one without a scheme uses TLS if a certificate is set.
+func endpoints() []string {
+	var urls []string
+	for _, text := range strings.Split(cmp.Or(os.Getenv("MARTLET_ENDPOINTS"), "127.0.0.1"), ",") {
+		scheme, address, hasScheme := strings.Cut(strings.Trim(text, " /"), "://")
+		if !hasScheme {
+			address = scheme
+			scheme = "http"
+			if os.Getenv("MARTLET_CACERT") != "" || os.Getenv("MARTLET_CERT") != "" {
+				scheme = "https"
+			}
+		}
+		if _, _, err := net.SplitHostPort(address); err != nil {
+			address += ":2379"
+		}
+		urls = append(urls, scheme+"://"+address)
+	}
+	return urls
+}
+
 // connect reads the password and the certificates each time, so a rotation needs no restart.
 func connect(ctx context.Context) (*clientv3.Client, error) {
-	endpoints := cmp.Or(os.Getenv("MARTLET_ENDPOINTS"), "http://127.0.0.1:2379")
 	config := clientv3.Config{
 		Context:     ctx,
-		Endpoints:   strings.Split(endpoints, ","),
+		Endpoints:   endpoints(),
 		Username:    os.Getenv("MARTLET_USER"),
 		DialTimeout: timeout,
 		// By default the client sends no pings, so a watch would stay on a frozen member.
 		DialKeepAliveTime:    10 * time.Second,
 		DialKeepAliveTimeout: timeout,
+		// By default a rejected certificate shows only as a timeout of the first call.
+		DialOptions: []grpc.DialOption{grpc.WithReturnConnectionError()},
 	}
 	if config.Username != "" {
 		password, err := os.ReadFile(os.Getenv("MARTLET_PASSWORD_FILE"))

@@ -7,6 +7,7 @@ import argparse
 import base64
 import contextlib
 import dataclasses
+import ipaddress
 import itertools
 import json
 import logging
@@ -30,6 +31,8 @@ SERVICE_PREFIX = b"/services/hello/"
 TIMEOUT_SECONDS = 5
 MIN_BACKOFF_SECONDS = 0.25
 MAX_BACKOFF_SECONDS = 4
+# Lets callers notice the deregistration before the listener closes.
+DRAIN_SECONDS = 2
 
 
 @dataclasses.dataclass(frozen=True)
@@ -61,9 +64,11 @@ def parse_address(value: bytes) -> str:
 @contextlib.contextmanager
 def connect(endpoint: str) -> Iterator[Etcd3Client]:
     """Reads the password and the certificates each time, so a rotation needs no restart."""
-    url = urlsplit(endpoint)
+    # As in kvctl, an endpoint without a scheme uses TLS if a certificate is set.
+    scheme = "https" if os.getenv("MARTLET_CACERT") or os.getenv("MARTLET_CERT") else "http"
+    url = urlsplit(endpoint if "://" in endpoint else f"{scheme}://{endpoint}")
     if not url.hostname:
-        raise ValueError("an endpoint must start with http:// or https://")
+        raise ValueError("the endpoint has no host")
     client = Etcd3Client(
         host=url.hostname,
         port=url.port or 2379,
@@ -148,7 +153,7 @@ class Service:
 
     def run(self) -> None:
         """Follows the store until `stop`. Every failure has the same remedy: start over."""
-        urls = os.getenv("MARTLET_ENDPOINTS", "http://127.0.0.1:2379").split(",")
+        urls = [url.strip() for url in (os.getenv("MARTLET_ENDPOINTS") or "127.0.0.1").split(",")]
         random.shuffle(urls)
         backoff = MIN_BACKOFF_SECONDS
         # An etcd3gw client knows only one member.
@@ -208,9 +213,23 @@ class Service:
         return parse_address(instances.get(self.address.encode(), b"")) == self.address
 
 
+def reachable_address(address: str) -> str:
+    """Refuses an address such as ":8080", on which a server can listen but which no peer can dial."""
+    host, _, port = address.rpartition(":")
+    try:
+        is_wildcard = ipaddress.ip_address(host.strip("[]")).is_unspecified
+    except ValueError:
+        is_wildcard = not host
+    if is_wildcard or not port.isdecimal() or int(port) == 0:
+        raise argparse.ArgumentTypeError("must be a HOST:PORT that peers can reach, such as 10.0.0.5:8080")
+    return address
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--address", default="127.0.0.1:8080", help="HOST:PORT to listen on and register")
+    parser.add_argument(
+        "--address", type=reachable_address, default="127.0.0.1:8080", help="HOST:PORT to listen on and register"
+    )
     parser.add_argument("--ttl", type=int, default=20, help="seconds for which the registration outlives a crash")
     options = parser.parse_args()
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(message)s")
@@ -238,6 +257,7 @@ def main() -> None:
         follower = threading.Thread(target=service.run)
         follower.start()
         follower.join()
+        time.sleep(DRAIN_SECONDS)
         server.shutdown()
 
 
