@@ -3,7 +3,7 @@
 #   - kube-apiserver on a Martlet cluster
 #   - the same TLS cases on etcd and Martlet, and a migration from etcd to Martlet and back
 #   - the same API cases on Consul and kvagent, and Consul's clients and users of its locks on kvagent
-#   - the Go and Python examples, and a Node program that watches its files
+#   - the Go and Python examples, and the recipes for viper, gunicorn and pydantic-settings
 #   - as root, also the Debian package, the image and the manifests
 # Usage: Scripts/test.sh --interop
 # MARTLET_TEST_PROGRAMS names a directory with kvserver, kvctl and kvagent; otherwise they are built.
@@ -17,7 +17,7 @@ unset "${!ETCD@}" "${!CONSUL_@}" MARTLET_ENDPOINTS MARTLET_CACERT
 
 Scripts/install-packages.sh curl=curl openssl=openssl
 
-Scripts/test-tools.sh install kubernetes consul consulClients lockPrograms haproxy nginx go pythonExample node dig
+Scripts/test-tools.sh install kubernetes consul consulClients lockPrograms haproxy nginx go pythonExample recipes dig
 kubernetes=$PWD/.build/test-kubernetes
 consul=$PWD/.build/test-consul
 Benchmarks/install-etcd.sh
@@ -50,6 +50,7 @@ if Scripts/go-example.sh vet && Scripts/go-example.sh build -o "$PWD/.build/test
 else
     failed+=(Examples/go)
 fi
+PATH=$PWD/.build/test-recipes-venv/bin:$PATH check programs/recipes.py "$programs"
 
 check consul_api/contract.py consul "$consul/bin/consul"
 check consul_api/contract.py martlet "$programs"

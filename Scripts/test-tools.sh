@@ -100,12 +100,13 @@ from_conda() {
     "$conda" create -y -q -p "$directory" --override-channels -c conda-forge "${@:3}"
 }
 
-# Unpacks the sources of etcd's Go client and its dependencies as a GOPATH, so that no module proxy is needed.
+# Unpacks the sources of etcd's Go client, viper and their dependencies as a GOPATH, so that no module proxy is needed.
 # They come from Debian 13, because Debian 12 has an older import path. The system's apt state does not change.
 go_sources() {
     local directory=$PWD/.build/test-gopath state mirror apt package
-    [ -d "$directory" ] && return
+    [ -d "$directory/src/github.com/spf13/viper" ] && return
     may_install
+    rm -rf "$directory"
     state=$(mktemp -d -p "$PWD/.build")
     mkdir -p "$state"/{lists,archives}/partial
     # shellcheck disable=SC2016  # apt expands it.
@@ -115,7 +116,8 @@ go_sources() {
     apt=(apt-get -qq -o APT::Sandbox::User=root -o "Dir::State=$state" -o Dir::State::status=/dev/null
         -o "Dir::Cache=$state" -o "Dir::Etc::SourceList=$state/sources.list" -o Dir::Etc::SourceParts=/dev/null)
     "${apt[@]}" update
-    "${apt[@]}" install --download-only --no-install-recommends golang-etcd-server-dev
+    "${apt[@]}" install --download-only --no-install-recommends golang-etcd-server-dev \
+        golang-github-spf13-viper-dev
     for package in "$state"/archives/golang-*-dev_*.deb; do dpkg -x "$package" "$state/root"; done
     mv "$state/root/usr/share/gocode" "$directory"
     rm -r "$state"
@@ -131,7 +133,9 @@ provide() {
         unpack_gofmt
         ;;
     pythonExample) from_pypi test-example etcd3gw -r Examples/python/requirements.txt ;;
-    node) from_debian node=nodejs ;;
+    recipes)
+        from_pypi test-recipes 'fastapi, gunicorn, pydantic_settings, uvicorn' fastapi gunicorn pydantic-settings uvicorn
+        ;;
     pythonClients)
         from_pypi test \
             'dotenv, etcd3, etcd3gw, websocket, selenium, patroni.dcs.etcd3, opentelemetry.proto.trace.v1.trace_pb2' \

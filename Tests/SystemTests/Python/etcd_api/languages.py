@@ -16,11 +16,11 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from harness import HANG_SECONDS, pki
+from harness.manual import REPOSITORY, block
 from harness.martlet import Martlet
 from harness.ports import HOST, free_ports
 from harness.processes import wait_for
 
-REPOSITORY = Path(__file__).resolve().parents[4]
 PROGRAMS = Path(sys.argv[1]).resolve()
 EXAMPLES = {
     "go": [Path(sys.argv[2]).resolve()],
@@ -28,11 +28,6 @@ EXAMPLES = {
 }
 # No renewal or expiry falls within the hang limit, so only a watch can deliver a change.
 LONG_TTL = f"--ttl={30 * HANG_SECONDS}"
-
-
-def block(name: str) -> str:
-    guide = (REPOSITORY / "docs/guides/languages.md").read_text()
-    return re.search(rf"runs it as {name} -->\n```\w+\n(.*?)```", guide, re.DOTALL)[1]
 
 
 def expect(observe: Callable[[], object], wanted: object) -> None:
@@ -72,7 +67,7 @@ class Fleet(Martlet):
         return self.kvctl(*self.client_flags, *shlex.split(line), check=check)
 
     def run_block(self, name: str) -> None:
-        for line in block(name).splitlines():
+        for line in block("languages.md", name).splitlines():
             self.control(line.removeprefix("kvctl "))
 
     def start_members(self, *names: str) -> None:
@@ -283,30 +278,39 @@ def credentials(fleet: Fleet) -> None:
     assert fleet.keys("create_revision") == created, "a registration had a gap"
 
 
-def watched_files(fleet: Fleet) -> None:
+def mistakes(fleet: Fleet) -> None:
+    for command in EXAMPLES.values():
+        for address in ":8000", "0.0.0.0:8000", "[::]:8000", f"{HOST}:0", "8000":
+            result = subprocess.run([*command, f"--address={address}"], capture_output=True, timeout=HANG_SECONDS)
+            assert result.returncode != 0 and b"that peers can reach" in result.stderr, result
     fleet.start_members()
-    fleet.run_block("settings")
-    Path("app.js").write_text('console.log("program started");\n' + block("app.js"))
-    fleet.start("app", [PROGRAMS / "kvctl", "--endpoints", fleet.endpoint, *shlex.split(block("files"))[1:]])
-    for greeting in "first", "second", "third", "fourth":
-        fleet.control(f"put /hello/greeting {greeting}")
-        expect(lambda greeting=greeting: greeting in fleet.log("app").splitlines(), True)
-    assert fleet.log("app").splitlines().count("program started") == 1
+    fleet.variables.append(f"MARTLET_CACERT={pki.ca().path}")
+    fleet.start_examples()
+    for name in EXAMPLES:
+        assert wait_for(lambda name=name: re.search("disconnected.*certificate", fleet.log(name))), fleet.log(name)
+
+
+def endpoints_without_scheme(fleet: Fleet) -> None:
+    fleet.endpoint = re.sub("https?://", "", fleet.endpoint)
+    fleet.start_all()
 
 
 SCENARIOS = {
-    "http": [bad_values, member_without_leader, shutdown, watched_files],
-    "https": [failover, frozen_member, compaction, lost_registration, restore, credentials],
+    "http": [bad_values, member_without_leader, shutdown, endpoints_without_scheme],
+    "https": [failover, frozen_member, compaction, lost_registration, restore, credentials, mistakes,
+              endpoints_without_scheme],
 }
 
 
 def main() -> None:
-    known = {scenario.__name__: (scheme, scenario) for scheme in SCENARIOS for scenario in SCENARIOS[scheme]}
-    for name in sys.argv[3:] or known:
-        scheme, scenario = known[name]
+    known = [(scenario.__name__, scheme, scenario) for scheme in SCENARIOS for scenario in SCENARIOS[scheme]]
+    assert set(sys.argv[3:]) <= {name for name, _, _ in known}, "unknown scenario"
+    for name, scheme, scenario in known:
+        if sys.argv[3:] and name not in sys.argv[3:]:
+            continue
         with Fleet(scheme) as fleet:
             scenario(fleet)
-        print(f"ok: {name}", flush=True)
+        print(f"ok: {name} ({scheme})", flush=True)
 
 
 main()

@@ -1,0 +1,113 @@
+"""Runs the recipes of the Go and Python guide with the real libraries, as three instances under load.
+
+Arguments: PROGRAMS [RECIPE...]. PATH needs gunicorn, uvicorn, and a python3 with pydantic-settings and FastAPI.
+"""
+
+import contextlib
+import json
+import os
+import re
+import subprocess
+import sys
+import threading
+import urllib.request
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from harness import HANG_SECONDS
+from harness.manual import REPOSITORY, block
+from harness.martlet import Martlet
+from harness.ports import HOST, free_ports
+from harness.processes import wait_for
+
+PROGRAMS = Path(sys.argv[1]).resolve()
+GUIDE = "languages.md"
+SOURCES = {"viper": "main.go", "gunicorn": "wsgi.py", "pydantic": "shop.py"}
+BAD_FILES = 'greeting = "Bad"\nlimit = 0\n', 'greeting = "Bad"\nlimit = "many"\n', 'greeting = "Bad\n'
+
+
+def shell(script: str) -> None:
+    subprocess.run(["sh", "-ec", script], check=True, capture_output=True, timeout=HANG_SECONDS)
+
+
+def greeting(port: int) -> str:
+    with urllib.request.urlopen(f"http://{HOST}:{port}/", timeout=HANG_SECONDS) as response:
+        return response.read().decode().strip('"')
+
+
+@contextlib.contextmanager
+def load(ports: list[int]) -> Iterator[list[str]]:
+    """Yields the responses so far. A failed request fails the block."""
+    responses = []
+    done = threading.Event()
+
+    def request(port: int) -> None:
+        while not done.wait(0.01):
+            responses.append(greeting(port))
+
+    with ThreadPoolExecutor(2 * len(ports)) as pool:
+        clients = [pool.submit(request, port) for port in 2 * ports]
+        try:
+            yield responses
+        finally:
+            done.set()
+        for client in clients:
+            client.result()
+
+
+def start(martlet: Martlet, recipe: str, port: int) -> None:
+    def localized(name: str) -> str:
+        return block(GUIDE, name).replace("8000", str(port))
+
+    home = Path(f"instance-{port}").resolve()
+    home.mkdir()
+    (home / SOURCES[recipe]).write_text(localized(SOURCES[recipe]))
+    if recipe == "viper":
+        build = [REPOSITORY / "Scripts/go-example.sh", "build", "-o", home / "shop"]
+        subprocess.run(build, env={**os.environ, "MARTLET_GO_SOURCE": str(home)}, check=True)
+    martlet.start(home.name, ["env", "-C", home, f"HOME={home}", "sh", "-c", "exec " + localized(recipe)])
+
+
+def check(recipe: str, martlet: Martlet) -> None:
+    def status() -> dict:
+        return json.loads(martlet.kvctl(*"rollout status --app shop -w json".split(), check=False).stdout or "{}")
+
+    def logs() -> list[str]:
+        return [martlet.log(f"instance-{port}") for port in ports]
+
+    shell(block(GUIDE, "file"))
+    ports = free_ports(3)
+    for port in ports:
+        start(martlet, recipe, port)
+    assert wait_for(lambda: [each["state"] for each in status().get("instances", [])] == 3 * ["ready"]), logs()
+    with load(ports) as responses:
+        shell(block(GUIDE, "change"))
+        assert wait_for(lambda: all(greeting(port) == "Welcome" for port in ports))
+        for count, text in enumerate(BAD_FILES, 1):
+            result = martlet.kvctl("put", "/shop/config.toml", text, "--wait", check=False)
+            assert result.returncode == 1 and "--check" in result.stdout, result
+            assert wait_for(lambda: {each["state"] for each in status()["instances"]} == {"stopped"})
+            assert sum(log.count("keeps its previous values") for log in logs()) == count, logs()
+    assert set(responses) == {"Hello", "Welcome"} and not any("restarting" in log for log in logs()), logs()
+    print(f"ok: {recipe}, {len(responses)} requests", flush=True)
+
+
+def check_store(martlet: Martlet) -> None:
+    for name in "first", "second":
+        martlet.start(name, ["env", f"TMPDIR={martlet.directory}", "sh", "-c", "exec " + block(GUIDE, "store")])
+    for name in "first", "second":
+        url = wait_for(lambda name=name: re.search(r"serving.* clients=(\S+)", martlet.log(name)))[1]
+        shell(f"kvctl --endpoints {url} put name {name}")
+    print("ok: store", flush=True)
+
+
+os.environ["PATH"] = f"{PROGRAMS}:{os.environ['PATH']}"
+for name in sys.argv[2:] or [*SOURCES, "store"]:
+    with Martlet(PROGRAMS) as cluster:
+        if name == "store":
+            check_store(cluster)
+        else:
+            cluster.start_store()
+            os.environ["MARTLET_ENDPOINTS"] = cluster.endpoint
+            check(name, cluster)
