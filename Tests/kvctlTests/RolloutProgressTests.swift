@@ -62,7 +62,8 @@ struct RolloutProgressTests {
     func pending() {
         let done: String = #"{"revision":10,"inRollout":true}"#
         let earlier: RolloutProgress = progress([
-            "a/c/": done, "b/c/": done, "b/c/ (Consul prefix)": #"{"reader":"Consul prefix"}"#,
+            "a/c/": done, "b/c/": done,
+            "b/c/ (Consul prefix)": #"{"revision":5,"reader":"Consul prefix"}"#,
             "other/c/b/": "{}",
         ])
         #expect(
