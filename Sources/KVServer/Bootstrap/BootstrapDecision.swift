@@ -162,9 +162,13 @@ struct BootstrapDecision {
             }
         }
         guard other.isSilent else { return nil }
+        for case .certificateRejected(let reason) in other.replies {
+            return
+                "TLS with \(other.description) fails: \(reason); check the peer certificates of both"
+        }
         return """
-            \(other.description) closes the connection without responding, as the first release \
-            does; upgrade it to this release
+            \(other.description) closes the connection without responding; check its log, and any \
+            proxy in front of it
             """
     }
 }
@@ -179,7 +183,7 @@ extension BootstrapDecision.Peer {
 
     /// Whether the peer is running but closed the connection without responding.
     fileprivate var isSilent: Bool {
-        replies.contains(.closed)
+        !isMissing
             && !replies.contains { if case .response = $0 { true } else { false } }
     }
 }

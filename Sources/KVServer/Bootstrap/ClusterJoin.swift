@@ -84,7 +84,7 @@ struct ClusterJoin {
                     guard waitsForReplacement else { throw taken(occupant) }
                     loss = taken(occupant)
                 // A peer without data has no cluster to join.
-                case .response(.bootstrapping), .closed, .unreachable: break
+                case .response(.bootstrapping), .closed, .certificateRejected, .unreachable: break
                 }
             }
             if let loss {

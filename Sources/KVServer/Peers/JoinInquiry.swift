@@ -8,8 +8,10 @@ enum JoinInquiry {
     enum Reply: Equatable, Sendable {
         case response(PeerJoin.Response)
         /// The peer closed the connection without responding. Release `00d0c9c` does this, and so
-        /// does a member that is about to start listening.
+        /// do a proxy without its member, and a member that is about to start listening.
         case closed
+        /// One side has rejected the other's certificate.
+        case certificateRejected(reason: String)
         /// The peer was unreachable or timed out.
         case unreachable
     }
@@ -21,7 +23,8 @@ enum JoinInquiry {
         dialer.exchange(PeerJoin(peerURLs: peerURLs).encoded(), with: member).map {
             switch $0 {
             case .response(let frame): PeerJoin.Response(frame).map(Reply.response) ?? .closed
-            case .closed, .certificateRejected: .closed
+            case .closed: .closed
+            case .certificateRejected(let reason): .certificateRejected(reason: reason)
             case .unreachable: .unreachable
             }
         }
@@ -41,7 +44,9 @@ enum JoinInquiry {
             switch reply {
             case .response(.taken(let occupant)): occupant.clusterID
             case .response(.welcome(let clusterID, _, _)): clusterID
-            case .response(.unknown), .response(.bootstrapping), .closed, .unreachable: nil
+            case .response(.unknown), .response(.bootstrapping), .closed, .certificateRejected,
+                .unreachable:
+                nil
             }
         }
     }

@@ -59,8 +59,10 @@ struct BootstrapDecisionTests {
         #expect(
             outcome(Self.nothingKnown, .closed).contains("c (http://c:1) closes the connection"))
         // A peer that closes the connection may have data and a record of this member.
-        let old = outcome(.closed, .unreachable)
-        #expect(old.hasPrefix("must wait") && old.contains("as the first release does"), "\(old)")
+        let closed = outcome(.closed, .unreachable)
+        #expect(closed.hasPrefix("must wait") && !closed.contains("upgrade"), "\(closed)")
+        let rejected = outcome(.certificateRejected(reason: "it has expired"), .unreachable)
+        #expect(rejected.hasPrefix("must wait") && rejected.contains("fails: it has expired"))
         #expect(missing.hasPrefix("wait"))
         for response in [
             PeerJoin.Response.bootstrapping(clusterID: 8, memberID: 2),
