@@ -82,11 +82,15 @@ async function start() {
   refreshBadges();
 }
 
+function discardUnsaved() {
+  discardDrafts();
+  removePending(pendingSteps());
+}
+
 async function leave() {
   const hasUnsaved = hasDrafts() || pendingSteps().length > 0;
   if (hasUnsaved && !await ask('Log out and discard your unsaved edits?', '', 'Log out')) return;
-  discardDrafts();
-  removePending(pendingSteps());
+  discardUnsaved();
   logOut();
 }
 
@@ -137,6 +141,7 @@ keepFocus();
 page.member.addEventListener('change', showMember);
 addEventListener('pendingchange', showPending);
 addEventListener('userchange', () => current && start());
+addEventListener('userleave', discardUnsaved);
 addEventListener('keydown', pressed);
 document.getElementById('help').addEventListener('click', showShortcuts);
 start();

@@ -49,7 +49,10 @@ class CompareView {
       this.draw();
     });
     this.review = button('', () => this.collect(), { class: 'main' });
+    this.filter = el('input', { id: 'filter', type: 'search', spellcheck: 'false', autocomplete: 'off', input: () => this.draw() });
+    this.all = el('input', { id: 'pick-all', type: 'checkbox', change: () => this.pickShown(this.all.checked) });
     this.result = el('div', { class: 'stack' },
+      el('div', { class: 'tools' }, el('label', {}, 'Filter ', this.filter), el('label', {}, this.all, ' Select all shown')),
       el('div', { class: 'scroll' }, this.table), el('div', { class: 'actions' }, this.review, this.more));
     place.append(el('h1', {}, 'Compare'),
       el('form', { class: 'tools', submit: (event) => this.submit(event) },
@@ -75,6 +78,7 @@ class CompareView {
     this.from.value = keyText(this.source);
     this.to.value = keyText(this.destination);
     this.picks = new Set();
+    this.filter.value = '';
     this.limit = rowsAtOnce;
     this.result.hidden = true;
     redraw(this.table, [], null);
@@ -130,17 +134,40 @@ class CompareView {
     return this.comparison.differences.filter((each) => this.picks.has(pickOf(each)) && this.isPickable(each));
   }
 
+  /** The differences whose names contain the filter's text. */
+  get matching() {
+    const wanted = this.filter.value.trim().toLowerCase();
+    return this.comparison.differences.filter(({ name }) => keyText(name).toLowerCase().includes(wanted));
+  }
+
+  get shownAndPickable() { return this.matching.slice(0, this.limit).filter((each) => this.isPickable(each)); }
+
+  /** @param {boolean} isPicked */
+  pickShown(isPicked) {
+    for (const pick of this.shownAndPickable.map(pickOf)) {
+      if (isPicked) this.picks.add(pick);
+      else this.picks.delete(pick);
+    }
+    for (const box of this.table.querySelectorAll('input:enabled')) box.checked = isPicked;
+    this.showPicks();
+  }
+
   draw() {
-    const { differences } = this.comparison;
+    const { matching } = this;
     const stateOf = (each) => [pickOf(each), each.now?.mod_revision, each.then?.mod_revision, each.isAllowed];
-    redraw(this.table, differences.slice(0, this.limit), (each) => this.row(each), stateOf);
-    this.result.hidden = differences.length === 0;
-    this.more.hidden = differences.length <= this.limit;
+    redraw(this.table, matching.slice(0, this.limit), (each) => this.row(each), stateOf);
+    this.result.hidden = this.comparison.differences.length === 0;
+    this.more.hidden = matching.length <= this.limit;
     this.showPicks();
   }
 
   showPicks() {
     const count = this.picked.length;
+    const shown = this.shownAndPickable;
+    const shownCount = shown.filter((each) => this.picks.has(pickOf(each))).length;
+    this.all.disabled = shown.length === 0;
+    this.all.checked = shownCount > 0 && shownCount === shown.length;
+    this.all.indeterminate = shownCount > 0 && shownCount < shown.length;
     this.review.disabled = count === 0;
     this.review.textContent = count === 0 ? 'Review …' : `Review ${plural(count, 'key')} …`;
   }

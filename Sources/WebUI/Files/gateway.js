@@ -68,14 +68,14 @@ function unanswered(error) {
  * kept. A response of more than `maxBytes` is cancelled, and fails with `codes.tooLarge`.
  */
 export async function call(method, request = {}, signal = null, reason = null, maxBytes = Infinity) {
-  for (;;) {
+  for (let attempt = 0; ; attempt += 1) {
     const used = token();
     try {
       return await callOnce(method, request, signal, used, reason, maxBytes);
     } catch (error) {
       if (!isStranger(error)) throw error;
       // Another call may have brought a new one meanwhile.
-      if (used === token()) await logIn(authenticate);
+      if (used === token()) await logIn(authenticate, attempt === 0);
     }
   }
 }

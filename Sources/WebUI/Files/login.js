@@ -8,6 +8,9 @@ const storage = `martlet-token${pathPrefix}`;
 const nameStorage = `martlet-user${pathPrefix}`;
 /** One dialog for all calls that found out at once. */
 let asking = null;
+/** Renews the token, because a JWT expires even while it is used. Only this module has it, and a reload forgets it. */
+let knownPassword = null;
+const invalidArgument = 3;
 
 export const token = () => sessionStorage.getItem(storage);
 
@@ -21,22 +24,48 @@ export function logOut() {
   location.replace(location.pathname);
 }
 
-/** Asks who it is until somebody knows; `authenticate` gets a token for a name and a password. */
-export function logIn(authenticate) {
-  sessionStorage.removeItem(storage);
-  asking ??= ask(authenticate).then(({ token, name }) => {
-    const isAnother = name !== userName();
-    sessionStorage.setItem(storage, token);
-    sessionStorage.setItem(nameStorage, name);
-    asking = null;
-    if (isAnother) dispatchEvent(new Event('userchange'));
-  });
+/**
+ * Gets a new token: with the known password if `mayRenew`, and otherwise by asking.
+ * @param {(name: string, password: string) => Promise<string>} authenticate
+ * @param {boolean} mayRenew
+ * @returns {Promise<void>}
+ */
+export function logIn(authenticate, mayRenew) {
+  asking ??= replaceToken(authenticate, mayRenew).finally(() => { asking = null; });
   return asking;
+}
+
+async function replaceToken(authenticate, mayRenew) {
+  if (mayRenew && knownPassword !== null) {
+    try {
+      sessionStorage.setItem(storage, await authenticate(userName(), knownPassword));
+      return;
+    } catch (error) {
+      if (error.code !== invalidArgument) throw error;
+    }
+  }
+  sessionStorage.removeItem(storage);
+  knownPassword = null;
+  const previous = userName();
+  const { token, name, password } = await ask(authenticate);
+  sessionStorage.setItem(storage, token);
+  sessionStorage.setItem(nameStorage, name);
+  knownPassword = password;
+  if (previous === null) dispatchEvent(new Event('userchange'));
+  else if (name !== previous) await handOver();
+}
+
+/** Another user gets nothing of the previous one's: no edit, no value, and no request that is waiting. */
+function handOver() {
+  document.body.hidden = true;
+  dispatchEvent(new Event('userleave'));
+  location.reload();
+  return new Promise(() => {});
 }
 
 function ask(authenticate) {
   return new Promise((resolve) => {
-    const name = el('input', { name: 'name', autocomplete: 'username', required: true });
+    const name = el('input', { name: 'name', autocomplete: 'username', required: true, value: userName() });
     const password = el('input',
       { name: 'password', type: 'password', autocomplete: 'current-password' });
     const trouble = el('p', { class: 'failure', role: 'alert', hidden: true });
@@ -45,7 +74,7 @@ function ask(authenticate) {
       try {
         const token = await authenticate(name.value, password.value);
         dialog.remove();
-        resolve({ token, name: name.value });
+        resolve({ token, name: name.value, password: password.value });
       } catch (error) {
         trouble.textContent = error.message;
         trouble.hidden = false;
@@ -54,10 +83,14 @@ function ask(authenticate) {
     } },
     el('label', {}, 'User name ', name), el('label', {}, 'Password ', password), trouble,
     el('div', { class: 'actions' }, el('button', {}, 'Log in')));
+    const title = el('h2', { id: 'login-title', tabindex: -1 }, 'Log in to Martlet');
     const dialog = el('dialog', { class: 'login', 'aria-labelledby': 'login-title',
       // Every request waits for the login. A browser lets a page cancel only the first Escape.
       cancel: (event) => event.preventDefault(), close: () => dialog.isConnected && dialog.showModal() },
-    el('h2', { id: 'login-title' }, 'Log in to Martlet'), form);
+    title, form);
+    // Text that is being typed elsewhere must not continue in one of these fields.
+    const isTyping = document.activeElement.matches('input, textarea');
+    (isTyping ? title : name.value ? password : name).autofocus = true;
     document.body.append(dialog);
     dialog.showModal();
   });

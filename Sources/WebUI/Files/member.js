@@ -1,6 +1,7 @@
 // What this member says of itself, asked again and again while somebody looks at the page.
 
 import { call } from './gateway.js';
+import { token } from './login.js';
 
 const pauseMilliseconds = 2_000;
 /** Two minutes. */
@@ -54,7 +55,16 @@ export class Member extends EventTarget {
     }
     this.isAsking = false;
     this.dispatchEvent(new Event('change'));
-    if (!document.hidden) this.timer = setTimeout(() => this.#ask(), pauseMilliseconds);
+    this.timer = setTimeout(() => this.#continue(), pauseMilliseconds);
+  }
+
+  /** A hidden page reads nothing, but uses its token, which would otherwise expire. */
+  async #continue() {
+    if (!document.hidden) return this.#ask();
+    if (token() === null) return;
+    await call('maintenance/status').catch(() => {});
+    clearTimeout(this.timer);
+    this.timer = setTimeout(() => this.#continue(), pauseMilliseconds);
   }
 
   get id() { return this.status?.header.member_id; }

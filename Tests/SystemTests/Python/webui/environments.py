@@ -195,6 +195,25 @@ def saves_one_edit_with_enter(page: Page) -> None:
     page.shows(".last-change", "one key")
 
 
+def selects_the_rows_that_a_filter_shows(page: Page) -> None:
+    store("/left/", **{"db/host": "1", "flags/a": "1", "flags/b": "1"})
+    store("/right/", **{"db/host": "2", "flags/old": "1"})
+    page.load("#/compare?from=/left/&to=/right/")
+    page.until("the rows", lambda: len(page.texts(".differences .name")) == 4)
+    page.all("#filter")[0].send_keys("FLAGS/")
+    page.until("the filter applies", lambda: page.texts(".differences .name") == ["flags/a", "flags/b", "flags/old"])
+    assert not page.all(".compare :checked")
+    page.all("#pick-all")[0].click()
+    pick(page, "flags/old")
+    assert not page.all("#pick-all:checked")
+    page.all("#filter")[0].send_keys(Keys.BACKSPACE * 6)
+    page.until("all rows return", lambda: len(page.texts(".differences .name")) == 4)
+    assert [box.is_selected() for box in page.all(".differences input")] == [False, True, True, False]
+    page.click("Review 2 keys …")
+    page.until("the review", lambda: page.all("#reason"))[0].send_keys("flags", Keys.ENTER)
+    page.until("the write", lambda: values("/right/", "db/host flags/a flags/b flags/old") == ["2", "1", "1", "1"])
+
+
 def deletes_nothing_for_a_partly_readable_source(page: Page) -> None:
     store("/from/", **{"open/a": "1", "closed": "1"})
     store("/to/", **{"open/b": "1", "closed": "2"})
@@ -216,8 +235,36 @@ def deletes_nothing_for_a_partly_readable_source(page: Page) -> None:
     assert [box.is_enabled() for box in page.all(".differences input")] == [True, False]
 
 
+def hands_nothing_to_the_next_user(page: Page) -> None:
+    """The previous behaviour has added the users."""
+    def expire_token() -> None:
+        page.evaluate("() => { sessionStorage['martlet-token'] = 'expired.1'; }")
+
+    page.evaluate("() => sessionStorage.clear()")
+    page.load("#/keys?key=/to/closed")
+    page.until("the login", lambda: page.all("dialog[open] [name=name]"))
+    page.press("eve", Keys.TAB, "secret", Keys.ENTER)
+    page.click("Edit")
+    page.write("eve's")
+    page.click("Add to the pending change")
+    expire_token()
+    page.until("a new token", lambda: page.evaluate("() => sessionStorage['martlet-token'] !== 'expired.1'"))
+    assert not page.all("dialog") and page.text("#pending") == "Pending (1)"
+
+    call("auth/user/changepw", {"name": "eve", "password": "other"})
+    name, password = page.until("the login", lambda: page.all("dialog[open] input"))
+    assert name.get_attribute("value") == "eve"
+    name.clear()
+    name.send_keys("root")
+    password.send_keys("secret", Keys.ENTER)
+    page.until("the next user", lambda: "root" in page.driver.find_element("id", "user").text)
+    page.shows(".value", "2")
+    assert not page.all("#pending:not([hidden])") and "eve's" not in page.driver.page_source
+
+
 run([
     copies_with_kvctl, copies_picked_keys_as_one_change, starts_a_review_at_its_first_key,
     keeps_all_drafts_after_a_conflict, stages_one_canary, marks_the_changed_part_of_a_line,
-    saves_one_edit_with_enter, deletes_nothing_for_a_partly_readable_source,
+    saves_one_edit_with_enter, selects_the_rows_that_a_filter_shows, deletes_nothing_for_a_partly_readable_source,
+    hands_nothing_to_the_next_user,
 ], globals())

@@ -331,7 +331,7 @@ def keeps_asking_for_the_login(page: Page) -> None:
     put("/login", "1")
     edit(page, "/login", "2")
     page.evaluate("() => sessionStorage.removeItem('martlet-token')")
-    for keys in [Keys.ESCAPE], [Keys.ESCAPE], ["root", Keys.TAB, "secret", Keys.ENTER]:
+    for keys in [Keys.ESCAPE], [Keys.ESCAPE], ["stray"], [Keys.TAB, Keys.TAB, "secret", Keys.ENTER]:
         page.until("the login", lambda: page.all("dialog[open] [name=name]"))
         page.press(*keys)
     save(page)
