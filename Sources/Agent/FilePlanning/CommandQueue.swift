@@ -13,7 +13,7 @@ struct CommandTurn: Sendable {
 }
 
 /// The commands that come after a file's own in a pass that has changed it.
-struct Followers: Sendable {
+struct LaterCommands: Sendable {
     /// With the first of its files.
     typealias Command = (group: FileGroup, path: String)
 
@@ -33,7 +33,7 @@ struct Followers: Sendable {
 /// The loader then goes first. Its next round follows the builder, so it loads the right bundle.
 ///
 /// A command also goes out of turn if one before it has failed, or seems to hang while later changes
-/// wait. `FilePlanner.repeatFollowers` then restores the order.
+/// wait. `FilePlanner.repeatLaterCommands` then restores the order.
 struct CommandQueue {
     struct Entry {
         enum Stage {

@@ -66,21 +66,22 @@ extension FilePlanner {
     // MARK: - Commands that have run too early
 
     /// Tells each of these files which commands follow its own in the latest pass.
-    mutating func noteFollowers(among changed: [String]) {
+    mutating func noteLaterCommands(among changed: [String]) {
         let ordered: [(position: Int, path: String, group: FileGroup)] = changed.compactMap {
             path in files[path].map { (position(of: $0), path, $0.settings.group) }
         }.sorted { ($0.position, $0.group) < ($1.position, $1.group) }
-        var commands: [Followers.Command] = []
+        var commands: [LaterCommands.Command] = []
         var ends: [FileGroup: Int] = [:]
         for file in ordered where ends[file.group] == nil {
             commands.append((file.group, file.path))
             ends[file.group] = commands.count
         }
         for file in ordered {
-            let later: ArraySlice<Followers.Command> = commands.dropFirst(ends[file.group] ?? 0)
+            let later: ArraySlice<LaterCommands.Command> = commands.dropFirst(ends[file.group] ?? 0)
             guard !later.isEmpty else { continue }
-            let first: ArraySlice<Followers> = files[file.path]?.followers.prefix(1) ?? []
-            files[file.path]?.followers = first + [Followers(pass: passCount, commands: later)]
+            let first: ArraySlice<LaterCommands> = files[file.path]?.laterCommands.prefix(1) ?? []
+            let latest = LaterCommands(pass: passCount, commands: later)
+            files[file.path]?.laterCommands = first + [latest]
         }
     }
 
@@ -89,16 +90,16 @@ extension FilePlanner {
     /// 1. A command that builds a bundle fails, so the next one reloads the old bundle.
     /// 2. The retry builds the new bundle.
     /// 3. Without another reload, the service would keep the old one, and be up to date.
-    mutating func repeatFollowers(of round: Round) {
-        var byPass: [Int: Followers] = [:]
+    mutating func repeatLaterCommands(of round: Round) {
+        var byPass: [Int: LaterCommands] = [:]
         for path in round.changed {
-            for followers in round.candidates[path]?.followers ?? [] {
-                byPass[followers.pass] = followers
-                files[path]?.followers.removeAll { $0.pass == followers.pass }
+            for laterCommands in round.candidates[path]?.laterCommands ?? [] {
+                byPass[laterCommands.pass] = laterCommands
+                files[path]?.laterCommands.removeAll { $0.pass == laterCommands.pass }
             }
         }
-        for (pass, followers) in byPass.sorted(by: { $0.key < $1.key }) {
-            for command in followers.commands
+        for (pass, laterCommands) in byPass.sorted(by: { $0.key < $1.key }) {
+            for command in laterCommands.commands
             where schedules[command.group]?.passAtLastRun ?? 0 >= pass {
                 repeatCommand(of: command.path, in: pass)
             }

@@ -305,7 +305,7 @@ extension FilePlanner {
         for (path, pass) in round.repeats { repeatCommand(of: path, in: pass) }
         if outcome == .loaded {
             retryOthers(after: round, at: now)
-            repeatFollowers(of: round)
+            repeatLaterCommands(of: round)
         }
         let held: Set<Int> = round.plan.changes.intersection(
             round.members.compactMap { files[$0]?.change })

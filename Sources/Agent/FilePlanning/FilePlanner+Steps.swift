@@ -114,7 +114,7 @@ extension FilePlanner {
                 files[path]?.progress = .tried(change)
                 candidates[path] = Round.Candidate(
                     contents: contents, version: file.version, change: change,
-                    settings: file.settings, followers: file.followers)
+                    settings: file.settings, laterCommands: file.laterCommands)
             }
             turn = commandTurn(of: file)?.merging(turn) ?? turn
             files[path]?.passes = nil

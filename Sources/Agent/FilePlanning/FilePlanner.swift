@@ -1,6 +1,19 @@
 /// Decides how rendered files reach their services. It does no I/O: its caller saves the records of
 /// `takeRecords`, executes the steps of `next`, and reports each result to `finish`.
 ///
+/// Terms:
+///
+/// - Pass: the files that were rendered at one time.
+/// - Group: the files that share a reload command, or those of one template without a command.
+/// - Change: the files of a group that one write alters. They are accepted or held back together.
+/// - Round: one attempt to install, check and load some changes of a group.
+/// - Step: one action of a round, which the caller executes.
+/// - Candidate: a file's new contents in a round.
+/// - Fallback: what a file held before its new contents. A failed command brings it back.
+/// - Batch: the changes that were new in one round, and are retried together.
+/// - Turn: a command's place in the order of its passes.
+/// - Companion: for a file without a command, the file whose rounds it shares.
+///
 /// It keeps five promises, which `FilePlanningTests` checks against a model service:
 ///
 /// 1. Order. A command runs only after the files of the same pass are in place or rejected.
@@ -8,8 +21,8 @@
 ///    the commands of a pass.
 /// 2. Truth. A file is up to date only if its current command has succeeded since it was written.
 ///    A `FileRecord` carries that over a kill.
-/// 3. Isolation. The files of a group that one write alters are a *change*. New changes are tried
-///    without those that have failed, so that a bad value does not freeze a list of servers.
+/// 3. Isolation. New changes are tried without those that have failed, so that a bad value does
+///    not freeze a list of servers.
 /// 4. Recovery. A failed command proves nothing about either version of a file, so each `Round`
 ///    can try both. `RoundSchedule` spaces the rounds, and ends them if the service runs.
 /// 5. Economy. Many files cost no more runs of their command than one. A round finds the good
@@ -111,7 +124,7 @@ package struct FilePlanner: Sendable {
         }
         lastChange += changes.count
         let withCommand: [String] = changed.filter { files[$0]?.settings.command != nil }
-        noteFollowers(among: withCommand)
+        noteLaterCommands(among: withCommand)
         for path in changed where files[path]?.settings.command == nil {
             chooseCompanion(of: path, among: withCommand)
         }
@@ -226,7 +239,7 @@ package struct FilePlanner: Sendable {
         if file.isSettled {
             file.record.companion = nil
             file.passes = nil
-            file.followers = []
+            file.laterCommands = []
             if !file.isEdited { file.failure = nil }
             unsettled.remove(path)
         } else {

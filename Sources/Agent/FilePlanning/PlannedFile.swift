@@ -40,7 +40,7 @@ package struct PlannedFile: Sendable {
     /// The passes for which no round has begun.
     var passes: ClosedRange<Int>?
     /// Those of the latest pass, after those of the first that its command has yet to load.
-    var followers: [Followers] = []
+    var laterCommands: [LaterCommands] = []
     var failure: String?
     var isRemoved: Bool = false
 

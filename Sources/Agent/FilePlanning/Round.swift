@@ -50,7 +50,7 @@ struct Round: Sendable {
         case placing
         case checking
         case loadingNew
-        /// The command has failed, so the files get the contents that it last loaded.
+        /// The command has failed, so the files get their fallback.
         case restoring
         case loadingOld
         /// It has failed again, so the old files may be what keeps the service from starting.
@@ -63,7 +63,7 @@ struct Round: Sendable {
         let version: Int
         let change: Int
         let settings: FileSettings
-        let followers: [Followers]
+        let laterCommands: [LaterCommands]
         var onDisk: FileContents = .missing
         var isChanged: Bool = false
     }

@@ -1,7 +1,7 @@
 /// Decides which changes of a group the next round tries, and when.
 ///
 /// New changes are tried together, and without those that have failed. If they fail, they are one
-/// *batch*, which is retried as a whole, so the number of its files does not matter. While the
+/// batch, which is retried as a whole, so the number of its files does not matter. While the
 /// service is down, all changes are tried together, because it may need all of them to start.
 struct RoundSchedule: Sendable {
     typealias Instant = ContinuousClock.Instant
