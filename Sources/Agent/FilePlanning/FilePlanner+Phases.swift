@@ -192,8 +192,9 @@ extension FilePlanner {
         for (path, candidate) in round.candidates {
             update(path) { file in
                 if candidate.isChanged, needsLoad {
-                    if file.record.fallback == nil, file.installed != .missing || hasOlderFiles {
-                        file.record.fallback = file.installed
+                    // The disk, unlike `installed`, has what an operator may have put there.
+                    if file.record.fallback == nil, candidate.onDisk != .missing || hasOlderFiles {
+                        file.record.fallback = candidate.onDisk
                     }
                     file.record.isLoaded = false
                 }

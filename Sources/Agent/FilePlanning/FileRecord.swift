@@ -14,7 +14,7 @@ package struct FileRecord: Equatable, Sendable {
     package var isLoaded: Bool = true
     /// What to put back, because the destination may hold contents that have not passed the checks.
     package var beforeCheck: FileContents?
-    /// What the service last loaded, until the command succeeds again.
+    /// What the destination held before the new contents, until the command succeeds again.
     package var fallback: FileContents?
     /// For a file without a command, the path of the file whose rounds it shares.
     package var companion: String?

@@ -100,6 +100,26 @@ import Testing
         #expect(agent.isUpToDate("list"))
     }
 
+    @Test(
+        "a failure puts back what an operator has left on disk, also after a restart",
+        arguments: [FileCase.Checks.none, .wholeOnAll, .blind], [[7], nil] as [[UInt8]?])
+    func edit(checks: FileCase.Checks, contents: [UInt8]?) throws {
+        let service = try ModelService(files: 2, checks: checks)
+        let path: String = service.paths[0]
+        try service.machine.write(contents, to: path)
+        service.render([], as: [], bad: [path])
+        try service.run(for: 5)
+        service.agent.restart()
+        for path in service.paths {
+            service.agent.define(
+                path, service.machine.scenario.settings(of: path, command: "reload"))
+        }
+        service.render([service.paths[1]], as: ModelMachine.first, bad: [path])
+        try service.run(for: 500)
+        #expect(service.agent.hasFailed(path) && service.machine.disk[path] == contents)
+        #expect(service.machine.runs.allSatisfy { !$0.hasSucceeded || $0.disk[path] == contents })
+    }
+
     @Test("retries leave a repaired file alone until it is rendered again")
     func repair() throws {
         var agent = ModelAgent(on: machine)
