@@ -1,3 +1,4 @@
+import Foundation
 import MartletProcessSupport
 import Testing
 
@@ -30,6 +31,33 @@ import Testing
         // This command ignores SIGTERM.
         #expect(
             await shell("trap '' TERM; yes", timeout: .milliseconds(300)).termination == .timedOut)
+    }
+
+    @Test("a command that is ended leaves no child that ignores SIGTERM")
+    func stubbornChild() async throws {
+        let file: URL = FileManager.default.temporaryDirectory.appending(path: "\(UUID())")
+        defer { try? FileManager.default.removeItem(at: file) }
+        let child: String =
+            "trap '' TERM; echo \\$\\$ >\(file.path); exec sleep \(beyondHangLimitSeconds)"
+        // A timeout cancels the command too, but might do so before the trap is set.
+        let command = Task { await shell("sh -c \"\(child)\"; true") }
+        func read(_ path: String) -> String {
+            (try? String(contentsOfFile: path, encoding: .utf8)) ?? ""
+        }
+        try await eventually("the child's start") { read(file.path).hasSuffix("\n") }
+        command.cancel()
+        #expect(await command.value.termination == .timedOut)
+        try await eventually("the child's end") {
+            let status: String = read("/proc/\(read(file.path).dropLast())/stat")
+            return status.isEmpty || status.contains(") Z ")
+        }
+    }
+
+    @Test("a command that signals its process group ends only itself")
+    func ownGroup() async throws {
+        let leadsGroup: String = "read _ _ _ _ group _ </proc/$$/stat; [ $group = $$ ]"
+        let outcome: Command.Outcome = await shell("\(leadsGroup) && trap 'kill 0' EXIT")
+        #expect(outcome.termination == .killed(signal: SIGTERM))
     }
 
     @Test("a background child does not delay the command's result")

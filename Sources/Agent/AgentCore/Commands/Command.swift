@@ -1,9 +1,9 @@
+import Glibc
 import Subprocess
-import Synchronization
 import SystemPackage
 
 /// Runs a configured command with a timeout and bounded output. A timeout or cancellation also
-/// terminates its child processes.
+/// terminates its child processes. Otherwise those may keep running.
 package enum Command {
     /// How a command terminated.
     package enum Termination: Hashable, Sendable {
@@ -36,30 +36,9 @@ package enum Command {
         }
     }
 
-    private static let maxOutputBytes = 4_096
     /// The grace period between SIGTERM and SIGKILL.
     private static let gracePeriod = Duration.seconds(1)
-
-    /// Collects the last bytes of a command's output.
-    private final class Tail: Sendable {
-        private let bytes = Mutex<[UInt8]>([])
-
-        func add(_ new: [UInt8]) {
-            bytes.withLock { bytes in
-                bytes += new.suffix(Command.maxOutputBytes)
-                bytes.removeFirst(max(bytes.count - Command.maxOutputBytes, 0))
-            }
-        }
-
-        var text: String {
-            let text = bytes.withLock { String(decoding: $0, as: UTF8.self) }
-            let isSpace = { (character: Character) in character.isWhitespace }
-            guard let first = text.firstIndex(where: { !isSpace($0) }),
-                let last = text.lastIndex(where: { !isSpace($0) })
-            else { return "" }
-            return String(text[first...last])
-        }
-    }
+    private static let exitPollInterval: Duration = .milliseconds(20)
 
     /// Runs a command and waits for it to exit.
     ///
@@ -70,9 +49,14 @@ package enum Command {
         _ words: [String], timeout: Duration?,
         environment: CommandEnvironment = CommandEnvironment()
     ) async -> Outcome {
-        let tail = Tail()
+        let output: CommandOutput
+        do {
+            output = try CommandOutput()
+        } catch {
+            return Outcome(termination: .notStarted("\(error)"), output: "")
+        }
         let end = await withTaskGroup(of: Termination?.self) { group in
-            group.addTask { await run(words, environment, tail) }
+            group.addTask { await run(words, environment, output) }
             if let timeout {
                 group.addTask {
                     // The sleep is cancelled if the command exits first.
@@ -87,17 +71,18 @@ package enum Command {
             }
             return end ?? .timedOut
         }
-        return Outcome(termination: end, output: tail.text)
+        return Outcome(termination: end, output: await output.finish())
     }
 
     private static func run(
-        _ words: [String], _ environment: CommandEnvironment, _ tail: Tail
+        _ words: [String], _ environment: CommandEnvironment, _ output: CommandOutput
     ) async -> Termination? {
         guard let program = words.first, !words.contains(where: { $0.utf8.contains(0) }) else {
             return .notStarted("the command is empty or contains a NUL character")
         }
         var options = PlatformOptions()
-        // A separate session allows terminating the command together with its children.
+        // A separate session allows terminating the command together with its children, and keeps
+        // its `kill 0` away from the agent.
         options.createSession = true
         options.teardownSequence = [
             .gracefulShutDown(toProcessGroup: true, allowedDurationToNextStep: gracePeriod)
@@ -105,26 +90,39 @@ package enum Command {
         let variables = environment.changes().map {
             (Environment.Key(stringLiteral: $0.key), $0.value)
         }
+        let pipe: FileDescriptorOutput = .fileDescriptor(
+            output.writeEnd, closeAfterSpawningProcess: false)
         do {
             let result = try await Subprocess.run(
                 program.contains("/") ? .path(FilePath(program)) : .name(program),
                 arguments: Arguments(Array(words.dropFirst())),
                 environment: .inherit.updating(
                     Dictionary(variables, uniquingKeysWith: { $1 })),
-                platformOptions: options, input: .none, output: .sequence,
-                error: .combinedWithOutput
-            ) { execution in
-                for try await buffer in execution.standardOutput {
-                    tail.add(buffer.withUnsafeBytes { Array($0) })
-                }
+                platformOptions: options, input: .none, output: pipe, error: pipe
+            ) { $0.processIdentifier.value }
+            guard !Task.isCancelled else {
+                let group: pid_t = result.closureResult
+                await Task { await killSurvivors(in: group) }.value
+                return nil
             }
-            guard !Task.isCancelled else { return nil }
             switch result.terminationStatus {
             case .exited(let code): return .exited(code)
             case .signaled(let signal): return .killed(signal: signal)
             }
         } catch {
             return Task.isCancelled ? nil : .notStarted("\(error)")
+        }
+    }
+
+    /// The teardown ends with the command itself, so it spares children that ignore SIGTERM.
+    private static func killSurvivors(in group: pid_t) async {
+        let deadline: ContinuousClock.Instant = .now + gracePeriod
+        while kill(-group, 0) == 0 {
+            guard .now < deadline else {
+                kill(-group, SIGKILL)
+                return
+            }
+            try? await Task.sleep(for: exitPollInterval)
         }
     }
 }
