@@ -128,10 +128,12 @@ package actor Agent {
             group.addTask { await self.followInstances() }
             defer { group.cancelAll() }
             while true {
+                // Without the definitions, there would be no file to report as unfinished.
+                let mayEnd: Bool = await sources.templateFiles.hasAppliedFiles
                 let files = await templates.status
                 let isComplete = await sources.templateFiles.all?.count == files.count
                 let isDone: Bool = isComplete && files.allSatisfy(\.isUpToDate)
-                if isDone || .now >= deadline { return files }
+                if isDone || (mayEnd && .now >= deadline) || Task.isCancelled { return files }
                 try? await Task.sleep(for: Self.pollInterval)
             }
         }
@@ -143,7 +145,8 @@ package actor Agent {
     ) async -> [(definition: TemplateDefinition, outcome: Result<[UInt8], any Error>)] {
         let reading = Task { await self.sources.templateFiles.run() }
         defer { reading.cancel() }
-        while await sources.templateFiles.all == nil, .now < deadline {
+        while await sources.templateFiles.all == nil, !Task.isCancelled {
+            if await sources.templateFiles.hasAppliedFiles, .now >= deadline { break }
             try? await Task.sleep(for: Self.pollInterval)
         }
         let trial = OneShotRenderer(

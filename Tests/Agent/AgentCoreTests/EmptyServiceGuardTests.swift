@@ -55,7 +55,6 @@ struct EmptyServiceGuardTests {
         "an instance in the warning state is healthy only for a template that lists it",
         arguments: [
             (#"service "OLD""#, "passing"), (#"service "old|passing,warning""#, "warning"),
-            (#"service "old|any""#, "warning"),
             (#"slice (service "old") 0 1"#, "passing"),
             (#"or (service "old") (service "OLD|warning")"#, "warning"),
         ])
@@ -92,7 +91,7 @@ struct EmptyServiceGuardTests {
         "the default depends on whether the file can be consul-template's",
         arguments: [
             ("a.json", "", .afterOutage), ("a.yaml", "", .always),
-            ("a.json", #","allow_empty":false"#, .always),
+            ("a.json", #","allow_empty":false"#, .eachCall),
             ("a.yaml", #","allow_empty":true"#, .never),
         ] as [(String, String, EmptyServiceGuard.Policy)])
     func policy(path: String, setting: String, expected: EmptyServiceGuard.Policy) {

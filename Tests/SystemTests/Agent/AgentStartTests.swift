@@ -24,6 +24,13 @@ struct AgentStartTests {
     }
 
     @Test(
+        "it copes with what others write, and with what its commands leave running",
+        arguments: ["half_written", "emergency_edit", "background_program", "one_spelling"])
+    func inputs(scenario: String) throws {
+        try PythonScript.check("agent/inputs.py", [scenario, PythonScript.programs])
+    }
+
+    @Test(
         "it waits for its own address, and serves DNS meanwhile", .needs(.ip),
         .needs(.networkNamespace))
     func lateNetwork() throws {

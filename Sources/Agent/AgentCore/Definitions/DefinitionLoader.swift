@@ -55,7 +55,9 @@ package actor DefinitionLoader<Item: Definition> {
     package var all: [Item]? { unread.isEmpty ? items ?? [] : nil }
 
     /// Whether the definitions in the directories are in effect. Those in the store may be missing.
-    var hasAppliedFiles: Bool { unread.isSubset(of: [storedPrefix ?? ""]) && !isDelivering }
+    var hasAppliedFiles: Bool { hasReadDirectories && !isDelivering }
+
+    private var hasReadDirectories: Bool { unread.isSubset(of: [storedPrefix ?? ""]) }
 
     /// Runs until the task is cancelled.
     package func run() async {
@@ -112,18 +114,18 @@ package actor DefinitionLoader<Item: Definition> {
         async
     {
         definitions.replace(contents, under: prefix)
+        // A directory whose files are still settling may have the checks of a stored service, the
+        // other templates of a command, or a template whose source is a skipped file.
+        guard hasReadDirectories else { return }
         if unread.isEmpty { definitions.restored = [:] }
         updateCache()
         let content = definitions.content
         for fault in content.errors where !errors.contains(fault) { log.error("\(fault)") }
         errors = content.errors + [rejection].compactMap { $0 }
-        // Until all directories are read, a skipped file may turn out to be a template's source.
-        if unread.isSubset(of: [storedPrefix ?? ""]) {
-            for warning in content.warnings where !warnings.contains(warning) {
-                log.warning("\(warning)")
-            }
-            warnings = Set(content.warnings)
+        for warning in content.warnings where !warnings.contains(warning) {
+            log.warning("\(warning)")
         }
+        warnings = Set(content.warnings)
         let coverage: LoadProgress =
             if !unread.isEmpty {
                 .partial

@@ -3,21 +3,32 @@ import MartletTextDecoding
 
 /// Keeps a service's last instances in a rendered file when it has no healthy one. The rest of the
 /// file stays up to date.
-package struct EmptyServiceGuard: Sendable {
+package struct EmptyServiceGuard: Equatable, Sendable {
     /// When the instances are kept.
     package enum Policy: Sendable {
         case never
         /// Only if they vanish soon after an outage of the store, which can expire the leases of
         /// healthy nodes.
         case afterOutage
+        /// Whenever the service has no healthy instance.
         case always
+        /// Also whenever a `service` call, with its tag and states, finds none.
+        case eachCall
+
+        var outlastsRestart: Bool { self == .always || self == .eachCall }
     }
 
     /// The instances of the services that the last rendering read, if one was healthy. Names are
     /// in lower case.
     private(set) var serving: [ExactText: [ServiceInstance]]
+    /// What the `service` calls of the last rendering returned. A call that the template no longer
+    /// makes is forgotten, so a switch to another tag takes effect.
+    private(set) var results: [ServiceCall: [ServiceInstance]]
 
-    init(serving instances: [ServiceInstance] = []) {
+    init(
+        serving instances: [ServiceInstance] = [], results: [ServiceCall: [ServiceInstance]] = [:]
+    ) {
+        self.results = results
         serving = Dictionary(grouping: instances) { $0.service.lowercased().exact }
     }
 
@@ -40,7 +51,7 @@ package struct EmptyServiceGuard: Sendable {
         return (second, template.render(second))
     }
 
-    /// Records a complete rendering, and returns the services whose instances it kept.
+    /// Records a complete rendering, and returns the services and calls whose instances it kept.
     mutating func record(_ view: TemplateView) -> [String] {
         guard let catalog = view.catalog else { return [] }
         serving = [:]
@@ -50,7 +61,8 @@ package struct EmptyServiceGuard: Sendable {
                 serving[name] = instances
             }
         }
-        return serving.keys.filter { catalog.retained[$0] != nil }.sorted().map(\.text)
+        results = view.results
+        return view.kept.sorted()
     }
 
     private func apply(
@@ -58,6 +70,8 @@ package struct EmptyServiceGuard: Sendable {
         after view: TemplateView?
     ) -> TemplateCatalog {
         var catalog: TemplateCatalog = catalog
+        catalog.lastResults = results
+        catalog.guardsEachCall = policy == .eachCall
         for (name, earlier) in serving where policy != .never {
             let isHealthy: (ServiceInstance) -> Bool = Self.healthTest(for: name, in: view)
             let current: [ServiceInstance] = catalog.instances(matching: name.text)
@@ -67,7 +81,7 @@ package struct EmptyServiceGuard: Sendable {
             if isAfterOutage, hasVanished {
                 catalog.retained[name] = earlier
                 catalog.retainedNames.formUnion(earlier.map(\.service.exact))
-            } else if policy == .always {
+            } else if policy != .afterOutage {
                 catalog.retained[name] = earlier
             }
         }

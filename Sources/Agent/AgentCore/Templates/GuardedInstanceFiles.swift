@@ -7,6 +7,9 @@ import NIOPosix
 import Synchronization
 
 /// Keeps each template's `EmptyServiceGuard` across a restart of the agent.
+///
+/// A file is an `InstanceCache`. The results of calls have the call before their keys, so earlier
+/// releases skip them.
 final class GuardedInstanceFiles: Sendable {
     /// The average rate of writes stays below this.
     private static let maxBytesPerSecond: Int = 20_000
@@ -23,8 +26,21 @@ final class GuardedInstanceFiles: Sendable {
     }
 
     func load(_ destination: String) -> EmptyServiceGuard {
-        unsaved.withLock { $0[destination] }
-            ?? EmptyServiceGuard(serving: InstanceCache(path: path(destination)).read() ?? [])
+        if let state = unsaved.withLock({ $0[destination] }) { return state }
+        var serving: [ServiceInstance] = []
+        var results: [ServiceCall: [ServiceInstance]] = [:]
+        for (key, payload) in InstanceCache(path: path(destination)).file.read() ?? [] {
+            let start: String.Index = key.utf8.firstIndex(of: UInt8(ascii: "/")) ?? key.endIndex
+            guard let place = InstanceKeys().place(of: String(key[start...])),
+                let instance = try? InstanceReader.read(place, value: payload)
+            else { continue }
+            if start == key.startIndex {
+                serving.append(instance)
+            } else {
+                results[ServiceCall(text: String(key[..<start])), default: []].append(instance)
+            }
+        }
+        return EmptyServiceGuard(serving: serving, results: results)
     }
 
     /// A guard without instances has no file.
@@ -59,7 +75,10 @@ final class GuardedInstanceFiles: Sendable {
     /// Returns the number of bytes.
     private func write(_ state: EmptyServiceGuard, to path: String) -> Int {
         let cache = InstanceCache(path: path)
-        let records: [LocalCacheFile.Record] = cache.records(Array(state.serving.values.joined()))
+        var records: [LocalCacheFile.Record] = cache.records(Array(state.serving.values.joined()))
+        for (call, instances) in state.results {
+            records += cache.records(instances).map { (call.text + $0.key, $0.payload) }
+        }
         do {
             if records.isEmpty { unlink(path) } else { try cache.file.write(records) }
         } catch {

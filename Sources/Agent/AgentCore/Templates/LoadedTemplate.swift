@@ -1,10 +1,8 @@
-import FoundationEssentials
 import Glibc
 import MartletGoTemplate
-import MartletSecureTransport
 import MartletTemplateFunctions
 
-/// A parsed template, and the files that it depends on.
+/// A parsed template.
 struct LoadedTemplate {
     /// The result of rendering.
     enum Outcome {
@@ -15,23 +13,26 @@ struct LoadedTemplate {
     }
 
     private let definition: TemplateDefinition
-    /// The template's text; nil if its file is unreadable.
-    private(set) var source: [UInt8]?
-    private var template: Result<ConfigurationTemplate, DefinitionError>
-    /// The modification stamps of the template source and of the files that it has read.
-    private var stamps: [String: FileStamp] = [:]
+    /// The template's text; nil if its file is unreadable or still being written.
+    let source: [UInt8]?
+    /// Nil while its file is being written.
+    private let template: Result<ConfigurationTemplate, DefinitionError>?
 
-    init(_ definition: TemplateDefinition) {
+    init(
+        _ definition: TemplateDefinition,
+        files: SettledFiles<TemplateInputFile> = SettledFiles(.immediate)
+    ) {
         self.definition = definition
-        source = Self.read(definition.source)
-        template = Self.parse(source, definition)
-        if case .file(let path) = definition.source { stamps[path] = FileStamp(path) }
-    }
-
-    private static func read(_ source: TemplateDefinition.Source) -> [UInt8]? {
-        switch source {
-        case .text(let text): Array(text.utf8)
-        case .file(let path): (try? Data(contentsOf: URL(filePath: path))).map { Array($0) }
+        switch definition.source {
+        case .text(let text):
+            source = Array(text.utf8)
+            template = Self.parse(source, definition)
+        case .file(let path):
+            let file: TemplateInputFile? = files.contents(of: path)
+            // An edited definition may not suit the earlier text.
+            let isChanging: Bool = files.isChanging(.contents(path))
+            source = isChanging ? nil : file?.bytes
+            template = isChanging ? nil : Self.parse(source, definition)
         }
     }
 
@@ -96,6 +97,7 @@ struct LoadedTemplate {
 
     /// - Parameter revealsValues: whether messages may quote data, for output to a terminal.
     func render(_ view: TemplateView, revealsValues: Bool = false) -> Outcome {
+        guard let template else { return .waiting(["the template's file to stop changing"]) }
         do throws(DefinitionError) {
             let template = try template.get()
             do throws(TemplateError) {
@@ -116,32 +118,5 @@ struct LoadedTemplate {
         } catch {
             return .failed(error)
         }
-    }
-
-    /// The directories of the files that the template depends on.
-    var directories: Set<String> {
-        Set(
-            stamps.keys.map {
-                $0.lastIndex(of: "/").map($0.prefix(through:)).map(String.init) ?? "."
-            })
-    }
-
-    /// Starts tracking the files among these dependencies.
-    mutating func track(_ questions: Set<TemplateDependency>) {
-        for case .file(let path) in questions where stamps[path] == nil {
-            stamps[path] = FileStamp(path)
-        }
-    }
-
-    /// Returns whether any tracked file has changed, and parses the template again if its source
-    /// has.
-    mutating func hasChanged() -> Bool {
-        let changed = stamps.keys.filter { stamps[$0] != FileStamp($0) }
-        for path in changed { stamps[path] = FileStamp(path) }
-        if case .file(let path) = definition.source, changed.contains(path) {
-            source = Self.read(definition.source)
-            template = Self.parse(source, definition)
-        }
-        return !changed.isEmpty
     }
 }

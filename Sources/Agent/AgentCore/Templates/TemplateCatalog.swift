@@ -10,6 +10,10 @@ struct TemplateCatalog {
     var retained: [ExactText: [KVDiscovery.ServiceInstance]] = [:]
     /// The services that are listed even though the directory may lack them.
     var retainedNames: Set<ExactText> = []
+    /// What the `service` calls of the last rendering returned.
+    var lastResults: [ServiceCall: [KVDiscovery.ServiceInstance]] = [:]
+    /// Whether a call keeps its last result also while its service has other healthy instances.
+    var guardsEachCall: Bool = false
 
     var services: [ServiceSummary] {
         retainedNames.union(current.names[.services].map(\.exact)).sorted().map(\.text).map {
@@ -23,6 +27,23 @@ struct TemplateCatalog {
 
     func instances(matching name: String) -> [KVDiscovery.ServiceInstance] {
         retained[name.lowercased().exact] ?? current.directory.instances(matching: name)
+    }
+
+    /// The instances from which a `service` call selects, and the name under which the status
+    /// reports them if they are earlier ones. A call that finds current instances shows only those.
+    func candidates(for query: ServiceQuery) -> (
+        instances: [KVDiscovery.ServiceInstance], keptAs: String?
+    ) {
+        let present: [KVDiscovery.ServiceInstance] = current.directory.instances(
+            matching: query.name)
+        guard !present.contains(where: query.matches) else { return (present, nil) }
+        let call = ServiceCall(query)
+        let ofService: [KVDiscovery.ServiceInstance]? = retained[query.name.lowercased().exact]
+        if guardsEachCall || ofService != nil, let last = lastResults[call] {
+            return (last, ofService == nil ? call.title : query.name.lowercased())
+        }
+        guard let ofService, ofService.contains(where: query.matches) else { return (present, nil) }
+        return (ofService, query.name.lowercased())
     }
 
     func node(of instance: KVDiscovery.ServiceInstance) -> ServiceNode {

@@ -78,6 +78,10 @@ package struct TemplateDefinition: Definition {
         if case .file(let path) = source { [path, destination] } else { [destination] }
     }
 
+    var sourceFile: LocalInput? {
+        if case .file(let path) = source { .contents(path) } else { nil }
+    }
+
     /// Creates a definition with default settings.
     package init(_ source: Source, destination: String) {
         self.source = source

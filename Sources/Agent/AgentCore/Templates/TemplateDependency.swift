@@ -4,7 +4,7 @@ enum TemplateDependency: Hashable, Sendable {
     case key([UInt8])
     case prefix([UInt8])
     case catalog(InstanceCatalog.Topic)
-    case file(String)
+    case file(LocalInput)
     /// The addresses of a host.
     case host(String)
 
@@ -16,6 +16,8 @@ enum TemplateDependency: Hashable, Sendable {
         case .catalog, .file, .host: false
         }
     }
+
+    var localInput: LocalInput? { if case .file(let input) = self { input } else { nil } }
 
     var readsCatalog: Bool { if case .catalog = self { true } else { false } }
 

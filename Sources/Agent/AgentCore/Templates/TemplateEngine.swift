@@ -29,8 +29,11 @@ package actor TemplateEngine {
         var dependencies: Set<TemplateDependency> = []
         /// Nil until the first rendering loads it.
         var emptyServices: EmptyServiceGuard?
-        /// The services whose earlier instances the file has.
+        /// The services and calls whose earlier instances the file has.
         var retained: [String] = []
+        /// Whether the last rendering was offered earlier instances, even if it took none.
+        var isGuarded: Bool = false
+        let definedAt: ContinuousClock.Instant = .now
         var problem: Problem? {
             didSet { if problem != oldValue { problemCount += 1 } }
         }
@@ -45,6 +48,10 @@ package actor TemplateEngine {
         var due: ContinuousClock.Instant?
         /// The revisions of the key changes since the last rendering.
         var revisions: Set<Int64> = []
+
+        var localInputs: [LocalInput] {
+            dependencies.compactMap(\.localInput) + [definition.sourceFile].compactMap(\.self)
+        }
     }
 
     /// Changes within this window are batched, such as a transaction's keys or instances that start
@@ -55,6 +62,8 @@ package actor TemplateEngine {
     private static let minFileScanInterval: Duration = .milliseconds(250)
     /// How long a pass waits for the first read of a prefix or of the catalog.
     private static let firstReadWait: Duration = .seconds(5)
+    /// How long a pass waits for the files of a new definition to settle.
+    private static let firstFileWait: Duration = SettlingTimes.standard.usual * 2
 
     private let client: KVClient
     private let machine: ServiceDefinition.Machine
@@ -85,6 +94,9 @@ package actor TemplateEngine {
     private var reporting: [[UInt8]: Reporting] = [:]
     private var isOneShot: Bool = false
     private var hosts = HostAddresses()
+    private let localFiles = SettledFiles<TemplateInputFile>(.standard)
+    private let fileWakeups = Wakeups()
+    private var hangupCount: Int = 0
 
     /// The rollout status reporting for one prefix that templates read.
     private struct Reporting {
@@ -140,6 +152,7 @@ package actor TemplateEngine {
         pass.order = definitions.map(\.destination)
         pass.isOrderComplete = progress == .complete
         wakeups.wake()
+        fileWakeups.wake()
         let wanted = Dictionary(
             definitions.map { ($0.destination, $0) }, uniquingKeysWith: { first, _ in first })
         for path in Array(templates.keys) where wanted[path] == nil {
@@ -153,7 +166,8 @@ package actor TemplateEngine {
             pass.definitions[path] = definition
             pass.renderings[path] = nil
             setDependencies([], of: path)
-            var next = Watched(definition: definition, template: LoadedTemplate(definition))
+            var next = Watched(
+                definition: definition, template: LoadedTemplate(definition, files: localFiles))
             if templates[path]?.definition.keepsLastInstances == definition.keepsLastInstances {
                 next.emptyServices = templates[path]?.emptyServices
             }
@@ -167,6 +181,7 @@ package actor TemplateEngine {
         let now: ContinuousClock.Instant = .now
         for path in Array(templates.keys) { templates[path]?.due = now }
         pass.retriesFailures = true
+        hangupCount += 1
         wakeups.wake()
     }
 
@@ -181,16 +196,18 @@ package actor TemplateEngine {
         recovering = known.isRecovering ? known : nil
         for path in Set(changed.flatMap { readers[$0] }) { markDirty(path) }
         guard isFirst || hasSettled else { return }
-        for (path, watched) in templates where isFirst || !watched.retained.isEmpty {
+        for (path, watched) in templates where isFirst || watched.isGuarded {
             markDirty(path)
         }
     }
 
     private func setDependencies(_ new: Set<TemplateDependency>, of path: String) {
-        for case .catalog(let topic) in new.symmetricDifference(templates[path]?.dependencies ?? [])
-        {
+        let changed: Set<TemplateDependency> = new.symmetricDifference(
+            templates[path]?.dependencies ?? [])
+        for case .catalog(let topic) in changed {
             readers.count(path, under: topic, new.contains(.catalog(topic)) ? 1 : -1)
         }
+        if changed.contains(where: { $0.localInput != nil }) { fileWakeups.wake() }
         templates[path]?.dependencies = new
     }
 
@@ -226,24 +243,32 @@ package actor TemplateEngine {
     /// Watches template sources and the files that templates read. It also refreshes host
     /// addresses, which have no change notification.
     private func watchFiles() async {
-        let wakeups = Wakeups()
-        let notices = InotifyWatcher(wakeups)
-        wakeups.wake()
-        for await _ in wakeups {
-            wakeups.wake(at: .now + Self.filePollInterval)
-            for directory in Set(templates.values.flatMap(\.template.directories)) {
+        let notices = InotifyWatcher(fileWakeups)
+        fileWakeups.wake()
+        for await _ in fileWakeups {
+            fileWakeups.wake(at: .now + Self.filePollInterval)
+            let inputs: Set<LocalInput> = Set(templates.values.flatMap(\.localInputs))
+            for directory in Set(inputs.map { PathName.clean(PathName.directory(of: $0.path)) }) {
                 notices.add(directory)
             }
             for case .host(let name) in Set(templates.values.flatMap(\.dependencies)) {
                 _ = hosts.addresses(of: name)
             }
-            for path in Array(templates.keys) where templates[path]?.template.hasChanged() == true {
-                markDirty(path)
-            }
+            filesChanged(localFiles.refresh(inputs))
+            localFiles.nextRefresh.map(fileWakeups.wake(at:))
             for path in templates.keys where !isOneShot {
                 await deployer?.detectOverwrite(of: path)
             }
             try? await Task.sleep(for: Self.minFileScanInterval)
+        }
+    }
+
+    private func filesChanged(_ changed: Set<LocalInput>) {
+        for (path, watched) in templates where !changed.isDisjoint(with: watched.localInputs) {
+            if watched.definition.sourceFile.map(changed.contains) == true {
+                templates[path]?.template = LoadedTemplate(watched.definition, files: localFiles)
+            }
+            markDirty(path)
         }
     }
 
@@ -265,6 +290,8 @@ package actor TemplateEngine {
         for await _ in wakeups {
             for path in duePaths(at: .now) { pass.renderings[path] = render(path) }
             followKeys()
+            // A rendering may be the first to find that a file is being written.
+            localFiles.nextRefresh.map(fileWakeups.wake(at:))
             if let deadline = firstReadDeadline, deadline > .now {
                 wakeups.wake(at: deadline)
             } else if !pass.isEmpty {
@@ -291,7 +318,10 @@ package actor TemplateEngine {
         let lacksCatalog: Bool =
             catalog == nil
             && templates.values.contains { $0.dependencies.contains(where: \.readsCatalog) }
-        return (firstReads.values + (lacksCatalog ? [firstCatalogRead] : [])).max()
+        let firstFileReads: [ContinuousClock.Instant] = templates.values
+            .filter { !$0.hasRendered && $0.localInputs.contains(where: localFiles.isChanging) }
+            .map { $0.definedAt + Self.firstFileWait }
+        return (firstReads.values + firstFileReads + (lacksCatalog ? [firstCatalogRead] : [])).max()
     }
 
     /// Returns nil if the template fails or waits.
@@ -307,9 +337,12 @@ package actor TemplateEngine {
         let (view, outcome) = emptyServices.render(
             watched.template, watched.definition.keepsLastInstances, catalog,
             isAfterOutage: isAfterOutage
-        ) { TemplateView(watched.template.effectiveDefinition, keys, $0, hosts, on: machine) }
+        ) {
+            TemplateView(
+                watched.template.effectiveDefinition, keys, $0, hosts, on: machine,
+                files: localFiles)
+        }
         setDependencies(view.dependencies, of: path)
-        templates[path]?.template.track(view.dependencies)
         switch outcome {
         case .waiting(let calls):
             let keys = watched.definition.keys.joined(separator: ", ")
@@ -328,8 +361,8 @@ package actor TemplateEngine {
             templates[path]?.problem = trouble
         case .complete(let contents, let files):
             let retained: [String] = emptyServices.record(view)
-            if watched.definition.keepsLastInstances == .always,
-                emptyServices.serving != templates[path]?.emptyServices?.serving
+            if watched.definition.keepsLastInstances.outlastsRestart,
+                emptyServices != templates[path]?.emptyServices
             {
                 guardedFiles?.save(emptyServices, of: path)
             }
@@ -338,6 +371,7 @@ package actor TemplateEngine {
                 log.warning("\(Self.retentionText(retained))", metadata: ["file": "\(path)"])
             }
             templates[path]?.retained = retained
+            templates[path]?.isGuarded = view.catalog?.retained.isEmpty == false
             templates[path]?.hasRendered = true
             templates[path]?.problem = nil
             templates[path]?.isRendering = true
@@ -352,7 +386,7 @@ package actor TemplateEngine {
 
     private func loadGuard(of definition: TemplateDefinition) -> EmptyServiceGuard {
         // A file that is no longer kept up to date must not come back into use.
-        guard definition.keepsLastInstances == .always else {
+        guard definition.keepsLastInstances.outlastsRestart else {
             guardedFiles?.save(EmptyServiceGuard(), of: definition.destination)
             return EmptyServiceGuard()
         }
@@ -394,20 +428,55 @@ package actor TemplateEngine {
         let name = String(decoding: prefix, as: UTF8.self)
         let reports = SubscriberStatusReporter(client, of: subscriber, range: name)
         reporting[prefix] = Reporting(reports: reports)
+        var retries = DenialRetries()
+        while let denial = await watch(prefix, reports: reports) {
+            let start: ContinuousClock.Instant = .now
+            let hangups: Int = hangupCount
+            var need: DenialRetries.Need
+            repeat {
+                guard (try? await Task.sleep(for: retries.nextPause())) != nil else { return }
+                need = self.need(for: prefix)
+                retries.report(denial, of: name, need, to: log)
+            } while hangupCount == hangups && !retries.beginRetry(need, after: .now - start)
+        }
+    }
+
+    private func need(for prefix: [UInt8]) -> DenialRetries.Need {
+        let unrendered: [Watched] = templates.values.filter { watched in
+            let lacksFile: Bool = watched.problem != nil || !watched.hasRendered
+            return lacksFile && watched.dependencies.contains { $0.prefix == prefix }
+        }
+        guard !unrendered.isEmpty else { return .dispensable }
+        let isLoading: Bool = firstReadDeadline.map { $0 > .now } ?? false
+        return isLoading || unrendered.allSatisfy { $0.due != nil } ? .unknown : .needed
+    }
+
+    /// Runs until the task is cancelled, or returns the denial of the first read.
+    private func watch(_ prefix: [UInt8], reports: SubscriberStatusReporter) async
+        -> KVClientError?
+    {
+        let name = String(decoding: prefix, as: UTF8.self)
         let updates: RetriedRange<SubscriberRange> =
             client.follow(.prefix(prefix), as: subscriber, reports: reports) { [log] in
                 log.info("cannot read rollouts, so templates use the stable values: \($0)")
-            }.retryingRejections { [log] in log.error("cannot watch \(name): \($0)") }
+            }.retryingRejections()
         // A late update would bring a forgotten prefix back, without a watch.
         for await update in updates where !Task.isCancelled {
             switch update {
             case .state(_, let revision), .changes(_, let revision):
                 reporting[prefix]?.values.recordUpdate(revision)
                 reporting[prefix]?.nextAttempt = .now
+            case .interrupted(let error) where !error.isRetryable:
+                if error.kind == .refused(.permissionDenied), !keys.prefixes.contains(prefix) {
+                    if !keys.isDenied(.prefix(prefix)) { keysChanged(update, of: prefix) }
+                    return error
+                }
+                log.error("cannot watch \(name): \(error)")
             case .interrupted, .resumed: break
             }
             keysChanged(update, of: prefix)
         }
+        return nil
     }
 
     /// Reports to the cluster whether templates applied or rejected the values that they received.
@@ -493,6 +562,9 @@ package actor TemplateEngine {
     /// Why an installed file may differ from the store; nil if it does not.
     private func caveat(about watched: Watched, unconfirmed: [TemplateDependency]) -> String? {
         guard watched.retained.isEmpty else { return Self.retentionText(watched.retained) }
+        guard !watched.localInputs.contains(where: localFiles.isChanging) else {
+            return "waiting for the template, or a file that it reads, to stop changing"
+        }
         guard watched.dependencies.isDisjoint(with: unconfirmed) else {
             return "may be stale: the store was restored, and instances are registering again"
         }

@@ -1,4 +1,3 @@
-import FoundationEssentials
 import Glibc
 import KVDiscovery
 import MartletTemplateFunctions
@@ -14,6 +13,7 @@ final class TemplateView: TemplateData {
     let catalog: TemplateCatalog?
     private let machine: ServiceDefinition.Machine
     private let hosts: HostAddresses
+    private let files: SettledFiles<TemplateInputFile>
     /// The prefix that is prepended to the template's keys.
     private let base: [UInt8]
     private let scope: KeyScope
@@ -28,11 +28,17 @@ final class TemplateView: TemplateData {
     private(set) var areServicesPassing: Bool = true
     /// In lower case.
     private var servicesWithWarningsUsed: Set<ExactText> = []
+    /// The results of the `service` calls that a later rendering may keep. None is empty.
+    private(set) var results: [ServiceCall: [KVDiscovery.ServiceInstance]] = [:]
+    /// The services and calls whose earlier instances the template has received.
+    private(set) var kept: Set<String> = []
 
     init(
         _ definition: TemplateDefinition, _ keys: KeyCache, _ catalog: TemplateCatalog?,
-        _ hosts: HostAddresses, on machine: ServiceDefinition.Machine
+        _ hosts: HostAddresses, on machine: ServiceDefinition.Machine,
+        files: SettledFiles<TemplateInputFile> = SettledFiles(.immediate)
     ) {
+        self.files = files
         self.hosts = hosts
         self.keys = keys
         self.catalog = catalog
@@ -206,12 +212,31 @@ final class TemplateView: TemplateData {
     }
 
     func instances(of service: String) -> LookupResult<[MartletTemplateFunctions.ServiceInstance]> {
+        read(service) { $0.instances(matching: service) }
+    }
+
+    func candidates(for query: ServiceQuery) -> LookupResult<
+        [MartletTemplateFunctions.ServiceInstance]
+    > {
+        read(query.name) { catalog in
+            let (instances, keptAs) = catalog.candidates(for: query)
+            if let keptAs { kept.insert(keptAs) }
+            let result: [KVDiscovery.ServiceInstance] = instances.filter(query.matches)
+            if query.acceptsPassing, !result.isEmpty { results[ServiceCall(query)] = result }
+            return instances
+        }
+    }
+
+    private func read(
+        _ service: String, select: (TemplateCatalog) -> [KVDiscovery.ServiceInstance]
+    ) -> LookupResult<[MartletTemplateFunctions.ServiceInstance]> {
         dependencies.insert(.catalog(.service(service.lowercased().exact)))
         guard let catalog else { return .notYet }
-        let instances: [KVDiscovery.ServiceInstance] = catalog.instances(matching: service)
-        if !instances.contains(where: { $0.status == .passing }) { areServicesPassing = false }
+        if !catalog.instances(matching: service).contains(where: { $0.status == .passing }) {
+            areServicesPassing = false
+        }
         return .known(
-            instances.map { instance in
+            select(catalog).map { instance in
                 let node: ServiceNode = catalog.node(of: instance)
                 inputs.add(instance)
                 inputs.add(node)
@@ -236,6 +261,10 @@ final class TemplateView: TemplateData {
     func node(_ name: String) -> LookupResult<(node: ServiceNode?, services: Set<String>)> {
         dependencies.insert(.catalog(.node(name.lowercased().exact)))
         guard let found = catalog?.node(named: name) else { return .notYet }
+        for service in found.services.map({ $0.lowercased() })
+        where catalog?.retained[service.exact]?.contains(where: { $0.nodeName == name }) == true {
+            kept.insert(service)
+        }
         inputs.add(found.node)
         inputs.add(found.services)
         return .known(found)
@@ -247,20 +276,27 @@ final class TemplateView: TemplateData {
     // MARK: - This node
 
     func file(_ path: String) -> LookupResult<[UInt8]?> {
-        dependencies.insert(.file(path))
-        if let sandbox, let target = PathName.real(path) {
-            guard let root = PathName.real(sandbox), root == "/" || target.hasPrefix(root + "/")
-            else { return .refused("the file is outside sandbox_path; move it there") }
-        }
-        let contents = (try? Data(contentsOf: URL(filePath: path))).map { Array($0) }
-        redactor.add(contents ?? [])
-        inputs.add(bytes: contents ?? [])
-        return .known(contents)
+        dependencies.insert(.file(.contents(path)))
+        let refusal: String = "the file is outside sandbox_path; move it there"
+        guard isInSandbox(PathName.real(path)) else { return .refused(refusal) }
+        guard let file = files.contents(of: path) else { return .notYet }
+        // The contents may be from before a link was changed.
+        guard isInSandbox(file.target) else { return .refused(refusal) }
+        redactor.add(file.bytes ?? [])
+        inputs.add(bytes: file.bytes ?? [])
+        return .known(file.bytes)
+    }
+
+    /// - Parameter target: a path without links; nil for a missing file.
+    private func isInSandbox(_ target: String?) -> Bool {
+        guard let sandbox, let target else { return true }
+        guard let root = PathName.real(sandbox) else { return false }
+        return root == "/" || target.hasPrefix(root + "/")
     }
 
     func exists(_ path: String) -> LookupResult<Bool> {
-        dependencies.insert(.file(path))
-        return recorded(FileManager.default.fileExists(atPath: path))
+        dependencies.insert(.file(.existence(path)))
+        return files.exists(path).map(recorded) ?? .notYet
     }
 
     func environment(_ name: String) -> [UInt8]? {
@@ -307,7 +343,7 @@ extension MartletTemplateFunctions.ServiceInstance {
 }
 
 extension MartletTemplateFunctions.ServiceInstance.Status {
-    fileprivate init(_ status: KVDiscovery.ServiceInstance.Status) {
+    init(_ status: KVDiscovery.ServiceInstance.Status) {
         switch status {
         case .passing: self = .passing
         case .warning: self = .warning

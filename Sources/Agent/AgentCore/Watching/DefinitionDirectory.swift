@@ -4,8 +4,8 @@ import MartletSecureTransport
 /// A directory of definition files.
 package struct DefinitionDirectory: Hashable, Sendable {
     /// The result of one scan.
-    struct Listing: Equatable {
-        var files: [String: FileStamp] = [:]
+    struct Listing {
+        var files: Set<String> = []
         /// Entries that are not read, with the reason.
         var skipped: [String: DefinitionError] = [:]
     }
@@ -36,7 +36,7 @@ package struct DefinitionDirectory: Hashable, Sendable {
         var listing = Listing()
         if isExplicit, FileStamp(path) != .missing {
             visit(PathName.clean(PathName.directory(of: path)))
-            listing.files[path] = FileStamp(path)
+            listing.files.insert(path)
         } else {
             try scan(path, depth: 0, into: &listing, visit)
         }
@@ -49,14 +49,13 @@ package struct DefinitionDirectory: Hashable, Sendable {
         visit(directory)
         for name in try names(in: directory, isRequired: isExplicit && depth == 0) {
             let entry = directory == "/" ? "/\(name)" : "\(directory)/\(name)"
-            let stamp = FileStamp(entry)
             let isDefinition = extensions.contains(where: name.hasSuffix)
             func skip(_ cause: String, _ remedy: String) {
                 listing.skipped[entry] = .warning(file: entry, cause: cause, remedy: remedy)
             }
-            if stamp != .missing {
+            if FileStamp(entry) != .missing {
                 if isDefinition {
-                    listing.files[entry] = stamp
+                    listing.files.insert(entry)
                 } else if !Self.ignoredSuffixes.contains(where: name.hasSuffix) {
                     skip(
                         "the file is not read",

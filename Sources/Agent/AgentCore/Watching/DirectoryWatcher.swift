@@ -1,7 +1,7 @@
 import MartletFileAccess
 import MartletTextDecoding
 
-/// Yields the definition files of a directory, and again whenever one of them changes.
+/// Yields the definition files of a directory, and again whenever a change has settled.
 ///
 /// It uses inotify, and also polls to cover network file systems and directories that are created
 /// or mounted later.
@@ -12,8 +12,8 @@ package struct DirectoryWatcher: AsyncSequence, Sendable {
     /// Handwritten definitions are never larger.
     private static let maxFileBytes = 1 << 20
     private static let pollInterval = Duration.seconds(5)
-    /// Editors and tools write a file in several steps.
-    private static let settlingTime = Duration.milliseconds(50)
+    /// A busy directory would otherwise cause a scan for each write.
+    private static let minScanInterval: Duration = .milliseconds(50)
 
     private let directory: DefinitionDirectory
 
@@ -27,8 +27,13 @@ package struct DirectoryWatcher: AsyncSequence, Sendable {
 
     package struct Iterator: AsyncIteratorProtocol {
         private let follower: DirectoryWatcher
-        private var known: DefinitionDirectory.Listing?
-        private var contents: [ExactText: Contents] = [:]
+        private let files = SettledFiles<Contents>(.standard, read: DirectoryWatcher.read)
+        /// The listed files, and those whose removal has not settled.
+        private var paths: Set<String> = []
+        /// The entries that have no current contents, with the reason.
+        private var unusable: [String: DefinitionError] = [:]
+        /// Nil until the first result.
+        private var contents: [ExactText: Contents]?
         private var fault: DefinitionError?
         private let notices: InotifyWatcher
         private var wakeups: AsyncStream<Void>.Iterator
@@ -46,29 +51,51 @@ package struct DirectoryWatcher: AsyncSequence, Sendable {
         package mutating func next() async -> [ExactText: Contents]? {
             while !Task.isCancelled {
                 do throws(DefinitionError) {
-                    let listing = try follower.directory.scan(visit: notices.add)
-                    if listing != known || fault != nil {
-                        known = listing
-                        fault = nil
-                        contents = listing.skipped.reduce(into: [:]) {
-                            $0[$1.key.exact] = .failure($1.value)
-                        }
-                        for path in listing.files.keys {
-                            contents[path.exact] = DirectoryWatcher.read(path)
-                        }
+                    if update(with: try follower.directory.scan(visit: notices.add)) {
                         return contents
                     }
                 } catch {
                     if error != fault {
                         fault = error
-                        return contents.merging([(error.file + "/").exact: .failure(error)]) { $1 }
+                        var failed: [ExactText: Contents] = contents ?? [:]
+                        failed[(error.file + "/").exact] = .failure(error)
+                        return failed
                     }
                 }
                 timer.wake(at: .now + DirectoryWatcher.pollInterval)
                 _ = await wakeups.next()
-                try? await Task.sleep(for: DirectoryWatcher.settlingTime)
+                try? await Task.sleep(for: DirectoryWatcher.minScanInterval)
             }
             return nil
+        }
+
+        /// Returns whether there are new `contents` to yield.
+        private mutating func update(with listing: DefinitionDirectory.Listing) -> Bool {
+            paths.formUnion(listing.files)
+            let settled: Set<LocalInput> = files.refresh(Set(paths.map(LocalInput.contents)))
+            defer { files.nextRefresh.map(timer.wake(at:)) }
+            paths = paths.filter { !files.isGone(.contents($0)) }
+            var errors: [String: DefinitionError] = listing.skipped.filter {
+                !paths.contains($0.key)
+            }
+            for path in paths where files.keepsChanging(.contents(path)) {
+                errors[path] = DefinitionError(
+                    file: path, cause: "the file keeps changing, so it is not read",
+                    remedy: "stop the program that writes it")
+            }
+            let hasNews: Bool = !settled.isEmpty || errors != unusable || fault != nil
+            guard hasNews || contents == nil else { return false }
+            var next: [ExactText: Contents] = [:]
+            for (path, error) in errors { next[path.exact] = .failure(error) }
+            for path in paths where errors[path] == nil {
+                next[path.exact] = files.contents(of: path)
+                // At the start, a file that is left out would deregister its services.
+                if contents == nil, next[path.exact] == nil { return false }
+            }
+            contents = next
+            unusable = errors
+            fault = nil
+            return true
         }
     }
 

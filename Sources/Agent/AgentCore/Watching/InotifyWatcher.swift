@@ -1,6 +1,5 @@
 import Dispatch
 import Glibc
-import Synchronization
 
 /// Wakes a task when inotify reports a change in a directory.
 ///
@@ -14,7 +13,6 @@ final class InotifyWatcher: Sendable {
     private let descriptor: Int32
     /// Accessed only in `init` and `deinit`.
     private nonisolated(unsafe) let source: any DispatchSourceRead
-    private let directories = Mutex<Set<String>>([])
 
     /// Creates a watcher that signals `wakeups` on every event.
     init(_ wakeups: Wakeups) {
@@ -39,10 +37,9 @@ final class InotifyWatcher: Sendable {
         source.cancel()
     }
 
-    /// Adds a directory to watch. If it does not exist, the next call tries again.
+    /// Watches a directory if it exists. Call it before each scan, because a deploy may have replaced
+    /// the directory.
     func add(_ directory: String) {
-        guard descriptor >= 0, !directories.withLock({ $0.contains(directory) }) else { return }
-        guard inotify_add_watch(descriptor, directory, Self.events) >= 0 else { return }
-        directories.withLock { _ = $0.insert(directory) }
+        if descriptor >= 0 { inotify_add_watch(descriptor, directory, Self.events) }
     }
 }

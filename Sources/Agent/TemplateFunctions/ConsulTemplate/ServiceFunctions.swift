@@ -14,8 +14,9 @@ struct ServiceFunctions {
         try data.check(datacenter: query.datacenter)
         if query.states?.contains(.warning) ?? true { data.noteUseOfWarnings(of: query.name) }
         let near = query.near == "_agent" ? data.ownNode : query.near
-        let instances = try instances(of: query.name, meter)
-            .filter(query.matches)
+        let candidates = try data.candidates(for: query).get("the service \(query.name)")
+        try meter.spend(candidates.count)
+        let instances = candidates.filter { query.matches(tags: $0.tags, status: $0.status) }
             .sorted { left, right in
                 let isNear = (left.node.name == near, right.node.name == near)
                 guard isNear.0 == isNear.1 else { return isNear.0 }

@@ -2,16 +2,17 @@ import MartletGoTemplate
 import MartletTextDecoding
 
 /// The parsed argument of `service "tag.name@datacenter~near|states"`.
-struct ServiceQuery {
-    let name: String
+public struct ServiceQuery {
+    /// The service's name.
+    public let name: String
     /// The required tag; empty for any.
-    let tag: String
+    public let tag: String
     /// The datacenter; empty for the local one.
     let datacenter: String
     /// The node whose instances are listed first; nil for no preference.
     let near: String?
     /// The accepted health states; nil for all.
-    let states: Set<ServiceInstance.Status>?
+    public let states: Set<ServiceInstance.Status>?
 
     init(_ written: String) throws(Failure) {
         var rest = written[...]
@@ -66,9 +67,9 @@ struct ServiceQuery {
         return isAny ? nil : states
     }
 
-    /// Whether an instance has the required tag and state.
-    func matches(_ instance: ServiceInstance) -> Bool {
-        let hasTag = tag.isEmpty || instance.tags.contains { $0.lowercased() == tag.lowercased() }
-        return hasTag && states?.contains(instance.status) ?? true
+    /// Whether an instance with these tags and this state is part of the result.
+    public func matches(tags: [String], status: ServiceInstance.Status) -> Bool {
+        let hasTag = tag.isEmpty || tags.contains { $0.lowercased() == tag.lowercased() }
+        return hasTag && states?.contains(status) ?? true
     }
 }

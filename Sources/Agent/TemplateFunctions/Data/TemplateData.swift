@@ -21,6 +21,8 @@ public protocol TemplateData {
     func services() -> LookupResult<[ServiceSummary]>
     /// All instances of a service, healthy or not; empty for an unknown service.
     func instances(of service: String) -> LookupResult<[ServiceInstance]>
+    /// The instances from which a `service` call selects its result.
+    func candidates(for query: ServiceQuery) -> LookupResult<[ServiceInstance]>
     /// Notes that the template also asks for the service's instances in the warning state.
     func noteUseOfWarnings(of service: String)
     /// All nodes.
@@ -74,6 +76,11 @@ extension TemplateData {
     public func isDenied(key: [UInt8]) -> Bool { false }
     /// The default suits stores without permissions.
     public func isDenied(prefix: [UInt8]) -> Bool { false }
+
+    /// The default is all instances of the service.
+    public func candidates(for query: ServiceQuery) -> LookupResult<[ServiceInstance]> {
+        instances(of: query.name)
+    }
 
     /// The default does nothing.
     public func noteUseOfWarnings(of service: String) {}
