@@ -37,8 +37,8 @@ final class InotifyWatcher: Sendable {
         source.cancel()
     }
 
-    /// Watches a directory if it exists. Call it before each scan, because a deploy may have replaced
-    /// the directory.
+    /// Watches a directory if it exists. Call it before each scan, because a deploy may have
+    /// replaced the directory.
     func add(_ directory: String) {
         if descriptor >= 0 { inotify_add_watch(descriptor, directory, Self.events) }
     }
