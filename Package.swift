@@ -156,6 +156,13 @@ let package = Package(
             "Sources/Network/HTTP1Client",
             ["MartletIPAddresses", "MartletTextDecoding", "NIOCore", "NIOHTTP1", "NIOPosix"]),
         library(
+            "Sources/Network/Probing",
+            [
+                "MartletByteCoding", "MartletHTTP1Client", "MartletIPAddresses",
+                "MartletSecureTransport", "MartletSettings", "MartletTextDecoding", "NIOCore",
+                "NIOPosix",
+            ]),
+        library(
             "Sources/Network/HTTP2",
             ["CMartletZlib", "EtcdWire", "MartletTextDecoding", "NIOCore", "NIOHPACK", "NIOHTTP1"]),
         library(
@@ -229,10 +236,10 @@ let package = Package(
                 "MartletByteCoding", "MartletClientCommand", "MartletConfigDocuments",
                 "MartletConsulRecords", "MartletDataDirectory", "MartletDurableLog",
                 "MartletFileAccess", "MartletHTTP1Client", "MartletIPAddresses",
-                "MartletJSONCoding", "MartletLineDiff", "MartletRelease", "MartletReplica",
-                "MartletRollingCore", "MartletSecureTransport", "MartletServiceProcess",
-                "MartletSettings", "MartletSocketTransport", "MartletTextDecoding",
-                "MartletValidation", "NIOCore", "NIOHTTP1", "NIOPosix",
+                "MartletJSONCoding", "MartletLineDiff", "MartletProbing", "MartletRelease",
+                "MartletReplica", "MartletRollingCore", "MartletSecureTransport",
+                "MartletServiceProcess", "MartletSettings", "MartletSocketTransport",
+                "MartletTextDecoding", "MartletValidation", "NIOCore", "NIOHTTP1", "NIOPosix",
             ]),
 
         library("Sources/Agent/FilePlanning"),
@@ -251,18 +258,19 @@ let package = Package(
                 "KVDiscovery", "KVRollouts", "Logging", "MartletByteCoding",
                 "MartletConfigDocuments", "MartletConsulRecords", "MartletFileAccess",
                 "MartletFilePlanning", "MartletGoTemplate", "MartletHTTP1Client", "MartletHTTP2",
-                "MartletIPAddresses", "MartletJSONCoding", "MartletSecureTransport",
-                "MartletServiceProcess", "MartletSettings", "MartletSocketTransport",
-                "MartletTemplateFunctions", "MartletTextDecoding", "MartletYAMLParsing", "NIOCore",
-                "NIOHTTP1", "NIOPosix", "Subprocess", "SystemPackage",
+                "MartletIPAddresses", "MartletJSONCoding", "MartletProbing",
+                "MartletSecureTransport", "MartletServiceProcess", "MartletSettings",
+                "MartletSocketTransport", "MartletTemplateFunctions", "MartletTextDecoding",
+                "MartletYAMLParsing", "NIOCore", "NIOHTTP1", "NIOPosix", "Subprocess",
+                "SystemPackage",
             ]),
         program(
             "Sources/kvagent",
             [
                 "ArgumentParser", "KVClient", "KVDiscovery", "KVRollouts", "Logging",
                 "MartletAgentCore", "MartletClientCommand", "MartletFileAccess",
-                "MartletHTTP1Client", "MartletIPAddresses", "MartletLineDiff", "MartletRelease",
-                "MartletServiceProcess", "MartletSettings", "NIOCore", "NIOPosix",
+                "MartletHTTP1Client", "MartletIPAddresses", "MartletLineDiff", "MartletProbing",
+                "MartletRelease", "MartletServiceProcess", "MartletSettings", "NIOCore", "NIOPosix",
             ]),
 
         library(

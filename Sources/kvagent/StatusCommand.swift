@@ -2,6 +2,7 @@ import ArgumentParser
 import MartletAgentCore
 import MartletClientCommand
 import MartletHTTP1Client
+import MartletProbing
 import NIOCore
 import NIOPosix
 

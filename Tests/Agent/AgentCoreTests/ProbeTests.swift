@@ -151,10 +151,10 @@ import Testing
         var check = CheckDefinition.Request(url: "http://u:p@[::1]:81/a")
         (check.method, check.body) = ("POST", "é")
         var request = try ProbeRequest(check)
-        try request.redirect(to: "b", status: 307)
+        #expect(try request.follow("b", status: 307))
         #expect(request.http.head.uri == "/b" && request.http.head.headers["host"] == ["[::1]:81"])
         #expect(request.http.head.headers.contains(name: "authorization"))
-        try request.redirect(to: "https://[::1]", status: 307)
+        #expect(try request.follow("https://[::1]", status: 307))
         #expect(request.http.head.uri == "/" && request.http.head.headers["host"] == ["[::1]"])
         #expect(!request.http.head.headers.contains(name: "authorization"))
         #expect(

@@ -117,7 +117,7 @@ struct CheckTarget: FuzzTarget {
             }
             try check(request)
             // The body stands in for a server's Location header.
-            if (try? request.redirect(to: definition.body, status: 307)) != nil {
+            if (try? request.follow(definition.body, status: 307)) == true {
                 try check(request)
             }
         case .tcp(let host, let port, _), .grpc(let host, let port, _, _),

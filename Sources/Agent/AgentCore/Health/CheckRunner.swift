@@ -1,4 +1,5 @@
 import KVDiscovery
+import MartletProbing
 import NIOCore
 
 /// Runs the probe of a health check once.
@@ -30,7 +31,7 @@ package struct CheckRunner: Sendable {
         case .http(let request, let security):
             await HTTPProbe.run(request, security, timeout: check.timeout, on: eventLoops)
         case .tcp(let host, let port, let security):
-            await ConnectionProbe.run(
+            await TCPProbe.run(
                 host: host, port: port, security, timeout: check.timeout, on: eventLoops)
         case .grpc(let host, let port, let service, let security):
             await GRPCProbe.run(

@@ -2,6 +2,7 @@ import EtcdWire
 import KVDiscovery
 import MartletHTTP2
 import MartletIPAddresses
+import MartletProbing
 import NIOCore
 
 /// Queries the standard gRPC health service.

@@ -1,4 +1,5 @@
 import KVDiscovery
+import MartletProbing
 import NIOCore
 
 /// Sends an HTTP/2 PING (RFC 9113, section 6.7) and waits for its acknowledgement.

@@ -1,15 +1,10 @@
 import KVDiscovery
 import MartletHTTP1Client
+import MartletProbing
 import NIOCore
 
 /// Sends an HTTP/1.1 request and maps the response to a check status.
-///
-/// It connects like the other probes, and so verifies certificates in the same way. It follows
-/// redirects itself, because their targets need the same validation as the check's own URL.
 enum HTTPProbe {
-    /// Consul's limit, at which it fails the check.
-    private static let maxRedirects = 10
-
     static func run(
         _ check: CheckDefinition.Request, _ security: CheckDefinition.TLSSettings,
         timeout: Duration,
@@ -21,19 +16,10 @@ enum HTTPProbe {
         } catch {
             return CheckResult(.critical, "\(error)")
         }
-        let deadline = NIODeadline.now() + TimeAmount(timeout)
         do {
-            for _ in 0..<maxRedirects {
-                let response = try await send(request, security, until: deadline, on: eventLoops)
-                let status = response.head.status
-                guard check.followsRedirects, [301, 302, 303, 307, 308].contains(status.code),
-                    let location = response.head.headers.first(name: "location")
-                else { return result(of: response, to: request) }
-                try request.redirect(to: location, status: status.code)
-            }
-            return CheckResult(.critical, "stopped after \(maxRedirects) redirects")
-        } catch let error as CheckURL.Invalid {
-            return CheckResult(.critical, "a redirect has an invalid Location: \(error)")
+            let response: HTTP1Response = try await request.send(
+                security, timeout: timeout, on: eventLoops)
+            return result(of: response, to: request)
         } catch {
             return CheckResult(.critical, request.redact(ProbeFailure.text(error, timeout)))
         }
@@ -51,22 +37,5 @@ enum HTTPProbe {
         let text = request.redact(String(decoding: response.body.prefix(end ?? 0), as: UTF8.self))
         let output: String = text.isEmpty ? title : "\(title): \(text)"
         return CheckResult(status.code == 429 ? .warning : .critical, output)
-    }
-
-    private static func send(
-        _ request: ProbeRequest, _ security: CheckDefinition.TLSSettings,
-        until deadline: NIODeadline,
-        on eventLoops: any EventLoopGroup
-    ) async throws -> HTTP1Response {
-        let url = request.url
-        let http = request.http
-        return try await ConnectionProbe.withConnection(
-            url.host, url.port, url.isSecure ? security : nil, Duration(deadline - .now()),
-            on: eventLoops
-        ) { channel in
-            try http.send(on: channel, deadline: deadline)
-        } use: { (response: EventLoopFuture<HTTP1Response>) in
-            try await response.get()
-        }
     }
 }

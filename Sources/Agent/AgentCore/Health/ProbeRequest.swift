@@ -1,10 +1,11 @@
 import MartletHTTP1Client
+import MartletProbing
 import MartletTextDecoding
 import NIOCore
 import NIOHTTP1
 
 /// The request of an HTTP check, validated so that it can be sent as it is.
-struct ProbeRequest {
+struct ProbeRequest: HTTPCheck {
     /// Headers whose values are not credentials, and stay readable in a check's output.
     private static let publicHeaders: Set<String> = [
         "accept", "accept-encoding", "accept-language", "cache-control", "connection",
@@ -29,6 +30,7 @@ struct ProbeRequest {
     private(set) var body: String
     private var method: HTTPMethod
     private var headers = HTTPHeaders()
+    private let followsRedirects: Bool
     private let passwords: [String]
     private var secrets = ValueRedactor()
 
@@ -47,6 +49,7 @@ struct ProbeRequest {
         }
         method = HTTPMethod(rawValue: check.method)
         body = check.body
+        followsRedirects = check.followsRedirects
         passwords = url.passwords
         for field in check.header { try add(field) }
         if let token = url.basicToken, !headers.contains(name: "authorization") {
@@ -99,8 +102,9 @@ struct ProbeRequest {
         return request
     }
 
-    /// Changes the request to follow a redirect (RFC 9110, section 15.4).
-    mutating func redirect(to location: String, status: UInt) throws(CheckURL.Invalid) {
+    /// RFC 9110, section 15.4.
+    mutating func follow(_ location: String, status: UInt) throws(CheckURL.Invalid) -> Bool {
+        guard followsRedirects else { return false }
         let next = try url.resolving(location)
         if status == 303 ? method != .HEAD : status < 303 && method == .POST {
             method = .GET
@@ -111,6 +115,7 @@ struct ProbeRequest {
             for name in Self.originHeaders { headers.remove(name: name) }
         }
         url = next
+        return true
     }
 
     /// Removes the credentials from a string, such as an error page that echoes the request.

@@ -1,4 +1,5 @@
 import KVDiscovery
+import MartletProbing
 import NIOCore
 import NIOPosix
 

@@ -1,4 +1,5 @@
 import KVDiscovery
+import MartletProbing
 
 /// The definition of a health check.
 package struct CheckDefinition: Hashable, Sendable {
@@ -20,13 +21,7 @@ package struct CheckDefinition: Hashable, Sendable {
         }
     }
 
-    /// The TLS settings of a check.
-    package struct TLSSettings: Hashable, Sendable {
-        /// Whether any certificate is accepted.
-        package var skipsVerification = false
-        /// The name to verify the certificate against; nil for the host name.
-        package var serverName: String?
-    }
+    package typealias TLSSettings = ConnectionProbe.TLSSettings
 
     /// The type of a check, with its target.
     package enum Probe: Hashable, Sendable {

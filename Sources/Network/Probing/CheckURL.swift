@@ -5,25 +5,25 @@ import MartletSettings
 import MartletTextDecoding
 
 /// The URL of an HTTP check or of a redirect, which can contain `user:password@`.
-struct CheckURL {
+package struct CheckURL: Sendable {
     /// Why a string is not a usable URL. It never quotes the string.
-    struct Invalid: Error, CustomStringConvertible {
-        let description: String
+    package struct Invalid: Error, CustomStringConvertible {
+        package let description: String
     }
 
-    let isSecure: Bool
+    package let isSecure: Bool
     /// IPv6 addresses have no brackets.
-    let host: String
+    package let host: String
     /// From 0 to 65535; NIO traps on any other.
-    let port: Int
+    package let port: Int
     /// The path and the query, with everything percent-encoded that a request line cannot carry.
-    let target: String
+    package let target: String
     /// The credentials for basic authentication (RFC 7617); nil if the URL has none.
-    private(set) var basicToken: String?
+    package private(set) var basicToken: String?
     /// The password in each form in which a server could echo it.
-    private(set) var passwords: [String] = []
+    package private(set) var passwords: [String] = []
 
-    init(_ url: String) throws(Invalid) {
+    package init(_ url: String) throws(Invalid) {
         let bytes = ArraySlice(url.utf8)
         let scheme = Self.text(bytes.prefix { $0 != UInt8(ascii: ":") }).lowercased()
         guard ["http", "https"].contains(scheme),
@@ -47,21 +47,24 @@ struct CheckURL {
     }
 
     /// The value of the `Host` header.
-    var authority: String {
+    package var authority: String {
         let name: String = host.contains(":") ? String(host.prefix { $0 != "%" }) : host
         let isDefaultPort: Bool = port == (isSecure ? 443 : 80)
         return Authority.text(host: name, port: isDefaultPort ? nil : port)
     }
 
-    func hasSameOrigin(as other: CheckURL) -> Bool {
+    package func hasSameOrigin(as other: CheckURL) -> Bool {
         (isSecure, host.lowercased(), port) == (other.isSecure, other.host.lowercased(), other.port)
     }
 
+    /// Whether a `Location` header begins with a scheme.
+    package static func isAbsolute(_ location: String) -> Bool {
+        location.prefixMatch(of: /[A-Za-z][A-Za-z0-9+.-]*:/) != nil
+    }
+
     /// The URL that a `Location` header names, which may be relative to this one.
-    func resolving(_ location: String) throws(Invalid) -> CheckURL {
-        if location.prefixMatch(of: /[A-Za-z][A-Za-z0-9+.-]*:/) != nil {
-            return try CheckURL(location)
-        }
+    package func resolving(_ location: String) throws(Invalid) -> CheckURL {
+        if Self.isAbsolute(location) { return try CheckURL(location) }
         let scheme = isSecure ? "https:" : "http:"
         if location.hasPrefix("//") { return try CheckURL(scheme + location) }
         let origin = "\(scheme)//\(Authority.text(host: host, port: port))"

@@ -1,24 +1,19 @@
-import Glibc
-import KVDiscovery
-import MartletHTTP1Client
 import MartletSecureTransport
-import MartletSettings
 import NIOCore
 import NIOPosix
 
-/// The TCP check, and the connection setup that other probes share.
-enum ConnectionProbe {
-    static func run(
-        host: String, port: Int, _ security: CheckDefinition.TLSSettings?, timeout: Duration,
-        on eventLoops: any EventLoopGroup
-    ) async -> CheckResult {
-        do {
-            try await withConnection(host, port, security, timeout, on: eventLoops) { _ in
-            } use: { _ in
-            }
-            return CheckResult(.passing, "connected to \(host) on port \(port)")
-        } catch {
-            return CheckResult(.critical, ProbeFailure.text(error, timeout))
+/// Opens the connections of kvagent's health checks and of kvctl's probes.
+package enum ConnectionProbe {
+    /// The TLS settings of a check.
+    package struct TLSSettings: Hashable, Sendable {
+        /// Whether any certificate is accepted.
+        package var skipsVerification: Bool
+        /// The name to verify the certificate against; nil for the host name.
+        package var serverName: String?
+
+        package init(skipsVerification: Bool = false, serverName: String? = nil) {
+            self.skipsVerification = skipsVerification
+            self.serverName = serverName
         }
     }
 
@@ -27,8 +22,8 @@ enum ConnectionProbe {
     /// - Parameters:
     ///   - protocols: the ALPN protocols to offer.
     ///   - prepare: adds channel handlers.
-    static func withConnection<Prepared: Sendable, Value: Sendable>(
-        _ host: String, _ port: Int, _ security: CheckDefinition.TLSSettings?, _ timeout: Duration,
+    package static func withConnection<Prepared: Sendable, Value: Sendable>(
+        _ host: String, _ port: Int, _ security: TLSSettings?, _ timeout: Duration,
         on eventLoops: any EventLoopGroup, protocols: [String] = [],
         _ prepare: @escaping @Sendable (any Channel) throws -> Prepared,
         use: (Prepared) async throws -> Value
@@ -75,24 +70,5 @@ enum ConnectionProbe {
         defer { channel.close(promise: nil) }
         try await secured.get()
         return try await use(prepared)
-    }
-}
-
-/// Describes why a probe got no response.
-package enum ProbeFailure {
-    static func noResponse(_ timeout: Duration) -> String {
-        "no response within \(GoDuration.text(rounding: timeout))"
-    }
-
-    package static func text(_ error: any Error, _ timeout: Duration) -> String {
-        switch error {
-        case let failure as NIOConnectionError:
-            failure.connectionErrors.first.map { text($0.error, timeout) }
-                ?? "cannot resolve the host name \"\(failure.host)\""
-        case let error as IOError: String(cString: strerror(error.errnoCode))
-        case HTTP1Failure.noConnection(let cause): text(cause, timeout)
-        case ChannelError.connectTimeout, HTTP1Failure.timedOut: noResponse(timeout)
-        default: "\(error)"
-        }
     }
 }
