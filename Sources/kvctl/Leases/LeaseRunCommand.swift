@@ -37,7 +37,7 @@ struct LeaseRunCommand: AsyncParsableCommand {
             do {
                 try await keys.start()
                 let exit = try await supervisor.start { () throws(CommandFailure) in
-                    try ChildProcess.startGuarded(command, grace: Self.grace)
+                    try ChildProcess.startGuarded(command, as: .leaseHolder, grace: Self.grace)
                 }
                 await keys.setRegistered(true)
                 let status: Int32 = await exit.value

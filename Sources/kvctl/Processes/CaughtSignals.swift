@@ -13,6 +13,8 @@ final class CaughtSignals: Sendable {
         let number: Int32
         /// Whether the terminal sent it, as for Ctrl-C. It then went to all foreground processes.
         let isFromTerminal: Bool
+        /// 0 for the kernel, and from outside of kvctl's PID namespace.
+        var sender: pid_t = 0
         /// The arrival time on the monotonic clock.
         let nanoseconds: Int64
 
@@ -24,12 +26,14 @@ final class CaughtSignals: Sendable {
     let arrivals: AsyncStream<Arrival>
 
     /// Installs the handlers. A program may create only one instance.
-    init() {
+    ///
+    /// - Parameter stopSignal: is caught too.
+    init(stopSignal: Int32 = SIGTERM) {
         let (stream, continuation) = AsyncStream.makeStream(
             of: Arrival.self, bufferingPolicy: .bufferingNewest(64))
         arrivals = stream
-        let descriptor = martlet_catch_signals(
-            Self.numbers + [SIGCHLD], Int32(Self.numbers.count + 1))
+        let caught: [Int32] = Self.numbers + [stopSignal, SIGCHLD]
+        let descriptor = martlet_catch_signals(caught, Int32(caught.count))
         precondition(descriptor >= 0, "cannot install signal handlers: \(-descriptor)")
         let source = DispatchSource.makeReadSource(fileDescriptor: descriptor, queue: .global())
         source.setEventHandler {
@@ -38,13 +42,15 @@ final class CaughtSignals: Sendable {
                     Children.reap()
                     continue
                 }
+                // A terminal that is resized asks nobody to stop.
+                if note.number == SIGWINCH, note.is_from_terminal != 0 { continue }
                 // A terminal that closes signals only the leader of its session.
                 let isHangup: Bool = note.number == SIGHUP && getsid(0) == getpid()
                 continuation.yield(
                     Arrival(
                         number: note.number,
                         isFromTerminal: note.is_from_terminal != 0 && !isHangup,
-                        nanoseconds: note.nanoseconds))
+                        sender: note.sender, nanoseconds: note.nanoseconds))
             }
         }
         source.resume()

@@ -19,11 +19,15 @@ final class ChildProcess: Sendable {
         /// kvctl's other children at the start, which are not part of the tree.
         let unrelatedChildren: [pid_t]
         let stopSignal: Int32
+        /// The message if the grace period ends before the tree does.
+        let killNotice: String?
     }
 
     /// What a guarded command is run for.
     enum Purpose {
         case program
+        /// Like `program`, but no option sets its grace period.
+        case leaseHolder
         /// It is killed with its guard, because no process may be left to enforce a grace period.
         case lockHolder
         /// It gets no input, output or inherited descriptors.
@@ -40,6 +44,8 @@ final class ChildProcess: Sendable {
     private let treeGuard: Guard?
     private let relay: NotificationRelay?
 
+    var isGuarded: Bool { treeGuard != nil }
+
     private init(pid: pid_t, treeGuard: Guard? = nil, relay: NotificationRelay?) {
         self.pid = pid
         self.treeGuard = treeGuard
@@ -53,9 +59,10 @@ final class ChildProcess: Sendable {
     /// - Parameters:
     ///   - environment: variables to add to kvctl's own; nil removes one.
     ///   - reason: the file in which the command can explain a failure.
+    ///   - hasOwnGroup: whether it leads a new process group.
     static func start(
         _ command: [String], input: Input = .inherited, environment: [String: String?] = [:],
-        reason: ReasonFile? = nil
+        reason: ReasonFile? = nil, hasOwnGroup: Bool = false
     ) throws(CommandFailure) -> ChildProcess {
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
@@ -81,8 +88,9 @@ final class ChildProcess: Sendable {
         var blocked = sigset_t()
         sigemptyset(&blocked)
         posix_spawnattr_setsigmask(&attributes, &blocked)
+        let group: Int32 = hasOwnGroup ? POSIX_SPAWN_SETPGROUP : 0
         posix_spawnattr_setflags(
-            &attributes, Int16(POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK))
+            &attributes, Int16(POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK | group))
 
         let arguments = CStrings(command.map(\.rawBytes))
         let variables = CStrings(merged(environment, relay: .shared))
@@ -112,7 +120,8 @@ final class ChildProcess: Sendable {
         let options: martlet_guard_options = martlet_guard_options(
             default_signals: Inheritance.atStart.defaultSignals.reduce(0) { $0 | 1 << UInt64($1) },
             grace_milliseconds: Int64(grace / .milliseconds(1)), stop_signal: stopSignal,
-            death_signal: purpose == .program ? SIGTERM : SIGKILL, is_quiet: purpose == .check)
+            death_signal: purpose == .lockHolder || purpose == .check ? SIGKILL : SIGTERM,
+            is_quiet: purpose == .check, has_own_group: !ProcessGroup.isShared)
         let descriptors: [Int32] = purpose == .check ? [] : Inheritance.atStart.descriptors
         let unrelatedChildren: [pid_t] = Children.adopted()
         var channel: Int32 = -1
@@ -125,13 +134,26 @@ final class ChildProcess: Sendable {
             pid: report(from: channel) ?? -ECHILD,
             treeGuard: Guard(
                 pid: guardID, channel: channel, unrelatedChildren: unrelatedChildren,
-                stopSignal: stopSignal),
+                stopSignal: stopSignal, killNotice: killNotice(command, purpose, grace: grace)),
             relay: relay)
         guard child.pid > 0 else {
             Children.wait(for: guardID)
             throw failure(command, -child.pid)
         }
         return child
+    }
+
+    private static func killNotice(_ command: [String], _ purpose: Purpose, grace: Duration)
+        -> String?
+    {
+        let notice: String =
+            "killed \(command[0]) or its child processes, which did not exit within "
+            + GoDuration.text(rounding: grace)
+        return switch purpose {
+        case .program, .lockHolder: notice + "; raise --grace if they need longer"
+        case .leaseHolder: notice
+        case .check: nil
+        }
     }
 
     /// Blocks for the guard's next report; nil if it was killed.
@@ -171,19 +193,31 @@ final class ChildProcess: Sendable {
 
     /// Waits until the tree is gone. The daemons of a command that has exited by itself stay,
     /// unless `stop` was called.
-    func finish() async {
+    ///
+    /// - Returns: a message, if the end of the grace period has killed a process.
+    @discardableResult
+    func finish() async -> String? {
         defer { relay?.commandHasEnded() }
-        guard let treeGuard else { return }
+        guard let treeGuard else { return nil }
         martlet_guard_request(treeGuard.channel, .release, 0)
-        await blocking {
-            guard Children.wait(for: treeGuard.pid) != 0 else { return }
+        return await blocking {
+            let status: Int32 = Children.wait(for: treeGuard.pid)
+            if status == 0 { return nil }
+            if status >> 8 == martlet_guard_has_killed { return treeGuard.killNotice }
             while case let rest = Children.adopted(
                 except: treeGuard.unrelatedChildren, signal: SIGKILL),
                 !rest.isEmpty
             {
                 for pid in rest { Children.wait(for: pid) }
             }
+            return nil
         }
+    }
+
+    /// Sends TERM to what an unguarded command has left in its own process group. A signal to
+    /// kvctl's group does not reach those processes.
+    func terminateGroup() {
+        if !isGuarded, !ProcessGroup.isShared { kill(-pid, SIGTERM) }
     }
 
     /// Passes on a signal that kvctl has received. TERM becomes the command's stop signal.

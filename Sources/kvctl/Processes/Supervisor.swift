@@ -11,10 +11,20 @@ import MartletClientCommand
 /// stuck drain cannot block the exit. The next command may start only after `finish` has waited for
 /// the previous one's process tree, so the two do not overlap.
 actor Supervisor {
+    /// A signal gets its time when a thread handles it, which can be after its sender's tree is gone.
+    private static let signalDelayNanoseconds: Int64 = 2_000_000_000
+
     private let reloadSignals: Set<Int32>
+    private let stopSignal: Int32
     private var child: ChildProcess?
     private var startedNanoseconds: Int64?
     private var forwarded: Set<Int32> = []
+    /// The last guarded command, if it is in kvctl's process group.
+    private var groupMember: pid_t?
+    /// When the signals of the last stopped tree arrive. It has no end until the tree is gone.
+    private var stoppingNanoseconds: ClosedRange<Int64>?
+    /// Whether the stop in progress has less than the grace period.
+    private var isHurried: Bool = false
     /// The signal that has asked kvctl to terminate. No command starts after it.
     private(set) var endSignal: Int32?
 
@@ -22,7 +32,10 @@ actor Supervisor {
     /// Holds `endSignal` back from the command.
     private var draining: Task<Void, Never>?
 
-    init(reloadSignals: Set<Int32> = []) { self.reloadSignals = reloadSignals }
+    init(reloadSignals: Set<Int32> = [], stopSignal: Int32 = SIGTERM) {
+        self.reloadSignals = reloadSignals
+        self.stopSignal = stopSignal
+    }
 
     /// Runs `body`, and makes its result kvctl's exit code.
     ///
@@ -30,13 +43,14 @@ actor Supervisor {
     ///
     /// - Parameters:
     ///   - reloadSignals: signals that request termination only until the first command starts.
+    ///   - stopSignal: a signal that counts as TERM.
     ///   - body: starts the commands.
     static func supervise(
-        reloadSignals: Set<Int32> = [],
+        reloadSignals: Set<Int32> = [], stopSignal: Int32 = SIGTERM,
         _ body: @escaping @Sendable (Supervisor) async throws -> Int32
     ) async throws {
-        let signals = CaughtSignals()
-        let supervisor = Supervisor(reloadSignals: reloadSignals)
+        let signals = CaughtSignals(stopSignal: stopSignal)
+        let supervisor = Supervisor(reloadSignals: reloadSignals, stopSignal: stopSignal)
         let work = Task { try await body(supervisor) }
         let forwarder = Task {
             for await signal in signals.arrivals where await supervisor.receive(signal) {
@@ -68,6 +82,8 @@ actor Supervisor {
         child = started
         startedNanoseconds = CaughtSignals.now()
         forwarded = []
+        isHurried = false
+        groupMember = started.isGuarded && ProcessGroup.isShared ? started.pid : nil
         return Task { await started.wait() }
     }
 
@@ -77,16 +93,29 @@ actor Supervisor {
 
     /// Waits for the rest of the tree of a command that has exited.
     func finish() async {
-        await child?.finish()
+        if endSignal != nil { child?.terminateGroup() }
+        if let notice = await child?.finish() {
+            Output.printError(
+                isHurried ? "killed the program, which was stuck with replaced values" : notice)
+        }
         child = nil
+        if let times = stoppingNanoseconds, times.upperBound == .max {
+            stoppingNanoseconds =
+                times.lowerBound...(CaughtSignals.now() + Self.signalDelayNanoseconds)
+        }
     }
 
     /// Asks the command's tree to terminate, and kills it after its grace period or `limit`.
     /// Returns false if there is none.
     @discardableResult
     func stop(within limit: Duration? = nil) -> Bool {
-        child?.stop(within: limit)
-        return child != nil
+        guard let child else { return false }
+        let now: Int64 = CaughtSignals.now()
+        let earlier: Int64? = stoppingNanoseconds.flatMap { $0.contains(now) ? $0.lowerBound : nil }
+        stoppingNanoseconds = (earlier ?? now)...Int64.max
+        isHurried = isHurried || limit != nil
+        child.stop(within: limit)
+        return true
     }
 
     /// Sends a signal that does not request termination.
@@ -103,9 +132,11 @@ actor Supervisor {
     /// Forwards a signal. Returns whether it asks kvctl to terminate while no command runs.
     @discardableResult
     func receive(_ signal: CaughtSignals.Arrival) -> Bool {
+        guard !isFromCommand(signal) else { return false }
+        let number: Int32 = signal.number == stopSignal ? SIGTERM : signal.number
         let isFinal: Bool =
-            signal.requestsTermination
-            && (startedNanoseconds == nil || !reloadSignals.contains(signal.number))
+            (number == SIGTERM || signal.requestsTermination)
+            && (startedNanoseconds == nil || !reloadSignals.contains(number))
         let drain: (@Sendable () async -> Void)? = isFinal ? self.drain.take() : nil
         if isFinal {
             endSignal = signal.number
@@ -121,11 +152,24 @@ actor Supervisor {
         if let drain {
             draining = Task {
                 await drain()
-                if !Task.isCancelled { self.child?.forward(signal.number) }
+                if !Task.isCancelled { self.child?.forward(number) }
             }
         } else {
-            child.forward(signal.number)
+            child.forward(number)
         }
         return false
+    }
+
+    /// Whether a command in kvctl's process group has sent the signal. A sender that has exited
+    /// cannot be traced. During a stop, when scripts clean up, its signal is ignored: a user can
+    /// repeat a signal, but cannot take back kvctl's exit.
+    private func isFromCommand(_ signal: CaughtSignals.Arrival) -> Bool {
+        guard let groupMember else { return false }
+        if signal.sender == groupMember { return true }
+        return switch ProcessGroup.sender(signal.sender) {
+        case .descendant: true
+        case .stranger: false
+        case .gone: stoppingNanoseconds?.contains(signal.nanoseconds) == true
+        }
     }
 }

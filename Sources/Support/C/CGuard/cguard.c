@@ -34,7 +34,8 @@ static int64_t now_nanoseconds(void) {
 static void note_signal(int number, siginfo_t *info, void *context) {
     (void)context;
     int saved = errno;
-    struct martlet_signal note = {number, info->si_code == SI_KERNEL, now_nanoseconds()};
+    struct martlet_signal note = {number, info->si_code == SI_KERNEL,
+                                  info->si_code == SI_USER ? info->si_pid : 0, now_nanoseconds()};
     // The pipe is full only if thousands of signals are pending, so this one can be dropped.
     ssize_t written = write(caught_descriptor, &note, sizeof note);
     (void)written;
@@ -122,6 +123,7 @@ static struct {
     pid_t owner, command;
     int channel;
     const int *descriptors;
+    bool has_killed;
     /// One bit for each child that has received TERM.
     uint8_t terminated[pid_limit / 8];
 } guard;
@@ -167,12 +169,14 @@ static void deliver(pid_t process, int number) {
 /// The ID of a child cannot be reused before the guard reaps it, so this never hits a stranger.
 static void signal_if_child(int process, int directory) {
     (void)directory;
-    siginfo_t info;
+    siginfo_t info = {0};
     if (process >= pid_limit || waitid(P_PID, process, &info, WEXITED | WNOHANG | WNOWAIT)) return;
     uint8_t *byte = &guard.terminated[process / 8], bit = 1 << process % 8;
     int number = martlet_tree_signal(&guard.tree, process == guard.command, *byte & bit,
                                      now_nanoseconds() / 1000000);
     if (number == SIGTERM) *byte |= bit;
+    bool has_exited = info.si_pid != 0;
+    guard.has_killed |= number == SIGKILL && !has_exited;
     deliver(process, number);
 }
 
@@ -281,6 +285,7 @@ pid_t martlet_start_guarded(char *const command[], char *const environment[],
     pid_t owner = getpid(), child = fork();
     if (child == 0) {
         prctl(PR_SET_NAME, "kvctl-guard");
+        if (options.has_own_group) setpgid(0, 0);
         prctl(PR_SET_CHILD_SUBREAPER, 1);
         guard.tree.grace_milliseconds = options.grace_milliseconds;
         guard.tree.stop_signal = options.stop_signal;
@@ -294,7 +299,7 @@ pid_t martlet_start_guarded(char *const command[], char *const environment[],
             signals < 0 ? -errno : start_command(command, (char **)environment, options);
         report(guard.command);
         if (guard.command > 0) guard_until_end(signals);
-        _exit(0);
+        _exit(guard.has_killed ? martlet_guard_has_killed : 0);
     }
     if (child < 0) child = -errno;
     pthread_sigmask(SIG_SETMASK, &before, NULL);

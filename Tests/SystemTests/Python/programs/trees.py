@@ -14,6 +14,7 @@ from pathlib import Path
 from harness import HANG_SECONDS
 from harness.martlet import Martlet, run_scenario
 from harness.processes import wait_for
+from harness.terminal import Terminal
 
 WORKER: str = """#!/bin/sh
 trap 'echo TERM >>got; exit' TERM
@@ -133,6 +134,52 @@ def terminals(martlet: Martlet) -> None:
             assert code in (-number, 128 + number), (wrapper, action, code)
 
 
+def groups(martlet: Martlet) -> None:
+    ours = wrappers(martlet)
+    ours["watch"] = [*ours["run"][:3], "watch", "app/", "--prefix", "--on-error=stop", "--"]
+    # setsid leaves any terminal that the tests have.
+    for name, wrapper in ours.items():
+        # KILL can end the guard before it has reported the start.
+        for number, codes in ("TERM", [7]), ("ALRM", [7]), ("KILL", [126, 137]):
+            command = ["setsid", *wrapper, "sh", "-c", f"trap : TERM ALRM; kill -{number} 0; exit 7"]
+            assert martlet.start(name, command).wait(HANG_SECONDS) in codes, (name, number)
+
+    # A supervisor that kills kvctl's group leaves nothing running.
+    process = martlet.start("run", ["setsid", *ours["run"], "sh", "-c", SHAPES["nested"]])
+    worker = take("worker.pid")
+    os.killpg(process.pid, signal.SIGKILL)
+    assert take("got") == "TERM" and wait_for(lambda: is_gone(worker))
+    process = martlet.start("watch", ["setsid", *ours["watch"], "sh", "-c", SHAPES["nested"]])
+    take("worker.pid")
+    os.killpg(process.pid, signal.SIGTERM)
+    assert take("got") == "TERM"
+
+    script = "trap 'trap \"\" TERM; kill 0; exit' TERM; echo $V >value; sleep 200 & wait"
+    for wrapping in 'exec "$@"', '"$@"; :':
+        command = [*ours["run"], "sh", "-c", wrapping, "sh", "sh", "-c", script]
+        terminal = Terminal(*command)
+        for value in "2", "1":
+            take("value")
+            martlet.kvctl("put", "app/v", value)
+        assert take("value") == "1"
+        terminal.type("\3")
+        assert terminal.end() == 130, terminal.seen
+
+
+def overruns(martlet: Martlet) -> None:
+    ours = wrappers(martlet)
+    stubborn = "trap '' TERM; echo $V >value; sleep 200"
+    martlet.start("run", [*ours["run"][:-1], "--grace=100ms", "--", "sh", "-c", stubborn])
+    take("value")
+    martlet.kvctl("put", "app/v", "2")
+    assert take("value") == "2" and martlet.log("run").count("raise --grace") == 1
+    martlet.kill("run")
+    for script, is_killed in ("trap '' TERM; sleep 200 & kill -9 $$", True), ("kill -9 $$", False):
+        process = martlet.start(f"lock-{is_killed}", [*ours["lock"][:-1], "--grace=100ms", "--", "sh", "-c", script])
+        assert process.wait(HANG_SECONDS) == 137
+        assert ("raise --grace" in martlet.log(f"lock-{is_killed}")) == is_killed
+
+
 def killed(martlet: Martlet) -> None:
     ours = wrappers(martlet)
     start = "trap '' TERM; echo $PPID >guard.pid; "
@@ -192,4 +239,4 @@ def first_process(martlet: Martlet) -> None:
 if __name__ == "__main__":
     # The Swift thread that starts this script blocks most signals.
     signal.pthread_sigmask(signal.SIG_SETMASK, [])
-    run_scenario(like_env, trees, terminals, killed, restarts, first_process)
+    run_scenario(like_env, trees, terminals, killed, restarts, groups, overruns, first_process)

@@ -10,6 +10,8 @@ struct martlet_signal {
     int32_t number;
     /// 1 if the terminal sent it, in which case every foreground process received it.
     int32_t is_from_terminal;
+    /// The sending process; 0 for the kernel, and from outside of this PID namespace.
+    pid_t sender;
     /// The arrival time on the monotonic clock.
     int64_t nanoseconds;
 };
@@ -75,13 +77,19 @@ struct martlet_guard_options {
     int death_signal;
     /// Replaces the command's stdin and stdout by /dev/null.
     bool is_quiet;
+    /// Makes the guard the leader of a new process group. The command is only a member, so it can
+    /// still start a session.
+    bool has_own_group;
 };
+
+/// The guard's exit code if the deadline has made it kill a process.
+enum { martlet_guard_has_killed = 1 };
 
 /// Starts a command, looked up in PATH, under a small process that adopts its orphans and applies
 /// the rules above. The command inherits the standard streams and `descriptors`, which ends in -1.
 ///
 /// The guard writes two `int32_t` to `channel`: the command's process ID or a negative errno value,
-/// and later its wait status. It stops the tree if the channel closes, and exits with 0 when the
+/// and later its wait status. It stops the tree if the channel closes, and exits when the
 /// tree is gone or abandoned. Returns the guard's process ID, or a negative errno value.
 pid_t martlet_start_guarded(char *const command[], char *const environment[],
                             const int *descriptors, struct martlet_guard_options options,

@@ -1,0 +1,47 @@
+import Glibc
+import MartletClientCommand
+
+/// The process group of kvctl's commands.
+///
+/// Programs signal their own group to stop their workers, as Apache and `trap 'kill 0'` do. A
+/// command therefore gets a group of its own. At a terminal it stays in kvctl's: only one group can
+/// read there and gets Ctrl-C and Ctrl-Z, and the rest of a pipeline or a script needs that too.
+/// `Supervisor` then ignores the signals that the command has sent.
+enum ProcessGroup {
+    /// The origin of a signal.
+    enum Sender {
+        case descendant, stranger
+        /// It has exited, so its parent is unknown.
+        case gone
+    }
+
+    private struct Status {
+        let parent: pid_t
+        let hasTerminal: Bool
+    }
+
+    private static let maxAncestors: Int = 1_024
+
+    /// Whether commands stay in kvctl's group.
+    static let isShared: Bool = status(of: "self")?.hasTerminal ?? true
+
+    static func sender(_ pid: pid_t) -> Sender {
+        var process: pid_t = pid
+        for _ in 0..<maxAncestors where process > 0 {
+            guard let parent = status(of: "\(process)")?.parent else { return .gone }
+            if parent == getpid() { return .descendant }
+            process = parent
+        }
+        return .stranger
+    }
+
+    /// See proc_pid_stat(5). The name before these fields can contain any character.
+    private static func status(of process: String) -> Status? {
+        guard let bytes = try? FileIO.read("/proc/\(process)/stat"),
+            let endOfName = bytes.lastIndex(of: UInt8(ascii: ")"))
+        else { return nil }
+        let fields: [Substring] = String(rawBytes: bytes[endOfName...]).split(separator: " ")
+        guard fields.count > 5, let parent = pid_t(fields[2]) else { return nil }
+        return Status(parent: parent, hasTerminal: fields[5] != "0")
+    }
+}
