@@ -160,7 +160,7 @@ let package = Package(
             [
                 "MartletByteCoding", "MartletHTTP1Client", "MartletIPAddresses",
                 "MartletSecureTransport", "MartletSettings", "MartletTextDecoding", "NIOCore",
-                "NIOPosix",
+                "NIOPosix", "NIOSSL",
             ]),
         library(
             "Sources/Network/HTTP2",

@@ -34,6 +34,8 @@ package struct Application: Sendable {
         var failing: Bool?
         /// As in `Vacancies`. The instances that wait may be too new to have seen those losses.
         var repeatedLoss: Int64?
+        /// True while it is alone, and waits for an instance that has left; see `Vacancies`.
+        var awaitsReplacement: Bool?
         /// True while the newest values cannot be read.
         package var invalid: Bool?
         /// As in `Failure`, if the newest values have failed here.

@@ -13,6 +13,7 @@ package struct ProgramPolicy: Sendable {
     package var reloadSignal: Int32?
     package var minimumUptime: Duration
     package var checksReadiness: Bool
+    package var checksLiveness: Bool
     /// Whether a registration follows the program's readiness: keys, a readiness probe, or both.
     package var registers: Bool
     package var drain: Duration
@@ -22,16 +23,20 @@ package struct ProgramPolicy: Sendable {
 
     package init(
         name: String, reloadSignal: Int32? = nil, minimumUptime: Duration = .zero,
-        checksReadiness: Bool = false, registers: Bool = false, drain: Duration = .zero,
-        rejoinTime: Duration = .zero, readyTimeout: Duration = .zero
+        checksReadiness: Bool = false, checksLiveness: Bool = false, registers: Bool = false,
+        drain: Duration = .zero, rejoinTime: Duration = .zero, readyTimeout: Duration = .zero
     ) {
         self.name = name
         self.reloadSignal = reloadSignal
         self.minimumUptime = minimumUptime
         self.checksReadiness = checksReadiness
+        self.checksLiveness = checksLiveness
         self.registers = registers
         self.drain = drain
         self.rejoinTime = rejoinTime
         self.readyTimeout = readyTimeout
     }
+
+    /// Whether a turn takes the instance from its balancer.
+    var withdrawsInTurn: Bool { registers && reloadSignal == nil }
 }

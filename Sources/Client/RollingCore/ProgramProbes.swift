@@ -2,8 +2,8 @@
 package struct ProgramProbes: Sendable {
     /// Whether it should get requests.
     package var isReady: Bool = false
-    /// Whether its program has failed with its own values, and kvctl is not restarting it.
-    package var needsSupervisor: Bool = false
+    /// False if its supervisor should restart it.
+    package var isLive: Bool = true
 
     package init() {}
 }

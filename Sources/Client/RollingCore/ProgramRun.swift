@@ -7,6 +7,10 @@ struct ProgramRun {
     var failedChecks: Int = 0
     /// The newest change when a check last passed. A later one may be the fix for a failure.
     var changeAtLastPass: Int64?
+    /// Whether the last readiness check got an HTTP response, with any status.
+    var hasResponded: Bool = false
+    /// Whether the last liveness check since its startup has failed.
+    var failsLivenessCheck: Bool = false
     var outage: SuspectedOutage?
     var wasReloaded: Bool = false
     var isCached: Bool = false
@@ -14,7 +18,15 @@ struct ProgramRun {
     var isReady: Bool { readySince != nil }
     var passesChecks: Bool { isReady && failedChecks == 0 }
 
-    mutating func recordCheck(passed: Bool, at now: Duration) {
+    /// Without a liveness check, a sick program that responds with an error does not hang. Its
+    /// database may be away, and restarting every instance would only prolong that outage.
+    func isLive(_ health: ProgramHealth, _ policy: ProgramPolicy) -> Bool {
+        guard startingSince == nil else { return true }
+        return policy.checksLiveness ? !failsLivenessCheck : health != .sick || hasResponded
+    }
+
+    mutating func recordCheck(passed: Bool, hasResponded: Bool, at now: Duration) {
+        self.hasResponded = hasResponded
         if passed {
             failedChecks = 0
             outage = nil

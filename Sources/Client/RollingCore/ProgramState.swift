@@ -30,9 +30,13 @@ package struct ProgramState<Values: ProgramValues> {
         /// Follows `done` if the reload signal cannot reach the program.
         case signalIgnored
         case treeGone(exitStatus: Int32)
-        case checked(passed: Bool)
+        case checked(passed: Bool, hasResponded: Bool)
+        /// The result of a liveness check; nil if it has passed.
+        case checkedLiveness(problem: String?)
         /// A signal has asked the program to exit.
         case terminating(signal: Int32)
+        /// The drain of a terminating instance is over. Its program may take much longer to exit.
+        case drained
         case tick
         case rolling(RollingState<Values>.Event)
     }
@@ -50,6 +54,8 @@ package struct ProgramState<Values: ProgramValues> {
         /// Reads the values at these revisions; `RollingState.Event.proven` follows.
         case readProven([Application.Prefix: Application.Proven])
         case write(Application.Write)
+        /// Leaves the application. No write follows.
+        case leave
         case applied(revision: Int64)
         case failed(String, revision: Int64)
         case cache(Values)
@@ -229,14 +235,18 @@ package struct ProgramState<Values: ProgramValues> {
         case (.exited(let status, let isCausedByUser), .running(let run)):
             handleExit(of: run, status, isCausedByUser: isCausedByUser)
         case (.signalIgnored, .running): restartAfterReload("is ignored under nohup by")
-        case (.checked(let passed), .running(let run)): handleCheck(of: run, passed)
+        case (.checked(let passed, let hasResponded), .running(let run)):
+            handleCheck(of: run, passed, hasResponded: hasResponded)
+        case (.checkedLiveness(let problem), .running(let run)): handleLiveness(of: run, problem)
+        case (.drained, _): effects += rolling?.leave() ?? []
         case (.rolling(let event), _):
             let retry: Int64? = rolling?.application.retry
             effects += rolling?.handle(event, at: now) ?? []
             guard retry != rolling?.application.retry else { break }
             target.forgetFailures()
             if health == .sick { setOutage(nil) }
-        case (.exited, _), (.signalIgnored, _), (.checked, _), (.tick, _): break
+        case (.exited, _), (.signalIgnored, _), (.checked, _), (.checkedLiveness, _), (.tick, _):
+            break
         }
     }
 
@@ -262,9 +272,9 @@ package struct ProgramState<Values: ProgramValues> {
         effects.append(.failed(reason, revision: revision))
     }
 
-    private mutating func handleCheck(of earlier: Run, _ passed: Bool) {
+    private mutating func handleCheck(of earlier: Run, _ passed: Bool, hasResponded: Bool) {
         var run: Run = earlier
-        run.recordCheck(passed: passed, at: now)
+        run.recordCheck(passed: passed, hasResponded: hasResponded, at: now)
         if passed { run.changeAtLastPass = target.version.changedAt }
         phase = .running(run)
         // A program that was asked to exit fails its checks for that reason.
@@ -282,6 +292,15 @@ package struct ProgramState<Values: ProgramValues> {
                 fail(unreadiness)
             }
         }
+    }
+
+    /// A program that is starting, or was asked to exit, fails the check for that reason.
+    private mutating func handleLiveness(of earlier: Run, _ problem: String?) {
+        var run: Run = earlier
+        run.failsLivenessCheck = problem != nil && run.startingSince == nil && endSignal == nil
+        phase = .running(run)
+        guard let problem, run.failsLivenessCheck, !earlier.failsLivenessCheck else { return }
+        note("the liveness check fails: \(problem)")
     }
 
     private mutating func handleExit(of run: Run, _ status: Int32, isCausedByUser: Bool) {
@@ -558,14 +577,16 @@ package struct ProgramState<Values: ProgramValues> {
         guard target.validated == version.values else {
             return enter(.validating(run, version), .validate(version.values))
         }
+        // One that has started in an outage may just be the first to reach the store again.
+        let isAlone: Bool = rolling?.others.isEmpty == true && !current.isFromCache
         // An unready program has no requests to lose, and may not react to a signal.
         if run.isReady {
             if policy.reloadSignal != nil {
                 return enter(.reloading(run, version), .reload(version.values))
             }
-            if policy.registers, !hasPassed(endOfDrain) { return }
+            // Without another instance to take the requests, a drain would only add downtime.
+            if policy.registers, !isAlone, !hasPassed(endOfDrain) { return }
         }
-        let isAlone: Bool = rolling?.others.isEmpty == true
         note(
             "restarting \(policy.name) for revision \(version.changedAt)"
                 + (isAlone ? "; it is the only instance, so the application has downtime" : ""),
@@ -616,6 +637,6 @@ package struct ProgramState<Values: ProgramValues> {
         effects += rolling?.coordinate(program) ?? []
         // A drain begins when the store confirms the withdrawal, so an outage cannot prolong it.
         probes.isReady = program.isReady && endOfDrain == nil
-        probes.needsSupervisor = currentRun != nil && health == .sick && run.startingSince == nil
+        probes.isLive = currentRun?.isLive(health, policy) ?? true
     }
 }

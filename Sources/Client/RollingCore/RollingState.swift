@@ -105,15 +105,16 @@ package struct RollingState<Values: ProgramValues> {
     private var turn: Turn = .none
     private var writer: Writer = .idle(basis: 0)
     private var registration = Registration()
+    private var hasLeft: Bool = false
 
     package init(
         id: String, name: String, prefixes: [Application.Prefix], limit: UnavailableLimit,
-        readyTimeout: Duration
+        policy: ProgramPolicy
     ) {
         precondition(limit.isValid, "a limit of 0 would allow no change")
         self.id = id
         self.limit = limit
-        vacancies = Vacancies(longWait: readyTimeout)
+        vacancies = Vacancies(policy)
         status = Application.Instance(name: name, state: .starting, prefixes: prefixes)
     }
 
@@ -141,6 +142,8 @@ package struct RollingState<Values: ProgramValues> {
         }
         return []
     }
+
+    mutating func leave() -> [Effect] { exchange(&hasLeft, with: true) ? [] : [.leave] }
 
     private mutating func receive(_ new: Application) -> [Effect] {
         let old: Application = application
@@ -285,10 +288,11 @@ package struct RollingState<Values: ProgramValues> {
 
     /// Whether a starting program may take the newest values without a turn. If no reader is
     /// healthy, they may be the fix for the outage. If a turn was lost since they were written,
-    /// they are more likely its cause.
+    /// they are more likely its cause. An instance that is alone takes them anyway: it would take
+    /// them in a turn as soon as it was ready, and its code may need them.
     func mayBeFix(_ target: Target, since good: Version) -> Bool {
-        !hasHealthyReader(of: target, since: good)
-            && application.lostTurns(since: target.version.changedAt).isEmpty
+        guard !hasHealthyReader(of: target, since: good) else { return false }
+        return others.isEmpty || application.lostTurns(since: target.version.changedAt).isEmpty
     }
 
     /// Whether another instance is ready with these values.
@@ -388,11 +392,11 @@ package struct RollingState<Values: ProgramValues> {
     }
 
     /// The unready and missing instances that count against the limit (rules 1 and 6).
-    private func unreadyCount(_ program: Program) -> Int {
+    private func unreadyCount(_ program: Program, isLastAvailable: Bool) -> Int {
         let skips: Bool = application.skip > program.target.version.changedAt
         guard !skips, !isCatchingUp(program) else { return 0 }
         return others.count(where: \.isUnready)
-            + vacancies.count(at: program.now, isLastAvailable: !othersServe)
+            + vacancies.count(at: program.now, isLastAvailable: isLastAvailable)
     }
 
     /// The first instance of a change goes alone.
@@ -403,7 +407,9 @@ package struct RollingState<Values: ProgramValues> {
 
     private func mayClaim(_ program: Program) -> Bool {
         guard let place = placeInQueue(program), !awaitsFirstInstance(program) else { return false }
-        let unavailable: Int = application.turnCount(before: (place, id)) + unreadyCount(program)
+        let unavailable: Int =
+            application.turnCount(before: (place, id))
+            + unreadyCount(program, isLastAvailable: !othersServe)
         // A holder that is stuck with the older change takes nothing out of service (rule 7).
         return !program.isReady || unavailable < maxUnavailable
     }
@@ -435,6 +441,9 @@ package struct RollingState<Values: ProgramValues> {
         status.unhealthy = program.health == .healthy ? nil : true
         status.failing = program.isFailing ? true : nil
         status.repeatedLoss = vacancies.repeatedLoss
+        let isMissingOthers: Bool =
+            others.isEmpty && vacancies.count(at: program.now, isLastAvailable: true) > 0
+        status.awaitsReplacement = isMissingOthers ? true : nil
         status.waitingSince = placeInQueue(program)
         status.reason = program.verdict ?? failure(of: target)?.summary
         status.stall = status.reason == nil ? stall(of: program) : nil
@@ -480,18 +489,23 @@ package struct RollingState<Values: ProgramValues> {
                 ? outage
                 : "no instance is healthy, and one was lost with the new values"
         }
-        guard case .waiting = turn, unreadyCount(program) >= maxUnavailable else { return nil }
-        return others.contains(where: \.isUnready)
-            ? "waiting for unready instances" : "waiting for an instance that left during its turn"
+        // An instance that has a turn is about to be available again.
+        let staysLast: Bool = others.allSatisfy(\.isUnready)
+        guard case .waiting = turn,
+            unreadyCount(program, isLastAvailable: staysLast) >= maxUnavailable
+        else { return nil }
+        if others.contains(where: \.isUnready) { return "waiting for unready instances" }
+        return vacancies.includesTurn(at: program.now)
+            ? "waiting for an instance that left during its turn"
+            : "the last available instance waits for the replacement of one that has left"
     }
 
     // MARK: - Writes
 
     /// The write that brings the store up to date, if one is needed and possible now.
     private mutating func publish(_ program: Program, isClaim: Bool) -> [Effect] {
-        guard isInformed, case .idle(let basis) = writer, basis != application.revision else {
-            return []
-        }
+        guard isInformed, !hasLeft, case .idle(let basis) = writer, basis != application.revision
+        else { return [] }
         var write = Application.Write(of: id, status, on: application, isClaim: isClaim)
         write.updateProvenVersion(
             changed: changedPrefixes(program.target, since: program.good),

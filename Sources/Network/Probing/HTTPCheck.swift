@@ -1,5 +1,6 @@
 import MartletHTTP1Client
 import NIOCore
+import NIOSSL
 
 /// The request of an HTTP check, which decides what a redirect does to it.
 package protocol HTTPCheck {
@@ -25,7 +26,8 @@ extension HTTPCheck {
                 url.host, url.port, url.isSecure ? security : nil, Duration(deadline - .now()),
                 on: eventLoops
             ) { [http] channel in
-                try http.send(on: channel, deadline: deadline)
+                try channel.pipeline.syncOperations.addHandler(AbruptCloseFilter())
+                return try http.send(on: channel, deadline: deadline)
             } use: { (response: EventLoopFuture<HTTP1Response>) in
                 try await response.get()
             }
@@ -36,6 +38,17 @@ extension HTTPCheck {
             else { return response }
         }
         throw TooManyRedirects()
+    }
+}
+
+/// Many servers close a TLS connection without an alert. As in Go's client, that ends a body which
+/// has no length.
+private final class AbruptCloseFilter: ChannelInboundHandler {
+    typealias InboundIn = ByteBuffer
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        if case NIOSSLError.uncleanShutdown = error { return }
+        context.fireErrorCaught(error)
     }
 }
 

@@ -7,6 +7,8 @@ final class FleetMachine {
     let prefixes: [Data]
     var isCanary: Bool = false
     var startupMilliseconds: Int = 0
+    /// How long its program takes to exit after the drain of a shutdown.
+    var shutdownMilliseconds: Int = 0
     /// Its program fails the readiness check whatever its values are.
     var isSick: Bool = false
     /// A value with which its program is never ready.
@@ -43,6 +45,7 @@ final class FleetInstance {
     /// Its supervisor does not start it again.
     var isRetired: Bool = false
     var hasLease: Bool = true
+    var hasLeft: Bool = false
     /// While kvctl is frozen, the events that await it.
     var backlog: [State.Event]?
     var wakeAt: Duration?

@@ -64,6 +64,7 @@ extension FleetModel {
             guard !values.stagedRevisions.isEmpty else { break }
             promises?.noteStop(of: values)
             endCanary()
+        case .leave: leaveApplication(instance)
         case .exit: leave(instance)
         case .note(let text, _): record("\(instance.id) says: \(text)")
         case .applied: break
@@ -107,7 +108,9 @@ extension FleetModel {
     private func stop(_ instance: FleetInstance) {
         let isDrained: Bool =
             !instance.isRegistered && .milliseconds(now - instance.withdrawnAt) >= policy.drain
-        if policy.registers, instance.isServing, !isDrained {
+        let othersServe: Bool = store.keys.statuses(except: instance.id).contains(
+            where: \.available)
+        if policy.registers, instance.isServing, !isDrained, othersServe {
             violate("Registration", "stopped while in service")
         }
         promises?.noteInterruption(of: instance)
@@ -163,16 +166,22 @@ extension FleetModel {
     private func check(_ instance: FleetInstance, after delay: Int, repeats: Int = 0) {
         inProgram(instance, after: delay) { [self] in
             guard let value = instance.program else { preconditionFailure("no program runs") }
-            let serves: Bool = now < instance.hangsAt && !instance.machine.isFaulty(with: value)
+            let hangs: Bool = now >= instance.hangsAt || value == instance.machine.hangsWith
+            let serves: Bool = !hangs && !instance.machine.isSick
             let seen: Int = serves == instance.isServing ? repeats : 0
             setServing(serves, instance)
             promises?.noteCheck(of: instance)
             check(
                 instance, after: Self.checkInterval, repeats: instance.backlog == nil ? seen + 1 : 0
             )
+            if policy.checksLiveness {
+                step(instance, .checkedLiveness(problem: hangs ? "it hangs" : nil))
+            }
             if policy.checksReadiness, seen < Self.decisiveChecks || instance.hasReadSinceCheck {
                 instance.hasReadSinceCheck = false
-                step(instance, .checked(passed: serves))
+                // Those who declare liveness have a health path that waits for its database.
+                let hasResponded: Bool = serves || (!hangs && !policy.checksLiveness)
+                step(instance, .checked(passed: serves, hasResponded: hasResponded))
             }
             checkLiveness(of: instance)
         }

@@ -24,8 +24,7 @@ extension FleetModel {
             rolling: limit.map {
                 RollingState(
                     id: id, name: id, prefixes: machine.prefixes,
-                    limit: isLimitPercentage ? .percentage($0) : .count($0),
-                    readyTimeout: policy.readyTimeout)
+                    limit: isLimitPercentage ? .percentage($0) : .count($0), policy: policy)
             })
         let instance = FleetInstance(id, machine, state)
         instance.servingChangedAt = now
@@ -60,7 +59,9 @@ extension FleetModel {
         instance.isTerminating = true
         if !policy.registers { instance.isRegistered = false }
         step(instance, .terminating(signal: SIGTERM))
-        inProgram(instance, after: instance.isRegistered ? 2_000 : 10) {
+        let drain: Int = instance.isRegistered ? 2_000 : 10
+        after(drain) { self.step(instance, .drained) }
+        inProgram(instance, after: drain + instance.machine.shutdownMilliseconds) {
             self.step(instance, .exited(128 + SIGTERM, isCausedByUser: true))
         }
     }
@@ -90,6 +91,11 @@ extension FleetModel {
     /// kvctl exits in an orderly way.
     func leave(_ instance: FleetInstance) {
         end(instance)
+        leaveApplication(instance)
+    }
+
+    func leaveApplication(_ instance: FleetInstance) {
+        guard !exchange(&instance.hasLeft, with: true) else { return }
         commit { keys in
             if !instance.state.losesTurn { keys.turns[instance.id] = nil }
             guard let failure = instance.state.rolling?.unreported else { return }

@@ -237,7 +237,7 @@ final class FleetModel {
     }
 
     func apply(_ write: Application.Write, of instance: FleetInstance) -> Bool? {
-        guard instance.hasLease else { return nil }
+        guard instance.hasLease, !instance.hasLeft else { return nil }
         guard store.apply(write) else { return false }
         let status: Application.Instance = write.status
         let revision: Int64 = store.keys.revision

@@ -66,6 +66,16 @@ struct HarmCase: FleetScenario {
 
     var description: String {
         "\(event) after \(time) s, \(size) instances with \(mode), limit \(limit)"
+            + (checksLiveness ? ", --live" : "")
+    }
+
+    /// Every other case with `--probes` has `--live`.
+    private var checksLiveness: Bool { mode == .probes && time % 4 == 1 }
+
+    /// Whether a liveness probe watches the instances. Only kvctl's can tolerate an outage.
+    var hasKubelet: Bool {
+        [.slowStart, .hang, .hangOnMostMachines].contains(event)
+            || (mode == .probes && event == .longOutage)
     }
 
     var policy: ProgramPolicy {
@@ -73,7 +83,7 @@ struct HarmCase: FleetScenario {
         return ProgramPolicy(
             name: "shop", reloadSignal: mode == .signal ? SIGHUP : nil,
             minimumUptime: .seconds(mode == .probes ? 1 : 5), checksReadiness: mode != .unchecked,
-            registers: mode != .unchecked, drain: drain,
+            checksLiveness: checksLiveness, registers: mode != .unchecked, drain: drain,
             rejoinTime: mode == .probes ? drain : .zero, readyTimeout: .seconds(120))
     }
 

@@ -81,11 +81,10 @@ final class HarmRun {
     }
 
     private func pollLiveness() {
-        guard [.slowStart, .hang, .hangOnMostMachines].contains(scenario.event) else { return }
+        guard scenario.hasKubelet else { return }
         for instance in model.living where !instance.isTerminating {
             let isLive: Bool =
-                scenario.mode == .probes
-                ? !instance.state.probes.needsSupervisor : instance.isServing
+                scenario.mode == .probes ? instance.state.probes.isLive : instance.isServing
             if isLive { lastLive[instance.id] = model.now }
             guard let last = lastLive[instance.id], model.now - last >= Self.livenessLimit else {
                 continue

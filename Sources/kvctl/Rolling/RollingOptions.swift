@@ -1,45 +1,9 @@
 import ArgumentParser
 import MartletClientCommand
-import MartletHTTP1Client
 import MartletRollingCore
-import MartletSettings
-import NIOCore
-import NIOPosix
 
 /// The options of `kvctl run` for rolling changes, and their readiness check.
 struct RollingOptions: ParsableArguments {
-    /// The argument of `--ready`.
-    struct Address: ExpressibleByArgument, Sendable {
-        let host: String
-        let port: Int
-        /// Nil for TCP.
-        let path: String?
-
-        init?(argument: String) {
-            guard let scheme = ["http://", "tcp://"].first(where: argument.hasPrefix) else {
-                return nil
-            }
-            let rest: Substring = argument.dropFirst(scheme.count)
-            let authority: Substring = rest.prefix { $0 != "/" }
-            path = scheme == "tcp://" ? nil : "/" + rest.dropFirst(authority.count + 1)
-            guard let address = try? ServerAddress(String(authority)),
-                let port = address.port ?? path.map({ _ in 80 })
-            else { return nil }
-            host = address.host
-            self.port = port
-        }
-    }
-
-    struct CheckResult {
-        /// Why the program is not ready.
-        var problem: String?
-        /// Whether it has sent an HTTP response, with any status.
-        var hasResponded: Bool = false
-    }
-
-    private static let checkTimeout: Duration = .seconds(3)
-    private static let eventLoops: MultiThreadedEventLoopGroup = .init(numberOfThreads: 1)
-
     @Option(
         help: ArgumentHelp(
             "Apply changes in turns with the other instances of this name, which has no slash.",
@@ -56,8 +20,9 @@ struct RollingOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
             "The program is ready while tcp://HOST:PORT accepts connections, or "
-                + "http://HOST:PORT/PATH returns 2xx or 3xx.", valueName: "url"))
-    var ready: Address?
+                + "http[s]://HOST:PORT/PATH returns 2xx or 3xx after redirects on that host.",
+            valueName: "url"))
+    var ready: ProbeURL?
 
     @Option(
         help: ArgumentHelp(
@@ -75,6 +40,15 @@ struct RollingOptions: ParsableArguments {
             "Serve /readyz and /livez here, for a kubelet or a load balancer.",
             valueName: "[host]:port"))
     var probes: ProbeServer.Address?
+
+    @Option(
+        help: ArgumentHelp(
+            "Once the program has started, /livez fails while this check does. It has the form "
+                + "of --ready.", valueName: "url"))
+    var live: ProbeURL?
+
+    @Option(help: ArgumentHelp("The Host header of --ready and --live.", valueName: "name"))
+    var hostHeader: String?
 
     @Option(
         help: ArgumentHelp(
@@ -101,39 +75,42 @@ struct RollingOptions: ParsableArguments {
         if maxUnavailable?.isValid == false {
             throw ValidationError("--max-unavailable must be at least 1, or from 1% to 100%")
         }
-        if let probes, probes.port == ready?.port {
-            throw ValidationError(
-                "--ready names the program's port; give --probes another one, on which kvctl listens"
-            )
-        }
+        try validateProbeURLs()
         if readyCommand == "" { throw ValidationError("--ready-command is empty") }
         if readyTimeout != nil, !hasCheck {
             throw ValidationError("--ready-timeout requires --ready or --ready-command")
         }
     }
 
-    /// Runs the checks once.
-    func check(environment: [String: String]) async -> CheckResult {
-        var result = CheckResult()
-        let limit = TimeAmount(Self.checkTimeout)
-        do {
-            if let ready, let path = ready.path {
-                let code: UInt = try await HTTP1Request.get(
-                    path, host: ready.host, port: ready.port, maxResponseBytes: 64 << 10,
-                    timeout: limit, on: Self.eventLoops
-                ).head.status.code
-                result.hasResponded = true
-                result.problem = 200..<400 ~= code ? nil : "\(path) returns status \(code)"
-            } else if let ready {
-                try await ClientBootstrap(group: Self.eventLoops).connectTimeout(limit)
-                    .connect(host: ready.host, port: ready.port).get().close(promise: nil)
-            }
-            guard let readyCommand, result.problem == nil else { return result }
+    private func validateProbeURLs() throws {
+        if live != nil, probes == nil || !hasCheck {
+            throw ValidationError("--live requires --probes, and --ready or --ready-command")
+        }
+        for (flag, url) in [("--ready", ready), ("--live", live)] {
+            guard let probes, probes.port == url?.port else { continue }
+            throw ValidationError(
+                "\(flag) names the program's port; give --probes another one, on which kvctl listens"
+            )
+        }
+        guard let hostHeader else { return }
+        if ready?.isHTTP != true, live?.isHTTP != true {
+            throw ValidationError("--host-header requires an HTTP URL in --ready or --live")
+        }
+        if hostHeader.isEmpty || !hostHeader.utf8.allSatisfy({ 0x21...0x7e ~= $0 && $0 != 0x2f }) {
+            throw ValidationError("--host-header must be a host name, such as shop.example.com")
+        }
+    }
+
+    /// Runs the readiness checks once.
+    func check(environment: [String: String]) async -> ProbeURL.Result {
+        var result: ProbeURL.Result = await ready?.check(hostHeader: hostHeader) ?? .init()
+        guard let readyCommand, result.problem == nil else { return result }
+        do throws(CommandFailure) {
             result.problem = try await ShellCheck(
-                flag: "--ready-command", command: readyCommand, timeout: Self.checkTimeout
+                flag: "--ready-command", command: readyCommand, timeout: ProbeURL.timeout
             ).run(environment: environment)
         } catch {
-            result.problem = (error as? CommandFailure)?.text ?? "\(error)"
+            result.problem = error.text
         }
         return result
     }

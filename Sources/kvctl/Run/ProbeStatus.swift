@@ -5,7 +5,6 @@ import Synchronization
 final class ProbeStatus: Sendable {
     private struct State {
         var program = ProgramProbes()
-        var hasResponded: Bool = false
         var isShuttingDown: Bool = false
         /// When the instance last stopped being ready.
         var withdrawnAt: ContinuousClock.Instant?
@@ -16,14 +15,9 @@ final class ProbeStatus: Sendable {
     private let state: Mutex<State> = Mutex(State())
 
     var isReady: Bool { state.withLock { $0.isReady } }
-
-    /// A program that responds with an error does not hang. Its database may be away, and
-    /// restarting every instance would only prolong that outage.
-    var isLive: Bool { state.withLock { !$0.program.needsSupervisor || $0.hasResponded } }
+    var isLive: Bool { state.withLock { $0.program.isLive } }
 
     func update(_ program: ProgramProbes) { change { $0.program = program } }
-
-    func recordCheck(hasResponded: Bool) { change { $0.hasResponded = hasResponded } }
 
     /// Makes the instance unready for good, and returns once it has been unready for this long.
     func drain(for time: Duration) async {

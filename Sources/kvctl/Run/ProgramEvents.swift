@@ -13,7 +13,7 @@ final class ProgramEvents: Sendable {
         case rejected(KVClientError)
         case exited(Int32)
         /// The result of a check after the delivery with this number.
-        case checked(passed: Bool, delivery: Int)
+        case checked(ProgramRunner.State.Event, delivery: Int)
         case other(ProgramRunner.State.Event)
     }
 

@@ -18,7 +18,9 @@ struct ProgramRunner {
     typealias State = ProgramState<Values>
 
     /// Work in the background. A new task cancels the previous one of its kind.
-    private enum Job { case values, application, timer, check, recall, proven, write, stop }
+    private enum Job {
+        case values, application, timer, check, liveness, recall, proven, write, leave, stop
+    }
 
     private static let checkInterval: Duration = .seconds(1)
     private static let startupCheckInterval: Duration = .milliseconds(200)
@@ -78,14 +80,10 @@ struct ProgramRunner {
         } catch {
             result = .failure(error)
         }
-        for (job, task) in jobs where job != .write { task.cancel() }
+        for (job, task) in jobs where job != .write && job != .leave { task.cancel() }
         await registration?.end()
-        await jobs[.write]?.value
-        let failure = last?.rolling?.unreported
-        let losesTurn = last?.losesTurn == true
-        await Task { [application] in
-            await application?.end(reporting: failure, losesTurn: losesTurn)
-        }.value
+        leaveApplication(last)
+        await jobs[.leave]?.value
         await supervisor.finish()
         delivery.finish()
         await recorder.finish()
@@ -94,6 +92,16 @@ struct ProgramRunner {
 
     private mutating func begin(_ job: Job, _ work: @escaping @Sendable () async -> Void) {
         jobs.updateValue(Task(operation: work), forKey: job)?.cancel()
+    }
+
+    private mutating func leaveApplication(_ state: State?) {
+        guard jobs[.leave] == nil else { return }
+        let failure: Application.Failure? = state?.rolling?.unreported
+        let losesTurn: Bool = state?.losesTurn == true
+        begin(.leave) { [application, write = jobs[.write]] in
+            await write?.value
+            await application?.end(reporting: failure, losesTurn: losesTurn)
+        }
     }
 
     // MARK: - Startup
@@ -167,6 +175,7 @@ struct ProgramRunner {
             async let polled: Void? = probes?.drain(for: time)
             await registration?.drain(for: time)
             await polled
+            events.send(.other(.drained))
         }
         begin(.application) { [client, events] in
             await keys.follow(client) { events.send(.other(.rolling(.application($0)))) }
@@ -175,8 +184,7 @@ struct ProgramRunner {
         let name: String = source.subscriptions.first?.identity.name ?? "\(owner.host):\(owner.pid)"
         return RollingState(
             id: application.id, name: name, prefixes: source.applicationPrefixes,
-            limit: options.rolling.maxUnavailable ?? .count(1),
-            readyTimeout: options.policy.readyTimeout)
+            limit: options.rolling.maxUnavailable ?? .count(1), policy: options.policy)
     }
 
     // MARK: - Events
@@ -194,7 +202,7 @@ struct ProgramRunner {
                 probes?.update(state.probes)
                 if let isReady = state.isReadyAsCanary { recorder.record(isReady: isReady) }
                 for effect in effects {
-                    if let status = try await execute(effect) { return status }
+                    if let status = try await execute(effect, in: state) { return status }
                 }
             }
             guard let time = state.wakeAt else { continue }
@@ -224,8 +232,7 @@ struct ProgramRunner {
             return nil
         case .exited(let status):
             return .exited(status, isCausedByUser: await supervisor.isCausedBySignal(status))
-        case .checked(let passed, let delivery):
-            return delivery == deliveries ? .checked(passed: passed) : nil
+        case .checked(let result, let delivery): return delivery == deliveries ? result : nil
         case .other(let event): return event
         }
     }
@@ -233,7 +240,7 @@ struct ProgramRunner {
     // MARK: - Effects
 
     /// Returns kvctl's exit code, if the effect is to exit.
-    private mutating func execute(_ effect: State.Effect) async throws -> Int32? {
+    private mutating func execute(_ effect: State.Effect, in state: State) async throws -> Int32? {
         let send: @Sendable (State.Event) -> Void = { [events] in events.send(.other($0)) }
         switch effect {
         case .validate, .start, .reload:
@@ -250,6 +257,7 @@ struct ProgramRunner {
         case .stop:
             guard let exit = process?.exit else { preconditionFailure("nothing has started") }
             jobs[.check]?.cancel()
+            jobs[.liveness]?.cancel()
             await supervisor.stop()
             begin(.stop) { [supervisor] in
                 let status: Int32 = await exit.value
@@ -278,6 +286,7 @@ struct ProgramRunner {
             begin(.write) { [application] in
                 send(.rolling(.written(isCommitted: await application?.commit(write))))
             }
+        case .leave: leaveApplication(state)
         case .applied(let revision): recorder.record(.applied(revision: revision))
         case .failed(let reason, let revision): recorder.record(.failed(reason, revision: revision))
         case .cache(let values):
@@ -331,6 +340,7 @@ struct ProgramRunner {
         let variables: [String: String] = delivery.variables(values)
         deliveries += 1
         if options.rolling.hasCheck { beginChecks(variables, isReady: isReady) }
+        if let url = options.rolling.live { beginLivenessChecks(url) }
         let exported: [String: String] = delivery.variables(process?.values ?? values)
         let names: [String] = exported.filter { variables[$0.key] != $0.value }.keys.sorted()
         answers.append(.rolling(.outdatedVariables(Array(names.prefix(Self.maxOutdatedNames)))))
@@ -342,7 +352,7 @@ struct ProgramRunner {
     }
 
     private mutating func beginChecks(_ variables: [String: String], isReady: Bool) {
-        begin(.check) { [options, events, deliveries, probes] in
+        begin(.check) { [options, events, deliveries] in
             let endOfQuiet: ContinuousClock.Instant = .now + Self.quietStartup
             var isStarting: Bool = !isReady
             var isReported: Bool = false
@@ -351,14 +361,25 @@ struct ProgramRunner {
             {
                 let result = await options.rolling.check(environment: variables)
                 let problem: String? = result.problem
-                probes?.recordCheck(hasResponded: result.hasResponded)
-                events.send(.checked(passed: problem == nil, delivery: deliveries))
+                let event: State.Event = .checked(
+                    passed: problem == nil, hasResponded: result.hasResponded)
+                events.send(.checked(event, delivery: deliveries))
                 isStarting = isStarting && problem != nil && .now < endOfQuiet
                 guard !isStarting, !Task.isCancelled else { continue }
                 if let problem, !isReported {
                     Output.printError("the readiness check fails: \(problem)")
                 }
                 isReported = problem != nil
+            }
+        }
+    }
+
+    /// They have a task of their own, so that a slow readiness check does not delay them.
+    private mutating func beginLivenessChecks(_ url: ProbeURL) {
+        begin(.liveness) { [hostHeader = options.rolling.hostHeader, events, deliveries] in
+            while (try? await Task.sleep(for: Self.checkInterval)) != nil {
+                let problem: String? = await url.check(hostHeader: hostHeader).problem
+                events.send(.checked(.checkedLiveness(problem: problem), delivery: deliveries))
             }
         }
     }

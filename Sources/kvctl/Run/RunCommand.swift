@@ -85,7 +85,7 @@ struct RunCommand: AsyncParsableCommand {
             """)
     var signal: ReloadSignal?
 
-    @Option(help: "Stop the program with this signal, instead of TERM.")
+    @Option(help: "Stop the program with this signal, instead of TERM. kvctl treats it as TERM.")
     var stopSignal: Signal?
 
     @Option(
@@ -200,8 +200,9 @@ struct RunCommand: AsyncParsableCommand {
         return ProgramPolicy(
             name: command[0], reloadSignal: signal?.number,
             minimumUptime: minUptime?.duration ?? (isReported ? Subscriber.settlingTime : .zero),
-            checksReadiness: rolling.hasCheck, registers: isRolling && registers,
-            drain: rolling.drainTime, rejoinTime: rolling.probes == nil ? .zero : rolling.drainTime,
+            checksReadiness: rolling.hasCheck, checksLiveness: rolling.live != nil,
+            registers: isRolling && registers, drain: rolling.drainTime,
+            rejoinTime: rolling.probes == nil ? .zero : rolling.drainTime,
             readyTimeout: rolling.readyTimeout?.duration ?? .seconds(300))
     }
 
@@ -227,8 +228,9 @@ struct RunCommand: AsyncParsableCommand {
                     + "files' newer values; add --no-variables")
         }
         // Servers use HUP to reload, and the JVM uses QUIT for a thread dump.
-        let reloadSignals: Set<Int32> = Set([SIGHUP, SIGQUIT].filter { $0 != stopSignal?.number })
-        try await Supervisor.supervise(reloadSignals: reloadSignals) { [source] supervisor in
+        try await Supervisor.supervise(
+            reloadSignals: [SIGHUP, SIGQUIT], stopSignal: stopSignal?.number ?? SIGTERM
+        ) { [source] supervisor in
             var runner = ProgramRunner(self, client, source, supervisor)
             return try await runner.run()
         }

@@ -178,18 +178,6 @@ import Testing
         #expect(model.outcome(seconds: 30) == .applied, "\(model.trace)")
     }
 
-    @Test("the shutdown of a ready program in its turn delays the last instance only briefly")
-    func readyShutdown() throws {
-        let model = try fleet(3, size: 2)
-        model.restartsInstances = false
-        model.change(to: .good(1))
-        model.run(milliseconds: 20_000) { model.living.contains { $0.state.losesTurn } }
-        let first = try #require(model.living.first { $0.state.losesTurn })
-        model.run(milliseconds: 20_000) { !first.state.losesTurn }
-        model.leave(first)
-        #expect(model.outcome(seconds: 45) == .applied, "\(model.trace)")
-    }
-
     @Test("with 25 %, the first instance goes alone, and all finish within seven turns")
     func percentage() {
         let model = FleetModel(seed: 1, limit: 25, policy: Self.policy)

@@ -5,7 +5,7 @@ import Testing
 struct ProcessTreeTests {
     @Test(
         "kvctl is invisible to a command, and answers for its tree",
-        arguments: ["like_env", "trees", "terminals", "killed", "restarts"])
+        arguments: ["like_env", "trees", "terminals", "killed", "restarts", "groups", "overruns"])
     func scenario(name: String) throws {
         try PythonScript.check("programs/trees.py", [name, PythonScript.programs])
     }
@@ -18,10 +18,16 @@ struct ProcessTreeTests {
 struct ProgramProbeTests {
     @Test(
         "the probes follow the program, and a watcher of files gets no signal",
-        arguments: ["health", "drains", "requests", "watched_files"])
+        arguments: [
+            "health", "declared_liveness", "drains", "alone", "stop_signals", "requests",
+            "watched_files",
+        ])
     func scenario(name: String) throws {
         try PythonScript.check("programs/probes.py", [name, PythonScript.programs])
     }
+
+    @Test("a check gives a kubelet's verdict", .needs(.openssl))
+    func verdicts() throws { try scenario(name: "verdicts") }
 }
 
 @Suite("Delivery and rolling changes", .serialized, .needs(.python3))

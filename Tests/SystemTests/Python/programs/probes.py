@@ -3,13 +3,16 @@
 Usage: probes.py SCENARIO PROGRAMS
 """
 
+import http.server
 import os
 import signal
 import socket
+import ssl
 import sys
+import threading
 from pathlib import Path
 
-from harness import HANG_SECONDS
+from harness import HANG_SECONDS, pki
 from harness.api import Api
 from harness.martlet import KVCTL_TIMEOUTS, Martlet, run_scenario
 from harness.ports import HOST, free_ports
@@ -19,9 +22,9 @@ SERVER = """
 import http.server, os, pathlib, sys
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
-        if os.path.exists("silent") or os.environ["V"] == "hang":
+        if os.path.exists("silent") and self.path != "/live" or os.environ["V"] == "hang":
             return
-        self.send_response(500 if os.path.exists("outage") else 200)
+        self.send_response(500 if os.path.exists("dead" if self.path == "/live" else "outage") else 200)
         self.end_headers()
 server = http.server.HTTPServer((sys.argv[1], int(sys.argv[2])), Handler)
 pathlib.Path("pid").write_text(str(os.getpid()))
@@ -30,16 +33,16 @@ server.serve_forever()
 """
 
 
-def start(martlet: Martlet, *arguments: str) -> None:
+def start(martlet: Martlet, *arguments: str, name: str = "pod", prefix: str = "app/") -> None:
     kvctl = [martlet.programs / "kvctl", "--endpoints", martlet.endpoint, *KVCTL_TIMEOUTS]
-    martlet.start("pod", [*kvctl, "run", "app/", "--app=shop", "--min-uptime=0", *arguments])
+    martlet.start(name, [*kvctl, "run", prefix, "--app=shop", "--min-uptime=0", *arguments])
 
 
-def start_pod(martlet: Martlet, drain: str) -> Api:
+def start_pod(martlet: Martlet, drain: str, has_live: bool = False) -> Api:
     port, probes = free_ports(2)
     martlet.kvctl("put", "app/v", "1")
     start(martlet, f"--ready=http://{HOST}:{port}/", f"--probes={HOST}:{probes}", f"--drain={drain}",
-          "--", sys.executable, "-c", SERVER, HOST, str(port))
+          *([f"--live=http://{HOST}:{port}/live"] if has_live else []), "--", sys.executable, "-c", SERVER, HOST, str(port))
     api = Api(probes)
     expect(api, 200, 200)
     return api
@@ -76,7 +79,115 @@ def health(martlet: Martlet) -> None:
     assert starts() == ["1", "hang", "2"]
 
 
+def declared_liveness(martlet: Martlet) -> None:
+    api = start_pod(martlet, "0", has_live=True)
+    martlet.kvctl("put", "app/v", "hang")
+    assert wait_for(lambda: starts() == ["1", "hang"])
+    assert codes(api) == (503, 200)
+    martlet.kvctl("put", "app/v", "2")
+    martlet.kvctl(*"rollout status --app shop --wait".split())
+    for fault, ready, live in ("silent", 503, 200), ("dead", 200, 503):
+        Path(fault).touch()
+        expect(api, ready, live)
+        Path(fault).unlink()
+        expect(api, 200, 200)
+    assert martlet.log("pod").count("the liveness check fails") == 1
+    for flags, advice in (
+            ("--ready tcp://localhost:1 --live tcp://localhost:1", "--probes"),
+            ("--ready tcp://localhost:1 --host-header shop", "HTTP URL"),
+            ("--ready http://localhost:1/ --host-header http://shop", "host name"),
+            ("--ready http://:1/", "--ready")):
+        result = martlet.kvctl(*f"run app/ --app shop {flags} -- true".split(), check=False)
+        assert result.returncode != 0 and advice in result.stderr, result
+
+
+class Site(http.server.BaseHTTPRequestHandler):
+    """/to/LOCATION redirects, /hops/N does so N times, and /host needs the name shop.example."""
+
+    def do_GET(self) -> None:
+        _, kind, rest = f"{self.path}/".split("/", 2)
+        rest = rest[:-1]
+        location = rest if kind == "to" else f"/hops/{int(rest) - 1}" if kind == "hops" and rest != "0" else None
+        fails = kind == "fail" or kind == "host" and self.headers["Host"] != "shop.example"
+        self.send_response(301 if location else 500 if fails else 200)
+        if location:
+            self.send_header("Location", location)
+        if kind == "cut":
+            self.send_header("Content-Length", "100000")
+        self.end_headers()
+        self.wfile.write(b"x" * (int(rest) if kind == "cut" else 2))
+
+    def log_message(self, *_: object) -> None:
+        pass
+
+
+def verdicts(martlet: Martlet) -> None:
+    """The expected results are those of the kubelet's prober and of Go's HTTP client."""
+    servers = [martlet.enter_context(http.server.ThreadingHTTPServer((HOST, 0), Site)) for _ in range(2)]
+    certificate = pki.leaf(None, names="DNS:another.example")
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(certificate.path, certificate.key)
+    servers[1].socket = context.wrap_socket(servers[1].socket, server_side=True)
+    for server in servers:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+    port, secure_port = (server.server_port for server in servers)
+    plain, secure = f"http://{HOST}:{port}", f"https://{HOST}:{secure_port}"
+    passing = [
+        f"{secure}/", f"{plain}/hops/9", f"{plain}/to//host", f"{plain}/cut/20000",
+        f"{plain}/to/http://localhost:{port}/fail"]
+    failing = [
+        f"{plain}/to//fail", f"{plain}/hops/10", f"{plain}/to/{plain}/host", f"{plain}/cut/5",
+        f"{plain}/to/{secure}/fail"]
+    martlet.kvctl("put", "app/v", "1")
+    ports = dict(zip(passing + failing, free_ports(len(passing + failing)), strict=True))
+    # A pass shows in /readyz, and a failure in /livez. Neither code is the initial one.
+    for url, probes in ports.items():
+        ready = url if url in passing else f"tcp://{HOST}:{port}"
+        start(martlet, f"--ready={ready}", f"--live={url}", f"--probes={HOST}:{probes}", "--host-header=shop.example",
+              "--", "sleep", "1200", name=f"pod{probes}")
+    for url, probes in ports.items():
+        expected = 200, 200 if url in passing else 503
+        assert wait_for(lambda p=probes, e=expected: codes(Api(p)) == e), (url, martlet.log(f"pod{probes}"))
+
+
+def instance_count(martlet: Martlet) -> int:
+    return int(martlet.kvctl(*"get martlet/apps/shop/instances/ --prefix --count-only".split()).stdout)
+
+
+def alone(martlet: Martlet) -> None:
+    start_pod(martlet, "1h")
+    martlet.kvctl("put", "app/v", "2")
+    assert wait_for(lambda: starts() == ["1", "2"])
+    martlet.kill("pod")
+
+
+def stop_signals(martlet: Martlet) -> None:
+    """The program outlives its stop signal, as a worker with a long job does."""
+    martlet.kvctl("put", "app/v", "1")
+    for name, drain in ("WINCH", "1h"), ("USR1", "1h"), ("QUIT", "0"):
+        api = Api(*free_ports(1))
+        script = f"trap 'touch stopping' {name}; touch up; while [ -e up ]; do sleep 0.05; done"
+        start(martlet, f"--stop-signal={name}", f"--probes={HOST}:{api.port}", f"--drain={drain}", "--ttl=1h",
+              "--ready-command=test -e up", "--", "sh", "-c", script)
+        expect(api, 200, 200)
+        assert wait_for(lambda: instance_count(martlet) == 1)
+        pod = martlet.processes["pod"]
+        pod.send_signal(signal.Signals[f"SIG{name}"])
+        expect(api, 503, 200)
+        if drain != "0":
+            assert instance_count(martlet) == 1 and not Path("stopping").exists()
+            pod.terminate()
+        assert wait_for(lambda: Path("stopping").exists() and instance_count(martlet) == 0)
+        assert pod.poll() is None
+        Path("stopping").unlink()
+        Path("up").unlink()
+        assert pod.wait(HANG_SECONDS) == 0
+
+
 def drains(martlet: Martlet) -> None:
+    martlet.kvctl("put", "other/v", "1")
+    start(martlet, "--", "sleep", "1200", name="peer", prefix="other/")
+    assert wait_for(lambda: instance_count(martlet) == 1)
     for event in lambda: martlet.kvctl("put", "app/v", "2"), lambda: martlet.processes["pod"].terminate():
         api = start_pod(martlet, "1h")
         event()
@@ -120,4 +231,4 @@ def watched_files(martlet: Martlet) -> None:
 
 
 if __name__ == "__main__":
-    run_scenario(health, drains, requests, watched_files)
+    run_scenario(health, declared_liveness, verdicts, drains, alone, stop_signals, requests, watched_files)
