@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# The Deployment of the containers guide under load, on one node of cluster.sh. Its image has only
-# shop.c and the static kvctl.
+# The three ways of the containers guide under load, on one node of cluster.sh. The image has only
+# shop.c, the static kvctl, and a shell for --check.
 # shellcheck source=/dev/null
 source "${0%/*}/common.sh"
 cd /root || exit
@@ -13,6 +13,7 @@ export GOGC=off MARTLET_ENDPOINTS=http://127.0.0.1:3379
 images() {
     install -D /share/kvctl image/usr/local/bin/kvctl
     install /share/shop image
+    { echo /bin/sh; ldd /bin/sh | grep -o '/[^ ]*'; } | xargs cp -L --parents -t image
     tar -C image -cf layer.tar .
     jq -n --arg layer "sha256:$(sha256sum layer.tar | cut -d ' ' -f 1)" '{architecture: "amd64", os: "linux",
         config: {Cmd: ["/shop"]}, rootfs: {type: "layers", diff_ids: [$layer]}}' >config.json
@@ -75,11 +76,19 @@ expect_theme() {
     for address in $addresses; do prints "^$1\$" curl -sS "http://$address:8000/"; done
 }
 
-deploy() {
-    guide containers secret
-    example containers deployment | kubectl apply --warnings-as-errors -f -
+# Applies the guide's manifest NAME.
+apply() {
+    kvctl put /shop/theme light
+    example containers "$1" | kubectl apply --warnings-as-errors -f -
     expect_theme light
     eventually curl -sf "http://$(service)/"
+}
+
+# This cluster has no garbage collector.
+remove() {
+    amend '{"spec": {"replicas": 0}}'
+    eventually pods '.items == []'
+    api "$deployment" -X DELETE >/dev/null
 }
 
 # Runs a command during requests through the Service, and leaves their results in `responses`.
@@ -110,6 +119,82 @@ change() {
     expect_theme "$1"
 }
 
+bad_change() {
+    local code=0
+    kvctl put /shop/theme "$1"
+    rollout --wait || code=$?
+    ((code == 1))
+    expect_theme blue
+    change blue
+}
+
+# Evicts one of two pods, and keeps its replacement from starting for 15 s after the command.
+evict_and() {
+    local node=(api /api/v1/nodes/a -X PATCH -H 'Content-Type: application/merge-patch+json' -o /dev/null -d) name
+    "${node[@]}" '{"spec": {"unschedulable": true}}'
+    name=$(pods '.items[0].metadata.name')
+    api "$core/pods/$name/eviction" -H 'Content-Type: application/json' \
+        -d "{\"apiVersion\": \"policy/v1\", \"kind\": \"Eviction\", \"metadata\": {\"name\": \"$name\"}}"
+    eventually pods "all(.items[]; .metadata.name != \"$name\")"
+    "$@"
+    sleep 15
+    "${node[@]}" '{"spec": {"unschedulable": false}}'
+}
+
+# The first way, with one replica.
+
+deploy_reloading() {
+    guide containers secret
+    apply reload
+}
+
+good_reload() { undisturbed change blue; }
+rejected_reload() { undisturbed bad_change crash; }
+
+# The third way.
+
+# Writes THEME, and runs the pipeline's step with a TIMEOUT.
+export_theme() {
+    kvctl put /shop/theme "$1"
+    example containers export | sed "s/=5m/=$2/" | (cd plain && bash -e)
+}
+
+roll() {
+    export_theme "$1" 5m
+    expect_theme "$1"
+}
+
+deploy_plain() {
+    remove
+    install -D "${0%/*}/plain.yaml" plain/deployment.yaml
+    example containers kustomization >plain/kustomization.yaml
+    roll light
+    eventually curl -sf "http://$(service)/"
+}
+
+bad_rollout() {
+    fails export_theme "$1" 20s
+    eventually pods '[.items[].status.containerStatuses[]? | select(.started) | .ready] | sort == [false, true, true]'
+    roll blue
+}
+
+roll_during_eviction() {
+    evict_and fails export_theme red 1s
+    expect_theme red
+}
+
+good_rollout() { undisturbed roll blue; }
+loopback_rollout() { undisturbed bad_rollout loopback; }
+broken_rollout() { undisturbed bad_rollout broken; }
+evicted_rollout() { undisturbed roll_during_eviction; }
+
+# The second way.
+
+deploy() {
+    remove
+    apply deployment
+}
+
 good_change() { undisturbed change dark; }
 
 change_with_image() {
@@ -131,17 +216,23 @@ scale_down() {
 
 two_replicas() { undisturbed scale_down; }
 
-bad_change() {
-    local code=0
-    kvctl put /shop/theme "$1"
-    rollout --wait || code=$?
-    ((code == 1))
-    expect_theme blue
-    change blue
-}
-
 hanging_value() { undisturbed bad_change hang; }
 crashing_value() { undisturbed bad_change crash; }
+loopback_value() { undisturbed bad_change loopback; }
+broken_value() { undisturbed bad_change broken; }
+
+await_stall() {
+    kvctl put /shop/theme red
+    eventually prints 'STALLED: the last available' rollout
+}
+
+change_during_eviction() {
+    evict_and await_stall
+    rollout --wait
+    expect_theme red
+}
+
+evicted_pod() { undisturbed change_during_eviction; }
 
 rotate() {
     local ids id

@@ -16,7 +16,8 @@ def request(address: str) -> str:
             response = connection.recv(4096).decode()
     except OSError as error:
         return f"FAILED: {error}"
-    return response.partition("\r\n\r\n")[2] or "FAILED: no response"
+    head, _, body = response.partition("\r\n\r\n")
+    return body if head.startswith("HTTP/1.0 200") else f"FAILED: {head[:12] or 'no response'}"
 
 
 while os.path.exists(sys.argv[2]):

@@ -102,8 +102,10 @@ test_application() {
     build_shop
     dpkg-deb --fsys-tarfile "$packages"/martlet-static_*.deb | tar -xC "$share" --strip-components=4 ./usr/lib/martlet/kvctl
     steps cluster control_plane start_one_node
-    steps application images member deploy good_change new_image two_replicas hanging_value crashing_value
-    steps application rotated_secret slow_start ignored_probe
+    steps application images member deploy_reloading good_reload rejected_reload
+    steps application deploy_plain good_rollout loopback_rollout broken_rollout evicted_rollout
+    steps application deploy good_change new_image two_replicas loopback_value broken_value hanging_value crashing_value
+    steps application evicted_pod rotated_secret slow_start ignored_probe
 }
 
 mkdir -p "$work"
