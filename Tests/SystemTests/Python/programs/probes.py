@@ -41,8 +41,9 @@ def start(martlet: Martlet, *arguments: str, name: str = "pod", prefix: str = "a
 def start_pod(martlet: Martlet, drain: str, has_live: bool = False) -> Api:
     port, probes = free_ports(2)
     martlet.kvctl("put", "app/v", "1")
-    start(martlet, f"--ready=http://{HOST}:{port}/", f"--probes={HOST}:{probes}", f"--drain={drain}",
-          *([f"--live=http://{HOST}:{port}/live"] if has_live else []), "--", sys.executable, "-c", SERVER, HOST, str(port))
+    live = [f"--live=http://{HOST}:{port}/live"] if has_live else []
+    start(martlet, f"--ready=http://{HOST}:{port}/", f"--probes={HOST}:{probes}", f"--drain={drain}", *live,
+          "--", sys.executable, "-c", SERVER, HOST, str(port))
     api = Api(probes)
     expect(api, 200, 200)
     return api
