@@ -8,8 +8,7 @@ extension ProgramState {
         proven: Version, newest: Version, failed: Values?
     ) -> Values {
         var rolling = RollingState<Values>(
-            id: "", name: "", prefixes: prefixes, limit: .count(1),
-            readyTimeout: policy.readyTimeout)
+            id: "", name: "", prefixes: prefixes, limit: .count(1), policy: policy)
         _ = rolling.handle(.application(application.seen(byJobOf: prefixes)), at: .zero)
         if let failure = application.failure {
             _ = rolling.handle(.recalled(failed, revision: failure.revision), at: .zero)
