@@ -74,6 +74,7 @@ import Testing
         }
         let afterSwitch = names.drop { $0 != "..data" }.filter { !$0.hasPrefix("..") }
         #expect(afterSwitch.sorted() == ["changed", "deleted", "new"] && !names.contains("same"))
+        #expect(afterSwitch.last == "deleted")
     }
 
     @Test("a reader that has resolved ..data keeps seeing one version")

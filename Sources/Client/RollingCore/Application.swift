@@ -40,6 +40,8 @@ package struct Application: Sendable {
         package var invalid: Bool?
         /// As in `Failure`, if the newest values have failed here.
         package var ignored: [Data]?
+        /// The `omittedKeys` of its newest values.
+        package var omitted: [Data]?
         /// What its change waits for, if that is not just another instance's turn.
         package var stall: String?
         /// Its program's last failure, until it has proven a later change.

@@ -451,6 +451,7 @@ package struct RollingState<Values: ProgramValues> {
         status.invalid = target.readFailure == nil ? nil : true
         status.ignored =
             program.verdict == nil ? nil : Application.ignoredList(target.values.ignoredKeys)
+        status.omitted = Application.ignoredList(target.values.omittedKeys)
         status.staged = staged.isEmpty ? nil : staged.sorted()
         status.revision = program.current.changedAt
         status.seen = target.seenRevision

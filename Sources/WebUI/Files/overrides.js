@@ -62,7 +62,7 @@ export function drain(prefix, service, { id, registered }) {
   return change(prefix, { kind: 'drain', service, id }, {
     title: `Drain ${service.name}/${id}?`, action: 'Drain', look: 'danger',
     content: [
-      el('p', {}, 'The instance receives no new traffic until it is resumed, even if it restarts.'),
+      el('p', {}, 'The instance is out of service until it is resumed, even if it restarts.'),
       unaffectedCallers(registered, 'keep using it', 'To stop their calls, stop the instance.'),
       isLastInService(service, id) &&
         el('p', { class: 'bad' }, `This is the last instance of ${service.name} in service.`),

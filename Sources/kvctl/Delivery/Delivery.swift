@@ -37,6 +37,8 @@ struct Delivery {
     private(set) var warnings: Set<String> = []
     /// The keys of the last values that nothing reads, such as the files of inactive profiles.
     private(set) var ignoredKeys: Set<Data> = []
+    /// The keys of the last values that none of the outputs can represent.
+    private(set) var omittedKeys: Set<Data> = []
 
     init(_ options: DeliveryOptions, setsEnvironment: Bool = false) {
         expansion = options.expansion
@@ -83,19 +85,29 @@ struct Delivery {
         for format in Set(files.map(\.format) + (setsEnvironment ? [.variables] : [])) {
             readers[format] = try SettingsReader(prefixes, as: format, expansion: expansion)
         }
+        var omittedByOutput: [Set<Data>] = []
         for file in files {
             guard let reader = readers[file.format] else { continue }
+            omittedByOutput.append(reader.omittedKeys)
             let (bytes, notes) = file.content(of: reader.list)
             content.files.append(bytes)
             found += (reader.omissions + notes).map { "\(file.path): \($0)" }
         }
         if setsEnvironment, let reader = readers[.variables] {
             found += reader.omissions
-            content.environment = Self.environment(reader.environment, warnings: &found)
+            let variables: SettingList = reader.environment
+            content.environment = Self.environment(variables, warnings: &found)
+            let oversized: [SettingList.Setting] = variables.settings.filter {
+                !Self.fitsVariable($0)
+            }
+            omittedByOutput.append(
+                reader.omittedKeys.union(oversized.map { Data($0.origin.rawBytes) }))
         }
         if directory != nil {
             content.directory = SyncedDirectory.files(for: prefixes, warnings: &found)
+            omittedByOutput.append([])
         }
+        omittedKeys = omittedByOutput.reduce(omittedByOutput.first ?? []) { $0.intersection($1) }
         warnings = Set(found + readers.values.flatMap(\.warnings))
         let inactive: [String] = readers.values.flatMap(\.files).filter { !$0.isApplied }.map(\.key)
         ignoredKeys = directory == nil ? Set(inactive.map { Data($0.rawBytes) }) : []
@@ -128,12 +140,16 @@ struct Delivery {
         return try files[0].stage(content.files[0])
     }
 
+    private static func fitsVariable(_ setting: SettingList.Setting) -> Bool {
+        setting.name.count + setting.value.count + 2 <= maxVariableBytes
+    }
+
     private static func environment(_ list: SettingList, warnings: inout [String])
         -> [[UInt8]: [UInt8]]
     {
         var environment: [[UInt8]: [UInt8]] = [:]
         for setting in list.settings {
-            guard setting.name.count + setting.value.count + 2 <= maxVariableBytes else {
+            guard fitsVariable(setting) else {
                 warnings.append(
                     "\(String(rawBytes: setting.name)) is omitted, because a variable is limited "
                         + "to 128 KiB; use --dir, --json or --expand")

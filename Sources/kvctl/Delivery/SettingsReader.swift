@@ -1,3 +1,4 @@
+import FoundationEssentials
 import MartletClientCommand
 import MartletConfigDocuments
 import MartletSettings
@@ -30,6 +31,8 @@ struct SettingsReader {
     private(set) var list = SettingList()
     /// The keys that the format cannot represent, with the reason.
     private(set) var omissions: [String] = []
+    /// The keys that the omissions are about.
+    private(set) var omittedKeys: Set<Data> = []
     /// Warnings that do not depend on the format.
     private(set) var warnings: [String] = []
     private var lostNameCauses: Set<String> = []
@@ -77,6 +80,7 @@ struct SettingsReader {
                 return true
             }
             omissions.append("\(String(rawBytes: key)) is omitted, because \(reason)")
+            omittedKeys.insert(Data(key))
             return false
         }
         if let warning = neighbors.warning {
@@ -108,6 +112,7 @@ struct SettingsReader {
                 omissions.append(
                     "\(String(rawBytes: key)) is omitted, because \(String(rawBytes: other)) "
                         + "already maps to \(String(rawBytes: name))")
+                omittedKeys.insert(Data(key))
                 continue
             }
             owners[name] = key

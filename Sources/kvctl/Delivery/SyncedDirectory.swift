@@ -113,6 +113,18 @@ struct SyncedDirectory {
             root.removeTree(name)
             throw error
         }
+        // These come first, because Kratos pauses for a second at each file that it cannot read.
+        let changed: Set<[UInt8]> = Set(files.keys.filter { files[$0] != previous[$0] }).union(
+            unlinked)
+        var remaining: Set<[UInt8]> = changed
+        for path in changed where Self.isOwnLink(path, root) {
+            let link: [UInt8] = Self.target(of: path)
+            // The last step tries again, and reports a failure.
+            guard (try? Self.replace(path, withLinkTo: link, madeIn: scratch, root)) != nil else {
+                break
+            }
+            remaining.remove(path)
+        }
         removeLinks(except: files, root)
         Task.detached(priority: .background) { [oldVersions] in
             try? await Task.sleep(for: Self.retention)
@@ -122,8 +134,7 @@ struct SyncedDirectory {
         oldPaths = Set(files.keys)
         // Until now, an identical file or an old link or directory may have been in the way.
         for directory in directories { root.makeDirectory(directory) }
-        let changed: [[UInt8]] = files.keys.filter { files[$0] != previous[$0] }
-        for path in Set(changed).union(unlinked) {
+        for path in remaining {
             try Self.replace(path, withLinkTo: Self.target(of: path), madeIn: scratch, root)
         }
     }

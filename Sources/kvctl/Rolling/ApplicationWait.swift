@@ -7,7 +7,12 @@ import MartletRollingCore
 /// It writes the probe key. Each instance then reads its values again, and copies the probe's
 /// revision into its status. Without the probe, an instance that has not seen the change yet would
 /// look up to date.
+///
+/// An instance's status also vanishes if only its lease has expired, as after a pause of the store.
+/// One that leaves with older values therefore gets some time to return.
 struct ApplicationWait {
+    private static let returnLimit: Duration = .seconds(15)
+
     let app: ApplicationKeys
     /// The last read.
     private(set) var state: Application
@@ -15,6 +20,8 @@ struct ApplicationWait {
     private let previousProbe: Int64
     /// The revision of this wait's probe, once it is written.
     private var probe: Int64?
+    /// The instances that have left before they were up to date, by ID.
+    private var missing: [String: (name: String, until: ContinuousClock.Instant)] = [:]
 
     init(_ app: ApplicationKeys, _ state: Application) {
         self.app = app
@@ -24,24 +31,47 @@ struct ApplicationWait {
 
     mutating func refresh(_ client: KVClient) async throws(KVClientError) {
         if probe == nil { probe = try await client.put(app.probe, []).header.revision }
+        let earlier: Application = state
         state = try await app.read(client)
+        for (id, instance) in earlier.instances where !isUpToDate(instance.status) {
+            missing[id] = (instance.status.name, .now + Self.returnLimit)
+        }
+        missing = missing.filter { state.instances[$0.key] == nil }
+    }
+
+    private func isUpToDate(_ instance: Application.Instance) -> Bool {
+        instance.state == .ready && instance.probe >= probe ?? .max
+    }
+
+    /// The instances that may still run older values, although they are not on record.
+    var unchecked: [String] {
+        Set(missing.values.map(\.name)).subtracting(state.statuses.map(\.name)).sorted()
+    }
+
+    private var awaited: [String] {
+        unchecked.filter { name in missing.values.contains { $0.name == name && .now < $0.until } }
     }
 
     /// Nil while the change is open.
     var outcome: RolloutOutcome? {
         switch probe.flatMap(state.outcome(ofProbe:)) {
         case nil: nil
-        case .applied: .applied
+        case .applied: awaited.isEmpty ? .applied : nil
         case .failed: .failed
         case .aborted: .aborted
         }
     }
 
-    var change: RollingChange { RollingChange(name: app.name, state: state) }
+    var change: RollingChange {
+        var change = RollingChange(name: app.name, state: state)
+        change.unchecked = unchecked
+        return change
+    }
 
     var progress: String {
-        let count: Int = state.statuses.count { $0.state == .ready && $0.probe >= probe ?? .max }
+        let count: Int = state.statuses.count(where: isUpToDate)
         return "\(count) of \(Words.count(state.instances.count, "instance")) up to date"
+            + (unchecked.isEmpty ? "" : "; not checked, because gone: \(Words.list(unchecked))")
             + (change.stallWithNames.map { "; \($0)" } ?? "")
     }
 
@@ -71,7 +101,7 @@ extension RollingChange {
                 if let stallWithNames {
                     "the change is stalled (\(stallWithNames)); repair the instances\(retry)"
                 } else if state.instances.isEmpty {
-                    "no instance is running"
+                    "no instance is running; start one with kvctl run --app \(name.shellQuoted)"
                 } else {
                     "the change continues"
                 }

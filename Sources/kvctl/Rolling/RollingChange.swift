@@ -9,6 +9,8 @@ import MartletSettings
 struct RollingChange {
     let name: String
     let state: Application
+    /// The instances that have left during a wait, before they were up to date.
+    var unchecked: [String] = []
     private var causes: [FailedChange] = []
     /// What releases a change that has stopped or stalled.
     private(set) var retryCommand: String?
@@ -135,6 +137,7 @@ struct RollingChange {
             if let retryCommand { $0.add("retry", .string(retryCommand)) }
             if !unharmed.isEmpty { $0.add("works_on", .array(unharmed.map { .string($0) })) }
             if !causes.isEmpty { $0.add("changes", .array(causes.map(\.json))) }
+            if !unchecked.isEmpty { $0.add("unchecked", .array(unchecked.map { .string($0) })) }
             if let outcome { $0.add("outcome", .string(outcome.rawValue)) }
         }.json
     }

@@ -10,6 +10,7 @@ struct ProgramDelivery {
         let state: ConfigurationState
         let content: Delivery.Content
         let ignoredKeys: Set<Data>
+        let omittedKeys: Set<Data>
 
         var stagedRevisions: Set<Int64> { Set(state.staged.values.joined()) }
 
@@ -42,7 +43,9 @@ struct ProgramDelivery {
         }
         let content: Delivery.Content = try delivery.render(state.prefixes)
         return ProgramVersion(
-            values: Values(state: state, content: content, ignoredKeys: delivery.ignoredKeys),
+            values: Values(
+                state: state, content: content, ignoredKeys: delivery.ignoredKeys,
+                omittedKeys: delivery.omittedKeys),
             revision: state.revision,
             changedAt: state.modified > 0 ? state.modified : state.revision)
     }

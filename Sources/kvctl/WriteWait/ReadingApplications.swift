@@ -35,12 +35,36 @@ struct ReadingApplications {
             || state.hasAbandonedChange && state.proven.keys.contains(where: values.hasKey(under:))
     }
 
-    /// Fails if the user lacks a permission that the wait needs.
-    func checkPermissions() async throws {
+    /// Whether an application has no instance, and nothing speaks against its next one. A failure or a
+    /// lost turn does, until its values are written again: a new instance would try those.
+    func isIdle(_ state: Application) async throws(KVClientError) -> Bool {
+        guard state.instances.isEmpty else { return false }
+        var setbacks: [Int64] = state.hasAbandonedChange ? Array(state.lostTurns.values) : []
+        if let failure = state.failure { setbacks.append(failure.revision) }
+        guard let latest = setbacks.max() else { return true }
+        for prefix in state.proven.keys where values.hasKey(under: prefix) {
+            var request: Etcd.RangeRequest = .keys(.prefix([UInt8](prefix)))
+            request.minModRevision = latest + 1
+            request.keysOnly = true
+            request.limit = 1
+            do throws(KVClientError) {
+                if try await !client.range(request).kvs.isEmpty { return true }
+            } catch {
+                guard error.kind == .refused(.permissionDenied) else { throw error }
+            }
+        }
+        return false
+    }
+
+    /// Returns the readers that have an instance. Fails if the user lacks a permission that the wait needs.
+    func checkPermissions() async throws -> [ApplicationWait] {
+        var running: [ApplicationWait] = []
         let remedy: String = named.isEmpty ? ". To wait for fewer applications, use --app" : ""
         do throws(KVClientError) {
-            let found: [ApplicationKeys] = try await read().filter(\.isActive).map(\.app)
-            for app in named.isEmpty ? found : named { try await check(.delete(.key(app.probe))) }
+            running = try await read().filter { !$0.state.instances.isEmpty }
+            for app in named.isEmpty ? running.map(\.app) : named {
+                try await check(.delete(.key(app.probe)))
+            }
         } catch {
             throw Self.explained(error, remedy: remedy)
         }
@@ -51,6 +75,7 @@ struct ReadingApplications {
         } catch {
             throw Self.explained(error, remedy: "")
         }
+        return running
     }
 
     /// The server also checks the permissions of the branch that does not run.
@@ -62,12 +87,5 @@ struct ReadingApplications {
         guard error.kind == .refused(.permissionDenied) else { return error }
         return CommandFailure(
             "--wait lacks a permission, so nothing was written: \(error)\(remedy)")
-    }
-}
-
-extension ApplicationWait {
-    /// False for an application that is scaled to zero, unless a change has taken it down.
-    var isActive: Bool {
-        !state.instances.isEmpty || state.stopReason != nil || state.hasAbandonedChange
     }
 }

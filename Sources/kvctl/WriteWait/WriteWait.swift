@@ -15,8 +15,9 @@ struct WriteWait {
     private let globals: GlobalOptions
     /// An application stays here if its instances leave, because the values may have ended them.
     private var waits: [ApplicationWait] = []
-    /// The readers that are scaled to zero.
+    /// The readers that have no instance, as after a scale to zero.
     private var idle: [String] = []
+    private var hasBegun: Bool = false
     /// Why the wait has failed, if no application's change has.
     private var obstacle: (any Error)?
 
@@ -32,7 +33,7 @@ struct WriteWait {
         readers = ReadingApplications(values: values, named: options.apps, client: client)
         self.loop = loop
         self.globals = globals
-        try await loop.retrying(readers.checkPermissions)
+        waits = try await loop.retrying(readers.checkPermissions)
     }
 
     /// Whether the command's result belongs into the same JSON object as the outcome.
@@ -73,9 +74,10 @@ struct WriteWait {
     }
 
     private mutating func look() async throws -> RolloutOutcome? {
-        if waits.isEmpty {
+        if !hasBegun {
             try await checkCanaries()
             try await findReaders()
+            hasBegun = true
         }
         for index in waits.indices { try await waits[index].refresh(readers.client) }
         let outcomes: [RolloutOutcome?] = waits.map(\.outcome)
@@ -88,7 +90,10 @@ struct WriteWait {
         try await findReaders()
         guard waits.count == outcomes.count else { return nil }
         let replaced: [Data] = try await values.differences(client)
-        guard !replaced.isEmpty else { return .applied }
+        guard !replaced.isEmpty else {
+            try checkOmissions()
+            return .applied
+        }
         obstacle = CommandFailure(
             "the store no longer has what was written to \(list(replaced)); see: "
                 + globals.connection.suggestion("kvctl history \(list([replaced[0]]))"))
@@ -97,18 +102,37 @@ struct WriteWait {
 
     /// Adds the readers that are new. Fails if there is none, or if one of `--app` is missing.
     private mutating func findReaders() async throws {
-        let known: [ApplicationKeys] = waits.map(\.app)
-        let new: [ApplicationWait] = try await readers.read().filter { !known.contains($0.app) }
-        waits += new.filter(\.isActive)
-        idle = new.filter { !$0.isActive }.map(\.app.name)
+        idle = []
+        for reader in try await readers.read()
+        where !waits.contains(where: { $0.app == reader.app }) {
+            if try await readers.isIdle(reader.state) {
+                idle.append(reader.app.name)
+            } else {
+                waits.append(reader)
+            }
+        }
         let missing: ApplicationKeys? = readers.named.first { !waits.map(\.app).contains($0) }
         guard waits.isEmpty || missing != nil else { return }
-        let name: String = missing?.name.shellQuoted ?? "NAME"
+        let name: String? = (missing?.name ?? idle.first)?.shellQuoted
         let subject: String =
-            missing == nil ? "no running application" : "no running instance of \(name)"
+            name.map { "no running instance of \($0)" } ?? "no running application"
         throw CommandFailure(
-            "the values are stored, but \(subject) reads \(values.name). Check the spelling, or "
-                + "start one with kvctl run --app \(name); --wait covers no other readers")
+            "the values are stored, but \(subject) reads \(values.name). Check the names, or start "
+                + "one with kvctl run --app \(name ?? "NAME"); --wait covers no other readers")
+    }
+
+    /// Fails if an instance is up to date without a written key.
+    private func checkOmissions() throws(CommandFailure) {
+        for wait in waits {
+            for instance in wait.state.statuses {
+                let omitted: [Data] = values.select(instance.omitted ?? []) { $0 }
+                guard !omitted.isEmpty else { continue }
+                throw CommandFailure(
+                    "\(wait.app.name): \(instance.name) cannot pass \(list(omitted)) to its program, "
+                        + "and its log says why. Change the key, or deliver it as a file with --dir"
+                )
+            }
+        }
     }
 
     /// Fails if some subscribers get a staged value in place of a written one.
@@ -122,7 +146,7 @@ struct WriteWait {
             throw CommandFailure(
                 "the values are stored, but a canary rollout hides \(list(hidden)): its subscribers "
                     + "(\(entry.rollout.target)) keep the staged value. Repeat this command once "
-                    + "the rollout has ended; to end it now: "
+                    + "its author has promoted it, or discard the staged values: "
                     + globals.connection.suggestion("kvctl rollout abort \(prefix)"))
         }
     }
@@ -157,6 +181,7 @@ struct WriteWait {
         let apps: [JSON] = zip(waits, changes).map { $1.json(outcome: outcome(of: $0, overall)) }
         let cause: String? = failure.map { ($0 as? CommandFailure)?.text ?? "\($0)" }
         return [("outcome", .string(overall.rawValue)), ("apps", .array(apps))]
+            + (idle.isEmpty ? [] : [("unchecked", .array(idle.map { .string($0) }))])
             + (cause.map { [("failure", .string($0))] } ?? [])
     }
 }

@@ -26,13 +26,13 @@ enum WrittenValues {
         }
     }
 
-    /// Those of these pairs whose keys the command decides.
-    func select(_ pairs: [Etcd.KeyValue], by keyOf: (Etcd.KeyValue) -> Data) -> [Etcd.KeyValue] {
+    /// Those of these items whose keys the command decides.
+    func select<Item>(_ items: [Item], by keyOf: (Item) -> Data) -> [Item] {
         switch self {
-        case .put(let key, _): return pairs.filter { keyOf($0).elementsEqual(key) }
+        case .put(let key, _): return items.filter { keyOf($0).elementsEqual(key) }
         case .imported(let source, let prunes):
             let keys: Set<[UInt8]> = Set(source.entries.map(\.key))
-            return pairs.filter {
+            return items.filter {
                 keys.contains(Array(keyOf($0))) || prunes && source.owns(keyOf($0))
             }
         }

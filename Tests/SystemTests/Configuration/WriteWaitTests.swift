@@ -4,7 +4,10 @@ import Testing
 struct WriteWaitTests {
     @Test(
         "a wait succeeds only if all instances run the values",
-        arguments: ["applications", "hidden_values", "permissions", "pauses", "unready_canaries"])
+        arguments: [
+            "applications", "hidden_values", "omitted_values", "lapsed_instances", "permissions",
+            "pauses", "unready_canaries",
+        ])
     func scenario(name: String) throws {
         try PythonScript.check("programs/write_waits.py", [name, PythonScript.programs])
     }

@@ -3,6 +3,7 @@
 Usage: write_waits.py SCENARIO PROGRAMS
 """
 
+import base64
 import json
 import shlex
 import signal
@@ -89,11 +90,11 @@ def applications(martlet: Martlet) -> None:
     scale_to_zero(martlet, "worker")
     assert "worker: the change has stopped" in kvctl(martlet, DEPLOY, 1)
     kvctl(martlet, DEPLOY + " --app web")
-    background(martlet, "worker", "run /shop/ --app worker --min-uptime 0 --ttl 1h -- sleep 1200")
-    assert wait_for(lambda: states(martlet, "worker"))
     assert "no running instance of other reads" in kvctl(martlet, DEPLOY + " --app web --app other", 1)
     verdict = json.loads(martlet.kvctl(*shlex.split(f"put /shop/v 3 {WAIT} -w json")).stdout)
     assert verdict["outcome"] == "applied" and verdict["header"]["revision"] and runs("web") == "3"
+    # The worker's failure was about other values.
+    assert verdict["unchecked"] == ["worker"]
 
     for line in "put k v --app web", "put k --ignore-value --wait", DEPLOY + " --dry-run":
         kvctl(martlet, line, 2)
@@ -122,6 +123,32 @@ def hidden_values(martlet: Martlet) -> None:
         martlet.processes["web"].send_signal(signal.SIGCONT)
         code, log = result_of(martlet, "wait")
         assert code == 1 and cause in log, log
+
+
+def omitted_values(martlet: Martlet) -> None:
+    kvctl(martlet, "put /shop/db/host old")
+    start(martlet, "web")
+    Path("binary").write_bytes(b"\0")
+    for key, value in ("/shop/db_host", "new"), ("/shop/logo", "--file binary"):
+        assert f"web cannot pass {key} to its program" in kvctl(martlet, f"put {key} {value} {WAIT}", 1)
+    kvctl(martlet, f"put /shop/v 1 {WAIT}")
+
+
+def lapsed_instances(martlet: Martlet) -> None:
+    kvctl(martlet, "put /shop/v 1")
+    for name in "ab":
+        start(martlet, name, app="web")
+    martlet.processes["b"].send_signal(signal.SIGSTOP)
+    background(martlet, "wait", f"put /shop/v 2 {WAIT} -w json")
+    assert wait_for(lambda: "1 of 2" in martlet.log("wait"))
+    statuses = json.loads(martlet.kvctl(*"get --prefix martlet/apps/web/instances/ -w json".split()).stdout)["kvs"]
+    [lease] = [each["lease"] for each in statuses if json.loads(base64.b64decode(each["value"]))["name"] == "b"]
+    kvctl(martlet, f"lease revoke {lease:x}")
+    assert wait_for(lambda: "1 of 1 instance up to date; not checked, because gone: b" in martlet.log("wait"))
+    martlet.processes["b"].send_signal(signal.SIGCONT)
+    code, log = result_of(martlet, "wait")
+    # On a slow machine, the instance can return too late.
+    assert code == 0 and (runs("b") == "2" or '"unchecked":["b"]' in log), log
 
 
 def permissions(martlet: Martlet) -> None:
@@ -180,4 +207,4 @@ def unready_canaries(martlet: Martlet) -> None:
 
 
 if __name__ == "__main__":
-    run_scenario(applications, hidden_values, permissions, pauses, unready_canaries)
+    run_scenario(applications, hidden_values, omitted_values, lapsed_instances, permissions, pauses, unready_canaries)
