@@ -135,7 +135,8 @@ def supervisors(martlet: Martlet) -> None:
 
     martlet.kvctl("put", "app/a.yml", "v: hang")
     expect(martlet, "web", "2 hang")
-    for starts in "2 hang", "2":
+    # The only instance returns to the values of its lost turn at once. The second loss stops them.
+    for starts in "hang", "2":
         stop(martlet, "web")
         start(martlet, "web", starts, "--expand")
     assert "lost during their turns" in stopped(martlet)
