@@ -578,7 +578,7 @@ package struct ProgramState<Values: ProgramValues> {
             return enter(.validating(run, version), .validate(version.values))
         }
         // One that has started in an outage may just be the first to reach the store again.
-        let isAlone: Bool = rolling?.others.isEmpty == true && !current.isFromCache
+        let isAlone: Bool = rolling?.isAlone(at: now) == true && !current.isFromCache
         // An unready program has no requests to lose, and may not react to a signal.
         if run.isReady {
             if policy.reloadSignal != nil {

@@ -125,6 +125,11 @@ package struct RollingState<Values: ProgramValues> {
     var withdrawnAt: Duration? { registration.isWanted ? nil : registration.confirmedAt }
     var registeredAt: Duration? { registration.isWanted ? registration.confirmedAt : nil }
 
+    /// One that has just left may only have lost its lease, and still serve.
+    func isAlone(at now: Duration) -> Bool {
+        others.isEmpty && vacancies.count(at: now, isLastAvailable: true) == 0
+    }
+
     // MARK: - Events
 
     mutating func handle(_ event: Event, at now: Duration) -> [Effect] {
@@ -278,7 +283,9 @@ package struct RollingState<Values: ProgramValues> {
             $0[$1] = application.startingPoint(of: $1)
         }
         guard records != proven?.records else { return [] }
-        proven = (records, proven?.version)
+        // For a prefix without a record, the last answer has the newest values, which may be bad.
+        let hasNewRecord: Bool = records.keys.contains { proven?.records[$0] == nil }
+        proven = (records, hasNewRecord ? nil : proven?.version)
         return [.readProven(records)]
     }
 
@@ -441,9 +448,7 @@ package struct RollingState<Values: ProgramValues> {
         status.unhealthy = program.health == .healthy ? nil : true
         status.failing = program.isFailing ? true : nil
         status.repeatedLoss = vacancies.repeatedLoss
-        let isMissingOthers: Bool =
-            others.isEmpty && vacancies.count(at: program.now, isLastAvailable: true) > 0
-        status.awaitsReplacement = isMissingOthers ? true : nil
+        status.awaitsReplacement = others.isEmpty && !isAlone(at: program.now) ? true : nil
         status.waitingSince = placeInQueue(program)
         status.reason = program.verdict ?? failure(of: target)?.summary
         status.stall = status.reason == nil ? stall(of: program) : nil

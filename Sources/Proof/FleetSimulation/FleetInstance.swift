@@ -49,6 +49,7 @@ final class FleetInstance {
     /// While kvctl is frozen, the events that await it.
     var backlog: [State.Event]?
     var wakeAt: Duration?
+    var provenReads: Int = 0
     /// The time of each channel's last delivery.
     var channels: [Channel: Int] = [:]
 

@@ -52,8 +52,11 @@ extension FleetModel {
                     .recalled(revision >= store.compacted ? values : nil, revision: revision))
             }
         case .readProven(let records):
-            send(instance, on: .proven) { [self] in
-                .rolling(.proven(store.version(instance.prefixes) { records[$0]?.revision }))
+            instance.provenReads += 1
+            send(instance, on: .proven) { [self, read = instance.provenReads] in
+                // As in kvctl, a later read cancels this one.
+                guard read == instance.provenReads else { return .tick }
+                return .rolling(.proven(store.version(instance.prefixes) { records[$0]?.revision }))
             }
         case .write(let write): submit(write, of: instance)
         case .cache(let values):

@@ -45,6 +45,8 @@ final class Promises {
     /// When kvctl has interrupted a serving program, since the last write.
     private var interruptions: [Int] = []
     private var stopped: Set<FleetValue> = []
+    /// The last write, if no instance was running. It is no rolling change.
+    private var unreadWrite: FleetValue?
 
     init(_ model: FleetModel) {
         self.model = model
@@ -108,6 +110,7 @@ final class Promises {
     func noteWrite() {
         turns = [:]
         interruptions = []
+        unreadWrite = model.living.isEmpty ? model.store.writes.last?.value : nil
         guard isOutage else { return }
         // One that is stopping has a right to its grace.
         for instance in model.living where instance.program != .hangs && instance.hasLease {
@@ -147,7 +150,8 @@ final class Promises {
             model.violate("No way backwards", "\(instance.id) returns to its old cache")
         }
         guard !provenSomewhere.contains(value) else { return }
-        instance.observation.isExempt = instance.observation.hasFailed || ready.isEmpty
+        instance.observation.isExempt =
+            instance.observation.hasFailed || ready.isEmpty || (isFirst && value == unreadWrite)
         for rival in model.living where rival !== instance && rival.program == value {
             let isExempt: Bool = instance.observation.isExempt || rival.observation.isExempt
             if isExcused(.unreadyTakesValue, if: isExempt) { continue }
@@ -275,6 +279,12 @@ final class Promises {
         guard change.isGood else { return }
         model.retry(skipsUnready: advice.waitsForUnready)
         model.run(milliseconds: settling)
+        // A stop hides a stall, which has a command of its own.
+        let revealsStall: Bool = advice.stopReason != nil && model.store.keys.waitsForUnready
+        if isExcused(.advisedRetry, if: revealsStall) {
+            model.retry(skipsUnready: true)
+            model.run(milliseconds: settling)
+        }
         guard let held = sound.first(where: { !model.runsNewest($0) }) else { return }
         if !isExcused(.goodValueFailed, if: condemned.contains(change)) {
             model.violate("An end", "the status's command does not release \(held.id)")

@@ -71,10 +71,14 @@ import Testing
         #expect(model.living.count == 2 * size)
     }
 
-    @Test("the first instance to reach the store after an outage still drains")
-    func afterOutage() throws {
-        let fleet = FleetCases[5177]
-        let situation = "offline + offline + offline, crashes, good(0) after 6000 ms, limit 1"
+    @Test(
+        "the first instance to reach the store after an outage still drains",
+        arguments: [
+            (5177, "offline + offline + offline, crashes, good(0) after 6000 ms, limit 1"),
+            (21605, "frozen + frozen, crashes, crashes after 90000 ms, a supervisor, limit 2"),
+        ])
+    func afterOutage(number: Int, situation: String) throws {
+        let fleet = FleetCases[number]
         try #require(fleet.description == situation, "the cases were renumbered")
         #expect(fleet.run(listener: nil).violation == nil)
     }
