@@ -133,7 +133,10 @@ package actor Agent {
                 let files = await templates.status
                 let isComplete = await sources.templateFiles.all?.count == files.count
                 let isDone: Bool = isComplete && files.allSatisfy(\.isUpToDate)
-                if isDone || (mayEnd && .now >= deadline) || Task.isCancelled { return files }
+                if isDone, await templates.isAtRest() { return files }
+                if (mayEnd && .now >= deadline) || Task.isCancelled {
+                    return await templates.status
+                }
                 try? await Task.sleep(for: Self.pollInterval)
             }
         }
@@ -150,7 +153,8 @@ package actor Agent {
             try? await Task.sleep(for: Self.pollInterval)
         }
         let trial = OneShotRenderer(
-            client, settings.instances, on: settings.machine, labels: settings.labels)
+            client, settings.instances, on: settings.machine, labels: settings.labels,
+            stateDirectory: settings.stateDirectory)
         var outcomes: [(TemplateDefinition, Result<[UInt8], any Error>)] = []
         for definition in await sources.templateFiles.all ?? [] {
             do {

@@ -25,7 +25,10 @@ struct AgentStartTests {
 
     @Test(
         "it copes with what others write, and with what its commands leave running",
-        arguments: ["half_written", "emergency_edit", "background_program", "one_spelling"])
+        arguments: [
+            "half_written", "deployed_together", "chained_once", "guarded_once", "emergency_edit",
+            "background_program", "one_spelling",
+        ])
     func inputs(scenario: String) throws {
         try PythonScript.check("agent/inputs.py", [scenario, PythonScript.programs])
     }

@@ -14,6 +14,7 @@ package actor DefinitionLoader<Item: Definition> {
     private var cached: [ExactText: [UInt8]] = [:]
     private var warnings: Set<DefinitionError> = []
     private let log: Logger
+    private let observer: DirectoryWatcher.Observer?
     private let use: Consumer
     private var definitions: DefinitionSet<Item>
     private var items: [Item]?
@@ -38,7 +39,7 @@ package actor DefinitionLoader<Item: Definition> {
     ///   - cache: keeps the definitions across a restart.
     init(
         _ client: KVClient, directories: [DefinitionDirectory], storedPrefix: String?,
-        cache: DefinitionCache?, log: Logger,
+        cache: DefinitionCache?, log: Logger, observer: DirectoryWatcher.Observer? = nil,
         read: @escaping DefinitionSet<Item>.Read, use: @escaping Consumer
     ) {
         self.client = client
@@ -46,6 +47,7 @@ package actor DefinitionLoader<Item: Definition> {
         self.cache = cache
         self.storedPrefix = storedPrefix
         self.log = log
+        self.observer = observer
         self.use = use
         definitions = DefinitionSet(storedPrefix: storedPrefix, read: read)
         unread = Set(directories.map(\.source) + [storedPrefix].compactMap { $0 })
@@ -70,7 +72,7 @@ package actor DefinitionLoader<Item: Definition> {
     }
 
     private func follow(_ directory: DefinitionDirectory) async {
-        for await contents in DirectoryWatcher(directory) {
+        for await contents in DirectoryWatcher(directory, observer: observer) {
             unread.remove(directory.source)
             await take(contents, under: directory.source)
         }

@@ -16,6 +16,8 @@ package struct EmptyServiceGuard: Equatable, Sendable {
         case eachCall
 
         var outlastsRestart: Bool { self == .always || self == .eachCall }
+        /// Whether `--once` keeps instances too. It does so only where a definition asks for it.
+        var appliesToOneShot: Bool { self == .eachCall }
     }
 
     /// The instances of the services that the last rendering read, if one was healthy. Names are
@@ -35,20 +37,21 @@ package struct EmptyServiceGuard: Equatable, Sendable {
     /// Renders a template, with the earlier instances of the services that have no healthy one.
     func render(
         _ template: LoadedTemplate, _ policy: Policy, _ current: TemplateCatalog?,
-        isAfterOutage: Bool, makeView: (TemplateCatalog?) -> TemplateView
+        isAfterOutage: Bool, revealsValues: Bool = false,
+        makeView: (TemplateCatalog?) -> TemplateView
     ) -> (view: TemplateView, outcome: LoadedTemplate.Outcome) {
         func catalog(after view: TemplateView?) -> TemplateCatalog? {
             current.map { apply(policy, to: $0, isAfterOutage: isAfterOutage, after: view) }
         }
         let first: TemplateView = makeView(catalog(after: nil))
-        let outcome: LoadedTemplate.Outcome = template.render(first)
+        let outcome: LoadedTemplate.Outcome = template.render(first, revealsValues: revealsValues)
         if first.areServicesPassing { return (first, outcome) }
         // Only a rendering shows whether the template makes do with instances in the warning state.
         let second: TemplateView = makeView(catalog(after: first))
         guard second.catalog?.retained.keys != first.catalog?.retained.keys else {
             return (first, outcome)
         }
-        return (second, template.render(second))
+        return (second, template.render(second, revealsValues: revealsValues))
     }
 
     /// Records a complete rendering, and returns the services and calls whose instances it kept.

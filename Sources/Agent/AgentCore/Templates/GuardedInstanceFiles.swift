@@ -15,21 +15,28 @@ final class GuardedInstanceFiles: Sendable {
     private static let maxBytesPerSecond: Int = 20_000
 
     private let directory: String
+    private let isReadOnly: Bool
     private let log: Logger
     /// By the template's destination.
     private let unsaved: Mutex<[String: EmptyServiceGuard]> = Mutex([:])
     private let wakeups = Wakeups()
 
-    init(directory: String, log: Logger) {
+    init(directory: String, isReadOnly: Bool = false, log: Logger) {
         self.directory = directory
+        self.isReadOnly = isReadOnly
         self.log = log
     }
 
     func load(_ destination: String) -> EmptyServiceGuard {
-        if let state = unsaved.withLock({ $0[destination] }) { return state }
+        unsaved.withLock { $0[destination] } ?? Self.read(destination, in: directory)
+    }
+
+    static func read(_ destination: String, in directory: String) -> EmptyServiceGuard {
         var serving: [ServiceInstance] = []
         var results: [ServiceCall: [ServiceInstance]] = [:]
-        for (key, payload) in InstanceCache(path: path(destination)).file.read() ?? [] {
+        for (key, payload) in InstanceCache(path: path(destination, in: directory)).file.read()
+            ?? []
+        {
             let start: String.Index = key.utf8.firstIndex(of: UInt8(ascii: "/")) ?? key.endIndex
             guard let place = InstanceKeys().place(of: String(key[start...])),
                 let instance = try? InstanceReader.read(place, value: payload)
@@ -45,6 +52,7 @@ final class GuardedInstanceFiles: Sendable {
 
     /// A guard without instances has no file.
     func save(_ state: EmptyServiceGuard, of destination: String) {
+        guard !isReadOnly else { return }
         unsaved.withLock { $0[destination] = state }
         wakeups.wake()
     }
@@ -61,19 +69,19 @@ final class GuardedInstanceFiles: Sendable {
         let bytes: Int = await withCheckedContinuation { continuation in
             NIOThreadPool.singleton.submit { _ in
                 continuation.resume(
-                    returning: states.reduce(0) { $0 + self.write($1.value, to: self.path($1.key)) }
-                )
+                    returning: states.reduce(0) { $0 + self.write($1.value, of: $1.key) })
             }
         }
         return .seconds(bytes) / Self.maxBytesPerSecond
     }
 
-    private func path(_ destination: String) -> String {
+    private static func path(_ destination: String, in directory: String) -> String {
         directory + "/guarded-" + String(StableHash.of(destination), radix: 16)
     }
 
     /// Returns the number of bytes.
-    private func write(_ state: EmptyServiceGuard, to path: String) -> Int {
+    private func write(_ state: EmptyServiceGuard, of destination: String) -> Int {
+        let path: String = Self.path(destination, in: directory)
         let cache = InstanceCache(path: path)
         var records: [LocalCacheFile.Record] = cache.records(Array(state.serving.values.joined()))
         for (call, instances) in state.results {

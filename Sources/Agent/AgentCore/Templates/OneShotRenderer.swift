@@ -15,11 +15,14 @@ package struct OneShotRenderer: Sendable {
     private let instances: InstanceKeys
     private let machine: ServiceDefinition.Machine
     private let labels: [String: String]
+    /// Where an agent keeps the earlier instances of its templates.
+    private let stateDirectory: String?
 
     package init(
         _ client: KVClient, _ instances: InstanceKeys, on machine: ServiceDefinition.Machine,
-        labels: [String: String] = [:]
+        labels: [String: String] = [:], stateDirectory: String? = nil
     ) {
+        self.stateDirectory = stateDirectory
         self.labels = labels
         self.client = client
         self.instances = instances
@@ -33,6 +36,10 @@ package struct OneShotRenderer: Sendable {
     ) async throws -> [UInt8] {
         let text = LoadedTemplate(definition)
         let hosts = HostAddresses()
+        var emptyServices = EmptyServiceGuard()
+        if let stateDirectory, definition.keepsLastInstances.appliesToOneShot {
+            emptyServices = GuardedInstanceFiles.read(definition.destination, in: stateDirectory)
+        }
         var known = Set<[UInt8]>()
         while true {
             var keys = KeyCache()
@@ -50,8 +57,11 @@ package struct OneShotRenderer: Sendable {
             var services = KnownInstances(keys: instances)
             _ = services.update(with: try await state(of: Array(instances.prefix.utf8)))
             let catalog = TemplateCatalog(services, on: machine, labels: labels)
-            let view = TemplateView(text.effectiveDefinition, keys, catalog, hosts, on: machine)
-            switch text.render(view, revealsValues: true) {
+            let (view, outcome) = emptyServices.render(
+                text, definition.keepsLastInstances, catalog, isAfterOutage: false,
+                revealsValues: true
+            ) { TemplateView(text.effectiveDefinition, keys, $0, hosts, on: machine) }
+            switch outcome {
             case .complete(let contents, _): return contents
             case .failed(let fault): throw Failure(description: "\(fault)")
             case .waiting(let calls):

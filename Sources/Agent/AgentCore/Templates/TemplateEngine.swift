@@ -48,6 +48,8 @@ package actor TemplateEngine {
         var due: ContinuousClock.Instant?
         /// The revisions of the key changes since the last rendering.
         var revisions: Set<Int64> = []
+        /// Whether a local input has changed since the last rendering.
+        var hasNewFiles: Bool = false
 
         var localInputs: [LocalInput] {
             dependencies.compactMap(\.localInput) + [definition.sourceFile].compactMap(\.self)
@@ -96,6 +98,9 @@ package actor TemplateEngine {
     private var hosts = HostAddresses()
     private let localFiles = SettledFiles<TemplateInputFile>(.standard)
     private let fileWakeups = Wakeups()
+    private var fileChangeCount: Int = 0
+    /// The directories with a changed definition that has not been delivered yet.
+    private var changingDefinitions: Set<DefinitionDirectory> = []
     private var hangupCount: Int = 0
 
     /// The rollout status reporting for one prefix that templates read.
@@ -124,15 +129,16 @@ package actor TemplateEngine {
     /// Runs until the task is cancelled.
     ///
     /// - Parameters:
-    ///   - isOneShot: ignores the instances of earlier runs and what a reload command does to its
-    ///     files. With either, a file would never be up to date.
+    ///   - isOneShot: ignores what a reload command does to its files, and the instances of earlier
+    ///     runs unless a definition asks for them.
     ///   - isBesideAgent: whether another process owns the state directory and the node's reports.
     package func run(isOneShot: Bool = false, isBesideAgent: Bool = false) async {
         let deployer = FileDeployer(
             FileRecordStore(directory: stateDirectory, isReadOnly: isBesideAgent), log: log)
         self.deployer = deployer
         self.isOneShot = isOneShot
-        if !isOneShot { guardedFiles = GuardedInstanceFiles(directory: stateDirectory, log: log) }
+        guardedFiles = GuardedInstanceFiles(
+            directory: stateDirectory, isReadOnly: isBesideAgent, log: log)
         hosts = HostAddresses { host in Task { await self.addressesChanged(host: host) } }
         await withTaskGroup { group in
             group.addTask { await deployer.run() }
@@ -173,6 +179,14 @@ package actor TemplateEngine {
             }
             templates[path] = next
             markDirty(path)
+        }
+    }
+
+    func definitions(in directory: DefinitionDirectory, areChanging: Bool) {
+        if areChanging {
+            changingDefinitions.insert(directory)
+        } else if changingDefinitions.remove(directory) != nil {
+            fileWakeups.wake()
         }
     }
 
@@ -247,15 +261,13 @@ package actor TemplateEngine {
         fileWakeups.wake()
         for await _ in fileWakeups {
             fileWakeups.wake(at: .now + Self.filePollInterval)
-            let inputs: Set<LocalInput> = Set(templates.values.flatMap(\.localInputs))
-            for directory in Set(inputs.map { PathName.clean(PathName.directory(of: $0.path)) }) {
-                notices.add(directory)
+            for directory in Set(localInputs.map { PathName.directory(of: $0.path) }) {
+                notices.add(PathName.clean(directory))
             }
             for case .host(let name) in Set(templates.values.flatMap(\.dependencies)) {
                 _ = hosts.addresses(of: name)
             }
-            filesChanged(localFiles.refresh(inputs))
-            localFiles.nextRefresh.map(fileWakeups.wake(at:))
+            scanFiles()
             for path in templates.keys where !isOneShot {
                 await deployer?.detectOverwrite(of: path)
             }
@@ -263,8 +275,20 @@ package actor TemplateEngine {
         }
     }
 
-    private func filesChanged(_ changed: Set<LocalInput>) {
+    private var localInputs: Set<LocalInput> { Set(templates.values.flatMap(\.localInputs)) }
+
+    private func scanFiles() {
+        defer { localFiles.nextRefresh.map(fileWakeups.wake(at:)) }
+        // A template may not suit its earlier definition, so it waits for one that came with it.
+        if !changingDefinitions.isEmpty, let due = localFiles.nextRefresh,
+            .now < due + localFiles.times.longest
+        {
+            return
+        }
+        let changed: Set<LocalInput> = localFiles.refresh(localInputs)
+        fileChangeCount += changed.count
         for (path, watched) in templates where !changed.isDisjoint(with: watched.localInputs) {
+            templates[path]?.hasNewFiles = true
             if watched.definition.sourceFile.map(changed.contains) == true {
                 templates[path]?.template = LoadedTemplate(watched.definition, files: localFiles)
             }
@@ -329,6 +353,7 @@ package actor TemplateEngine {
         guard let watched = templates[path] else { return nil }
         templates[path]?.isRendering = false
         templates[path]?.revisions = []
+        templates[path]?.hasNewFiles = false
         templates[path]?.due = nil
         templates[path]?.dirtySince = nil
         var emptyServices: EmptyServiceGuard =
@@ -361,9 +386,7 @@ package actor TemplateEngine {
             templates[path]?.problem = trouble
         case .complete(let contents, let files):
             let retained: [String] = emptyServices.record(view)
-            if watched.definition.keepsLastInstances.outlastsRestart,
-                emptyServices != templates[path]?.emptyServices
-            {
+            if usesGuardFile(watched.definition), emptyServices != templates[path]?.emptyServices {
                 guardedFiles?.save(emptyServices, of: path)
             }
             templates[path]?.emptyServices = emptyServices
@@ -384,10 +407,15 @@ package actor TemplateEngine {
         return nil
     }
 
+    private func usesGuardFile(_ definition: TemplateDefinition) -> Bool {
+        let policy: EmptyServiceGuard.Policy = definition.keepsLastInstances
+        return isOneShot ? policy.appliesToOneShot : policy.outlastsRestart
+    }
+
     private func loadGuard(of definition: TemplateDefinition) -> EmptyServiceGuard {
-        // A file that is no longer kept up to date must not come back into use.
-        guard definition.keepsLastInstances.outlastsRestart else {
-            guardedFiles?.save(EmptyServiceGuard(), of: definition.destination)
+        guard usesGuardFile(definition) else {
+            // A file that is no longer kept up to date must not come back into use.
+            if !isOneShot { guardedFiles?.save(EmptyServiceGuard(), of: definition.destination) }
             return EmptyServiceGuard()
         }
         return guardedFiles?.load(definition.destination) ?? EmptyServiceGuard()
@@ -559,10 +587,26 @@ package actor TemplateEngine {
         package let text: String
     }
 
+    private func awaitsFiles(_ watched: Watched) -> Bool {
+        watched.hasNewFiles || watched.localInputs.contains(where: localFiles.isChanging)
+    }
+
+    /// Whether all files are up to date, and will stay so: a template may read the file of another.
+    func isAtRest() async -> Bool {
+        let changesBefore: Int = fileChangeCount
+        let wasDeployed: Bool = !templates.values.contains(where: \.isRendering)
+        guard wasDeployed, await status.allSatisfy(\.isUpToDate) else { return false }
+        scanFiles()
+        return fileChangeCount == changesBefore && !templates.values.contains(where: awaitsFiles)
+    }
+
     /// Why an installed file may differ from the store; nil if it does not.
     private func caveat(about watched: Watched, unconfirmed: [TemplateDependency]) -> String? {
-        guard watched.retained.isEmpty else { return Self.retentionText(watched.retained) }
-        guard !watched.localInputs.contains(where: localFiles.isChanging) else {
+        // A single run has done its job with those instances, and has logged a warning.
+        guard watched.retained.isEmpty || isOneShot else {
+            return Self.retentionText(watched.retained)
+        }
+        guard !awaitsFiles(watched) else {
             return "waiting for the template, or a file that it reads, to stop changing"
         }
         guard watched.dependencies.isDisjoint(with: unconfirmed) else {

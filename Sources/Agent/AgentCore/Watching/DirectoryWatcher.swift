@@ -15,10 +15,17 @@ package struct DirectoryWatcher: AsyncSequence, Sendable {
     /// A busy directory would otherwise cause a scan for each write.
     private static let minScanInterval: Duration = .milliseconds(50)
 
+    /// Is told before each wait whether a change has yet to settle.
+    package typealias Observer = @Sendable (DefinitionDirectory, _ isChanging: Bool) async -> Void
+
     private let directory: DefinitionDirectory
+    private let observer: Observer?
 
     /// Watches the definition files in a directory.
-    package init(_ directory: DefinitionDirectory) { self.directory = directory }
+    package init(_ directory: DefinitionDirectory, observer: Observer? = nil) {
+        self.directory = directory
+        self.observer = observer
+    }
 
     /// Watches the files with these extensions, except those whose names begin with a dot.
     package init(_ directory: String, endings: [String]) {
@@ -62,6 +69,7 @@ package struct DirectoryWatcher: AsyncSequence, Sendable {
                         return failed
                     }
                 }
+                await follower.observer?(follower.directory, files.nextRefresh != nil)
                 timer.wake(at: .now + DirectoryWatcher.pollInterval)
                 _ = await wakeups.next()
                 try? await Task.sleep(for: DirectoryWatcher.minScanInterval)

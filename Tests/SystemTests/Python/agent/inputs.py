@@ -73,6 +73,59 @@ def half_written(martlet: Martlet) -> None:
     assert stored(martlet, "/services/web/")[0]["create_revision"] == registration[0]["create_revision"]
 
 
+def deployed_together(martlet: Martlet) -> None:
+    """A template is not loaded with the definition that it replaces."""
+    home: Path = martlet.directory
+
+    def deploy(left: str, right: str) -> None:
+        define(martlet, "a/templates/out.json", {"template": {
+            "source": f"{home}/source", "destination": f"{home}/out", "left_delimiter": left, "right_delimiter": right,
+            "command": f"cd {home}; cat out >>loads"}})
+
+    (home / "source").write_text('old [[key "v"]]\n')
+    deploy("[[", "]]")
+    martlet.kvctl("put", "v", "1")
+    martlet.start_agent("a")
+    assert wait_for(lambda: states(martlet) == ["up to date"])
+    # The definition settles last.
+    (home / "a/templates/out.json").touch()
+    (home / "source").write_text('new <<key "v">>\n')
+    deploy("<<", ">>")
+    assert wait_for(lambda: "new 1" in (home / "loads").read_text())
+    assert (home / "loads").read_text().splitlines() == ["old 1", "new 1"]
+
+
+def once(martlet: Martlet, flag: str = "--once") -> str:
+    command: list[str] = martlet.agent_command("a", flag)
+    return subprocess.run(command, capture_output=True, text=True, check=True, timeout=HANG_SECONDS).stdout
+
+
+def chained_once(martlet: Martlet) -> None:
+    first: Path = template(martlet, "first")
+    second: Path = martlet.directory / "second"
+    define(martlet, "a/templates/second.json",
+           {"template": {"contents": f'{{{{file "{first}"}}}}', "destination": str(second)}})
+    for value in "1", "2", "3":
+        martlet.kvctl("put", "app/first", value)
+        once(martlet)
+        assert second.read_text() == value
+
+
+def guarded_once(martlet: Martlet) -> None:
+    out: Path = martlet.directory / "out"
+    define(martlet, "a/templates/out.json", {"template": {
+        "contents": '{{key "v"}}{{range service "web"}} {{.Port}}{{end}}', "destination": str(out),
+        "allow_empty": False}})
+    martlet.kvctl("put", "v", "1")
+    martlet.kvctl("put", "/services/web/1", '{"Addr": "127.0.0.1:80"}')
+    once(martlet)
+    martlet.kvctl("del", "/services/web/1")
+    assert str(out) not in once(martlet, "--dry-run")
+    martlet.kvctl("put", "v", "2")
+    once(martlet)
+    assert out.read_text() == "2 80"
+
+
 def emergency_edit(martlet: Martlet) -> None:
     home: Path = martlet.directory
     martlet.kvctl("put", "app/site", "first")
@@ -115,4 +168,5 @@ def one_spelling(martlet: Martlet) -> None:
     assert wait_for(lambda: out.read_text() == "81")
 
 
-run_scenario(half_written, emergency_edit, background_program, one_spelling)
+run_scenario(half_written, deployed_together, chained_once, guarded_once, emergency_edit,
+             background_program, one_spelling)
