@@ -87,10 +87,12 @@ def deployed_together(martlet: Martlet) -> None:
     martlet.kvctl("put", "v", "1")
     martlet.start_agent("a")
     assert wait_for(lambda: states(martlet) == ["up to date"])
-    # The definition settles last.
-    (home / "a/templates/out.json").touch()
+    martlet.processes["a"].send_signal(signal.SIGSTOP)
+    # An empty file makes the definitions settle after the template.
+    (home / "a/templates/empty.yaml").touch()
     (home / "source").write_text('new <<key "v">>\n')
     deploy("<<", ">>")
+    martlet.processes["a"].send_signal(signal.SIGCONT)
     assert wait_for(lambda: "new 1" in (home / "loads").read_text())
     assert (home / "loads").read_text().splitlines() == ["old 1", "new 1"]
 
