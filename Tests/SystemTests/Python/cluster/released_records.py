@@ -161,7 +161,8 @@ def recycled_log(martlet: Martlet) -> None:
     unpack(RELEASE_0_9, "large")
     martlet.start_store("--name=n3", "--data-dir=large")
     filler = hashlib.shake_128(b"bulk").digest(70_000) * 15
-    get = [martlet.programs / "kvctl", "--endpoints", martlet.endpoint, "get", "--prefix", "bulk/", "--print-value-only"]
+    get = [martlet.programs / "kvctl", "--endpoints", martlet.endpoint,
+           "get", "--prefix", "bulk/", "--print-value-only"]
     stored = subprocess.run([*get, "--command-timeout=5m"], capture_output=True, check=True).stdout
     assert stored == b"".join(b"%07d %s\n" % (number, filler) for number in range(100, 200))
 
