@@ -25,6 +25,8 @@ struct Vacancies {
     /// The only instance that the observer found, unless that one awaited a replacement. If it
     /// leaves soon, the observer has replaced it.
     private var predecessor: (id: String, until: Duration)?
+    /// The present instances that have been available. Another one's departure takes nothing away.
+    private var haveServed: Set<String> = []
     private var ends: [String: Vacancy] = [:]
     /// How often turns were lost since an instance last became up to date.
     private var rounds: Int = 0
@@ -70,6 +72,8 @@ struct Vacancies {
             if hadTurn {
                 if count(at: now) == 0 { rounds += 1 }
                 lastLoss = last.written
+            } else if !haveServed.contains(id) {
+                continue
             } else if let predecessor, predecessor.id == id, now < predecessor.until {
                 continue
             }
@@ -78,5 +82,7 @@ struct Vacancies {
                 end: hadTurn ? now + Self.wait : now,
                 endForLastAvailable: now + (waitsLong ? longWait : Self.wait), hadTurn: hadTurn)
         }
+        haveServed = Set(
+            new.instances.filter { $1.status.available || haveServed.contains($0) }.keys)
     }
 }

@@ -25,13 +25,19 @@ final class ChildProcess: Sendable {
 
     /// What a guarded command is run for.
     enum Purpose {
+        /// kvctl stops and restarts it.
         case program
-        /// Like `program`, but no option sets its grace period.
+        /// It runs once.
+        case job
+        /// Like `job`, but no option sets its grace period.
         case leaseHolder
         /// It is killed with its guard, because no process may be left to enforce a grace period.
         case lockHolder
         /// It gets no input, output or inherited descriptors.
         case check
+
+        /// See `ProcessGroup`.
+        var hasOwnGroup: Bool { ProcessGroup.allowsOwn && (self == .program || self == .check) }
     }
 
     /// The source of a command's stdin.
@@ -41,13 +47,16 @@ final class ChildProcess: Sendable {
     }
 
     let pid: pid_t
+    let hasOwnGroup: Bool
     private let treeGuard: Guard?
     private let relay: NotificationRelay?
 
     var isGuarded: Bool { treeGuard != nil }
 
-    private init(pid: pid_t, treeGuard: Guard? = nil, relay: NotificationRelay?) {
+    private init(pid: pid_t, hasOwnGroup: Bool, treeGuard: Guard? = nil, relay: NotificationRelay?)
+    {
         self.pid = pid
+        self.hasOwnGroup = hasOwnGroup
         self.treeGuard = treeGuard
         self.relay = relay
     }
@@ -103,7 +112,7 @@ final class ChildProcess: Sendable {
             return error == 0 ? pid : -error
         }
         guard pid > 0 else { throw CommandFailure(failure(command, -pid).text) }
-        return ChildProcess(pid: pid, relay: .shared)
+        return ChildProcess(pid: pid, hasOwnGroup: hasOwnGroup, relay: .shared)
     }
 
     /// Starts a command whose process tree must not outlive kvctl. Call `finish` after its exit.
@@ -121,7 +130,7 @@ final class ChildProcess: Sendable {
             default_signals: Inheritance.atStart.defaultSignals.reduce(0) { $0 | 1 << UInt64($1) },
             grace_milliseconds: Int64(grace / .milliseconds(1)), stop_signal: stopSignal,
             death_signal: purpose == .lockHolder || purpose == .check ? SIGKILL : SIGTERM,
-            is_quiet: purpose == .check, has_own_group: !ProcessGroup.isShared)
+            is_quiet: purpose == .check, has_own_group: purpose.hasOwnGroup)
         let descriptors: [Int32] = purpose == .check ? [] : Inheritance.atStart.descriptors
         let unrelatedChildren: [pid_t] = Children.adopted()
         var channel: Int32 = -1
@@ -131,7 +140,7 @@ final class ChildProcess: Sendable {
         }
         guard guardID > 0 else { throw failure(command, -guardID) }
         let child = ChildProcess(
-            pid: report(from: channel) ?? -ECHILD,
+            pid: report(from: channel) ?? -ECHILD, hasOwnGroup: purpose.hasOwnGroup,
             treeGuard: Guard(
                 pid: guardID, channel: channel, unrelatedChildren: unrelatedChildren,
                 stopSignal: stopSignal, killNotice: killNotice(command, purpose, grace: grace)),
@@ -150,7 +159,7 @@ final class ChildProcess: Sendable {
             "killed \(command[0]) or its child processes, which did not exit within "
             + GoDuration.text(rounding: grace)
         return switch purpose {
-        case .program, .lockHolder: notice + "; raise --grace if they need longer"
+        case .program, .job, .lockHolder: notice + "; raise --grace if they need longer"
         case .leaseHolder: notice
         case .check: nil
         }
@@ -214,14 +223,12 @@ final class ChildProcess: Sendable {
         }
     }
 
-    /// Sends TERM to what an unguarded command has left in its own process group. A signal to
-    /// kvctl's group does not reach those processes.
-    func terminateGroup() {
-        if !isGuarded, !ProcessGroup.isShared { kill(-pid, SIGTERM) }
-    }
-
     /// Passes on a signal that kvctl has received. TERM becomes the command's stop signal.
-    func forward(_ number: Int32) {
+    ///
+    /// - Parameter isFinal: whether it ends kvctl. An unguarded command's own group then gets it,
+    ///   because nothing else would stop those processes.
+    func forward(_ number: Int32, isFinal: Bool) {
+        if isFinal, hasOwnGroup, !isGuarded { return _ = kill(-pid, number) }
         notify(number == SIGTERM ? treeGuard?.stopSignal ?? number : number)
         if let treeGuard { martlet_guard_request(treeGuard.channel, .signalled, Int64(number)) }
     }

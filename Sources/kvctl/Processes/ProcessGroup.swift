@@ -4,9 +4,13 @@ import MartletClientCommand
 /// The process group of kvctl's commands.
 ///
 /// Programs signal their own group to stop their workers, as Apache and `trap 'kill 0'` do. A
-/// command therefore gets a group of its own. At a terminal it stays in kvctl's: only one group can
-/// read there and gets Ctrl-C and Ctrl-Z, and the rest of a pipeline or a script needs that too.
-/// `Supervisor` then ignores the signals that the command has sent.
+/// command that kvctl must outlive therefore gets a group of its own. Two kinds stay in kvctl's, and
+/// `Supervisor` ignores the signals that they send:
+///
+/// - One that runs once. `timeout` and CI runners cancel it through kvctl's group, and it must not
+///   continue under a lock while kvctl is killed or frozen.
+/// - One at a terminal. Only one group can read there and gets Ctrl-C and Ctrl-Z, and the rest of a
+///   pipeline or a script needs that too.
 enum ProcessGroup {
     /// The origin of a signal.
     enum Sender {
@@ -22,8 +26,8 @@ enum ProcessGroup {
 
     private static let maxAncestors: Int = 1_024
 
-    /// Whether commands stay in kvctl's group.
-    static let isShared: Bool = status(of: "self")?.hasTerminal ?? true
+    /// Whether a command can get a group of its own.
+    static let allowsOwn: Bool = status(of: "self")?.hasTerminal == false
 
     static func sender(_ pid: pid_t) -> Sender {
         var process: pid_t = pid

@@ -83,7 +83,7 @@ actor Supervisor {
         startedNanoseconds = CaughtSignals.now()
         forwarded = []
         isHurried = false
-        groupMember = started.isGuarded && ProcessGroup.isShared ? started.pid : nil
+        groupMember = started.isGuarded && !started.hasOwnGroup ? started.pid : nil
         return Task { await started.wait() }
     }
 
@@ -93,7 +93,6 @@ actor Supervisor {
 
     /// Waits for the rest of the tree of a command that has exited.
     func finish() async {
-        if endSignal != nil { child?.terminateGroup() }
         if let notice = await child?.finish() {
             Output.printError(
                 isHurried ? "killed the program, which was stuck with replaced values" : notice)
@@ -152,10 +151,10 @@ actor Supervisor {
         if let drain {
             draining = Task {
                 await drain()
-                if !Task.isCancelled { self.child?.forward(number) }
+                if !Task.isCancelled { self.child?.forward(number, isFinal: isFinal) }
             }
         } else {
-            child.forward(number)
+            child.forward(number, isFinal: isFinal)
         }
         return false
     }

@@ -316,7 +316,8 @@ struct ProgramRunner {
             let status: Task<Int32, Never> = try await supervisor.start {
                 [options, variables = delivery.variables(values)] () throws(CommandFailure) in
                 try ChildProcess.startGuarded(
-                    options.command, environment: variables, grace: options.grace.duration,
+                    options.command, as: options.once ? .job : .program, environment: variables,
+                    grace: options.grace.duration,
                     stopSignal: options.stopSignal?.number ?? SIGTERM)
             }
             let exit: Task<Int32, Never> = Task { [events] in

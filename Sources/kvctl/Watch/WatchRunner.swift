@@ -152,7 +152,7 @@ struct WatchRunner {
             if let identity { variables[SubscriberOption.variable] = identity }
             return try ChildProcess.start(
                 command, input: .bytes(batch.events.flatMap(Printer.commandLine)),
-                environment: variables, reason: reason, hasOwnGroup: !ProcessGroup.isShared)
+                environment: variables, reason: reason, hasOwnGroup: ProcessGroup.allowsOwn)
         }
         let exit = try await reportingFailure(at: batch.revision) {
             try await supervisor.start(start)

@@ -54,6 +54,18 @@ import Testing
         expectWait(model)
     }
 
+    @Test("nobody waits for the replacement of an instance that has never served")
+    func badImage() throws {
+        let model = try fleet(1, size: 1)
+        let machine = FleetMachine()
+        machine.startupMilliseconds = 600_000
+        let broken: FleetInstance = model.addInstance(on: machine)
+        model.run(milliseconds: 5_000)
+        model.terminate(broken)
+        model.change(to: .good(1))
+        #expect(model.outcome(seconds: 30) == .applied, "\(model.trace)")
+    }
+
     @Test("a deployment stalls no later change", arguments: 1...3)
     func deployment(size: Int) throws {
         let model = try fleet(1, size: size)

@@ -139,8 +139,11 @@ def groups(martlet: Martlet) -> None:
     ours["watch"] = [*ours["run"][:3], "watch", "app/", "--prefix", "--on-error=stop", "--"]
     # setsid leaves any terminal that the tests have.
     for name, wrapper in ours.items():
-        # KILL can end the guard before it has reported the start.
-        for number, codes in ("TERM", [7]), ("ALRM", [7]), ("KILL", [126, 137]):
+        cases = {"TERM": [7]}
+        if name in ("run", "watch"):
+            # KILL can end the guard before it has reported the start.
+            cases |= {"ALRM": [7], "KILL": [126, 137]}
+        for number, codes in cases.items():
             command = ["setsid", *wrapper, "sh", "-c", f"trap : TERM ALRM; kill -{number} 0; exit 7"]
             assert martlet.start(name, command).wait(HANG_SECONDS) in codes, (name, number)
 
@@ -149,10 +152,19 @@ def groups(martlet: Martlet) -> None:
     worker = take("worker.pid")
     os.killpg(process.pid, signal.SIGKILL)
     assert take("got") == "TERM" and wait_for(lambda: is_gone(worker))
-    process = martlet.start("watch", ["setsid", *ours["watch"], "sh", "-c", SHAPES["nested"]])
-    take("worker.pid")
-    os.killpg(process.pid, signal.SIGTERM)
-    assert take("got") == "TERM"
+
+    # As `timeout` does, this reaches a job's current step, although the shell defers its own trap.
+    jobs = ours | {"run": [*ours["run"][:-1], "--once", "--"]}
+    for name, wrapper in jobs.items():
+        process = martlet.start(name, ["setsid", *wrapper, "sh", "-c", "trap : TERM; ./worker; :"])
+        take("worker.pid")
+        os.killpg(process.pid, signal.SIGTERM)
+        assert take("got") == "TERM", name
+        process.wait(HANG_SECONDS)
+    process = martlet.start("lock", ["setsid", *ours["lock"], "sh", "-c", "trap '' TERM; echo $$ >pid; sleep 200"])
+    holder = take("pid")
+    os.killpg(process.pid, signal.SIGKILL)
+    assert wait_for(lambda: is_gone(holder))
 
     script = "trap 'trap \"\" TERM; kill 0; exit' TERM; echo $V >value; sleep 200 & wait"
     for wrapping in 'exec "$@"', '"$@"; :':
