@@ -154,16 +154,7 @@ final class NotificationRelay: Sendable {
     /// another user must be a command that has dropped its privileges.
     private static func isTrusted(_ message: martlet_notification) -> Bool {
         message.user == 0 || message.user == getuid()
-            || sequence(first: message.process, next: parent).prefix(maxTreeDepth)
+            || sequence(first: message.process, next: ProcessStatus.parent).prefix(maxTreeDepth)
                 .contains(getpid())
-    }
-
-    private static func parent(of process: pid_t) -> pid_t? {
-        // The fields are: ID (name) state parent. A process chooses its name.
-        guard let status = try? FileIO.read("/proc/\(process)/stat"),
-            let end = status.lastIndex(of: UInt8(ascii: ")"))
-        else { return nil }
-        return status[end...].split(separator: UInt8(ascii: " ")).dropFirst(2).first
-            .flatMap { pid_t(String(decoding: $0, as: UTF8.self)) }
     }
 }

@@ -1,5 +1,4 @@
 import Glibc
-import MartletClientCommand
 
 /// The process group of kvctl's commands.
 ///
@@ -19,33 +18,18 @@ enum ProcessGroup {
         case gone
     }
 
-    private struct Status {
-        let parent: pid_t
-        let hasTerminal: Bool
-    }
-
     private static let maxAncestors: Int = 1_024
 
     /// Whether a command can get a group of its own.
-    static let allowsOwn: Bool = status(of: "self")?.hasTerminal == false
+    static let allowsOwn: Bool = ProcessStatus(of: "self")?.hasTerminal == false
 
     static func sender(_ pid: pid_t) -> Sender {
         var process: pid_t = pid
         for _ in 0..<maxAncestors where process > 0 {
-            guard let parent = status(of: "\(process)")?.parent else { return .gone }
+            guard let parent = ProcessStatus.parent(of: process) else { return .gone }
             if parent == getpid() { return .descendant }
             process = parent
         }
         return .stranger
-    }
-
-    /// See proc_pid_stat(5). The name before these fields can contain any character.
-    private static func status(of process: String) -> Status? {
-        guard let bytes = try? FileIO.read("/proc/\(process)/stat"),
-            let endOfName = bytes.lastIndex(of: UInt8(ascii: ")"))
-        else { return nil }
-        let fields: [Substring] = String(rawBytes: bytes[endOfName...]).split(separator: " ")
-        guard fields.count > 5, let parent = pid_t(fields[2]) else { return nil }
-        return Status(parent: parent, hasTerminal: fields[5] != "0")
     }
 }
