@@ -12,7 +12,7 @@ struct KVCtl: AsyncParsableCommand {
 
             With -w json, every command prints one JSON document on stdout, or one per line if it \
             streams. Notes and errors go to stderr. A command that kvctl runs keeps its own output. \
-            -w fields applies to keys, leases, member list and endpoint status.
+            -w fields applies to keys, leases, member list, endpoint status and endpoint hashkv.
 
             Tab completes commands, flags, keys, leases, applications and members. Add this line \
             to ~/.bashrc, or with "zsh" to ~/.zshrc after compinit:

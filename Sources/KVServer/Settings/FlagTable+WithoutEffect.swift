@@ -185,19 +185,19 @@ extension FlagTable {
             "corrupt-check-time", older: ["experimental-corrupt-check-time"],
             .other, .duration, defaultValue: "0s",
             .none(
-                "members compare state hashes continuously; see also etcdctl endpoint hashkv --cluster"
+                "members compare state hashes continuously; see also kvctl endpoint hashkv --cluster"
             )),
         Flag(
             "compact-hash-check-enabled", older: ["experimental-compact-hash-check-enabled"],
             .other, .toggle, defaultValue: "false",
             .none(
-                "members compare state hashes continuously; see also etcdctl endpoint hashkv --cluster"
+                "members compare state hashes continuously; see also kvctl endpoint hashkv --cluster"
             )),
         Flag(
             "compact-hash-check-time", older: ["experimental-compact-hash-check-time"],
             .other, .duration, defaultValue: "1m",
             .none(
-                "members compare state hashes continuously; see also etcdctl endpoint hashkv --cluster"
+                "members compare state hashes continuously; see also kvctl endpoint hashkv --cluster"
             )),
         Flag(
             "feature-gates", .other, .text,

@@ -6,7 +6,7 @@ import MartletClientCommand
 struct EndpointCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "endpoint", abstract: "Inspect individual servers.",
-        subcommands: [Health.self, Status.self])
+        subcommands: [Health.self, Status.self, HashKV.self])
 
     /// The flag that selects the servers to query.
     struct Targets: ParsableArguments {
@@ -20,6 +20,30 @@ struct EndpointCommand: AsyncParsableCommand {
             var endpoints: [Endpoint] = []
             for url in members.flatMap(\.clientUrls) { endpoints.append(try Endpoint(url)) }
             return try globals.makeClient(endpoints: endpoints)
+        }
+
+        /// Sends a request to each server and prints the responses. Fails if any is missing.
+        func query<Response>(
+            _ globals: GlobalOptions, failure: String,
+            request: (KVClient, Int) async throws -> Response,
+            format: ([(Endpoint, Response)]) -> [UInt8]
+        ) async throws {
+            let client = try await client(globals)
+            var responses: [(Endpoint, Response)] = []
+            var failureCount = 0
+            for (index, endpoint) in client.endpoints.enumerated() {
+                do {
+                    responses.append((endpoint, try await request(client, index)))
+                } catch let error as KVClientError {
+                    failureCount += 1
+                    Output.printError(error.description)
+                }
+            }
+            if !responses.isEmpty { Output.write(format(responses)) }
+            guard failureCount == 0 else {
+                throw CommandFailure(
+                    "\(failureCount) of \(client.endpoints.count) endpoints \(failure)")
+            }
         }
     }
 
@@ -73,22 +97,32 @@ struct EndpointCommand: AsyncParsableCommand {
         @OptionGroup var globals: GlobalOptions
 
         func run() async throws {
-            let client = try await targets.client(globals)
-            var responses: [(endpoint: Endpoint, status: Etcd.StatusResponse)] = []
-            var failureCount = 0
-            for (index, endpoint) in client.endpoints.enumerated() {
-                do throws(KVClientError) {
-                    responses.append((endpoint, try await client.status(at: index)))
-                } catch {
-                    failureCount += 1
-                    Output.printError(error.description)
-                }
-            }
-            if !responses.isEmpty { Output.write(globals.printer.status(responses)) }
-            guard failureCount == 0 else {
-                throw CommandFailure(
-                    "\(failureCount) of \(client.endpoints.count) endpoints did not respond")
-            }
+            try await targets.query(
+                globals, failure: "did not respond", request: { try await $0.status(at: $1) },
+                format: { globals.printer.status($0) })
+        }
+    }
+
+    struct HashKV: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "hashkv", abstract: "Print a hash of each server's keys and revisions.",
+            discussion: """
+                Members with the same data have the same hash for the same revision and compaction. \
+                Pass --rev to compare them during writes. Exits with 1 if a server returns no hash, \
+                but not if the hashes differ.
+                """)
+
+        @Option(help: "Hash up to this revision, or with 0 up to each server's latest.")
+        var rev: Int64 = 0
+
+        @OptionGroup var targets: Targets
+        @OptionGroup var globals: GlobalOptions
+
+        func run() async throws {
+            try await targets.query(
+                globals, failure: "returned no hash",
+                request: { try await $0.hashKV(at: $1, revision: rev) },
+                format: { globals.printer.hashes($0) })
         }
     }
 }

@@ -164,6 +164,43 @@ extension Printer {
         return .object([("Endpoint", .string(endpoint.description)), ("Status", content.json)])
     }
 
+    /// The table and JSON include the hashed revision, as those of etcdctl 3.6 do.
+    func hashes(_ responses: [(Endpoint, Etcd.HashKVResponse)]) -> [UInt8] {
+        if showsFields {
+            return responses.flatMap { endpoint, response in
+                Fields.of(response.header) {
+                    $0.add([
+                        "Endpoint": Fields.quoted(endpoint.description.utf8), "Hash": response.hash,
+                    ])
+                    $0.endItem()
+                }
+            }
+        }
+        switch format {
+        case .json: return jsonLine(.array(responses.map { Self.json($0.0, $0.1) }))
+        case .simple:
+            var text = TextBuilder()
+            for (endpoint, response) in responses { text.line("\(endpoint), \(response.hash)") }
+            return text.bytes
+        case .table:
+            var table = Table(["ENDPOINT", "HASH", "HASH REVISION"])
+            for (endpoint, response) in responses {
+                table.add([endpoint.description, "\(response.hash)", "\(response.hashRevision)"])
+            }
+            return Array(table.text.utf8)
+        }
+    }
+
+    private static func json(_ endpoint: Endpoint, _ response: Etcd.HashKVResponse) -> JSON {
+        let content = JSONObject {
+            $0.add("header", json(response.header))
+            $0.add("hash", UInt64(response.hash))
+            $0.add("compact_revision", response.compactRevision)
+            $0.add("hash_revision", response.hashRevision)
+        }
+        return .object([("Endpoint", .string(endpoint.description)), ("HashKV", content.json)])
+    }
+
     /// A size as etcdctl prints it: two digits below 10, powers of 1000.
     static func size(_ byteCount: Int64) -> String {
         guard byteCount >= 10 else { return "\(byteCount) B" }

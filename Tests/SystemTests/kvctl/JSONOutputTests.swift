@@ -154,7 +154,7 @@ private final class Walk {
             "version", "endpoint health", "endpoint status", "alarm list", "alarm disarm", "space",
             "compaction 2", "snapshot save $DIR/snapshot", "snapshot status $DIR/snapshot",
             "snapshot restore $DIR/snapshot --data-dir $DIR/restored",
-            "snapshot export $DIR/etcd.db")
+            "snapshot export $DIR/etcd.db", "endpoint hashkv")
         try await json("doctor", codes: [0, 1])
         let load: [String: Any] = try await json("top --interval 100ms --limit 2")
         #expect((load["members"] as? [Any])?.count == 3 && (load["clients"] as? [Any])?.count == 2)

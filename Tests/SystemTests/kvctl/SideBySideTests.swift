@@ -74,6 +74,21 @@ struct SideBySideTests {
         try expectSame("txn", "-w", "fields", input: "\nget a\n\n\n")
     }
 
+    @Test("endpoint hashkv prints the same output, and adds the revision to JSON")
+    func hashes() throws {
+        for value in ["1", "2"] { try call(.kvctl, ["put", "a", value]) }
+        let command: [String] = ["endpoint", "hashkv", "--cluster"]
+        try expectSame("endpoint", "hashkv", "--cluster")
+        try expectSame("endpoint", "hashkv", "--cluster", "--rev", "2")
+        try expectSame("endpoint", "hashkv", "--cluster", "-w", "fields")
+        #expect(try call(.kvctl, command) != call(.kvctl, command + ["--rev", "2"]))
+        let ours: String = try call(.kvctl, command + ["-w", "json"])
+        let theirs: String = try call(.etcdctl, command + ["-w", "json"])
+        let revision: String = #","hash_revision":3"#
+        #expect(ours.contains(revision))
+        #expect(ours.replacing(revision, with: "") == theirs.replacing(revision, with: ""))
+    }
+
     @Test("puts, deletions and transactions print the same output")
     func writes() throws {
         // Write the keys first, so that both programs see the same previous values.
