@@ -88,6 +88,9 @@ struct ClusterAffinity {
 
     mutating func failed(now: ContinuousClock.Instant) { failingSince = failingSince ?? now }
 
+    /// Whether no quorum of the client's cluster has served it since a failure.
+    var isFailing: Bool { own != nil && failingSince != nil }
+
     /// Whether the client's cluster has failed it for longer than an election or a restart takes.
     func hasWaited(now: ContinuousClock.Instant) -> Bool {
         now - (failingSince ?? now) >= Self.waitBeforeMove

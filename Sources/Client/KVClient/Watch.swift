@@ -117,8 +117,10 @@ public actor Watch {
         if response.created, cluster != 0, let connection {
             client.pool.record(cluster: cluster, at: endpointIndex, on: connection)
         }
+        // A member that has lost its quorum still creates watches, until it notices.
         client.pool.served(
-            by: cluster, at: endpointIndex, provesQuorum: !response.canceled, sentAt: openedAt)
+            by: cluster, at: endpointIndex, provesQuorum: !response.events.isEmpty, sentAt: openedAt
+        )
         let newest = try await newestHeader(ifInDoubtOf: response)
         guard started == generation else { return nil }
         if response.created, isInterrupted { client.pool.prefer(endpointIndex) }
@@ -246,13 +248,14 @@ public actor Watch {
     }
 
     /// Detects a rebuilt cluster, on which a watch of future revisions would wait silently. A
-    /// lagging member looks the same at first, so a linearizable read decides.
+    /// lagging member looks the same at first, so a linearizable read decides. After a failure,
+    /// that read also shows whether the outage is over, even if the client does nothing but watch.
     private func newestHeader(
         ifInDoubtOf response: Etcdserverpb_WatchResponse
     ) async throws(KVClientError) -> Etcd.ResponseHeader? {
-        guard response.created, !response.canceled, !resumption.seen.admits(response.header) else {
-            return nil
-        }
+        guard response.created, !response.canceled else { return nil }
+        let isFailing: Bool = client.pool.affinity.withLock { $0.isFailing }
+        guard isFailing || !resumption.seen.admits(response.header) else { return nil }
         return try await client.range(.keys(.key(options.range.start))).header
     }
 

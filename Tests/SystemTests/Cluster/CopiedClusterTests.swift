@@ -25,6 +25,9 @@ struct CopiedClusterTests {
     @Test("a watch notices a restored cluster that first rejects its token")
     func rejectedToken() throws { try check("rejected_token") }
 
+    @Test("a created watch does not end an outage, but the read that follows it does")
+    func watchWithoutQuorum() throws { try check("watch_without_quorum") }
+
     @Test("a running client follows its profile's endpoints")
     func newEndpoints() throws { try check("new_endpoints") }
 

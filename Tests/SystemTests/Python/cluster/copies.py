@@ -188,6 +188,28 @@ def rejected_token(martlet):
     assert "was rebuilt" in martlet.log("client")
 
 
+def watch_without_quorum(martlet):
+    """A mock ends a watch. It then creates others, but rejects reads until it has a quorum again."""
+    header, created, unavailable = field(1, bytes([8, 1, 0x18, 1])), b"\x18\x01", 14
+    member = SimpleNamespace(watches=0, has_quorum=False)
+
+    def response(head):
+        if b"Watch/Watch" in head:
+            member.watches += 1
+            return [header + created], unavailable if member.watches == 1 else None
+        if b"KV/Range" in head and member.watches and not member.has_quorum:
+            return [], unavailable
+        return [header], 0
+
+    address, _ = mock.serve(martlet, response)
+    martlet.start("client", [
+        martlet.programs / "kvctl", f"--endpoints={address}", "--command-timeout=1s", "watch", "k"])
+    assert wait_for(lambda: member.watches > 2 or "resumed" in martlet.log("client"))
+    assert "resumed" not in martlet.log("client")
+    member.has_quorum = True
+    await_log(martlet, "client", "resumed")
+
+
 def new_endpoints(martlet):
     martlet.start_store()
     martlet.kvctl("put", "/app/db", "first")
@@ -264,5 +286,5 @@ def unreachable_witness(martlet):
 
 run_scenario(
     staging, restore_elsewhere, staging_behind_balancer, outage_behind_balancer, silent_member,
-    rejected_token, new_endpoints, rehearsal, unreachable_witness,
+    rejected_token, watch_without_quorum, new_endpoints, rehearsal, unreachable_witness,
     kind=functools.partial(Martlet, members=("n1", "n2", "n3")), starts_store=False)
