@@ -279,6 +279,30 @@ tests:
           - exp_labels: {job: martlet, instance: b, severity: warning}
             exp_annotations: {summary: "martlet: clients have exhausted the memory budget of b."}
 
+  - name: confirmed backups
+    interval: 1h
+    input_series:
+      # Every hour, the member sends a snapshot, which kvctl cannot write.
+      - series: martlet_snapshot_sent_timestamp_seconds{job="martlet-full", instance="a"}
+        values: 0+3600x30
+      - series: martlet_backup_timestamp_seconds{job="martlet-full", instance="a"}
+        values: 0x30
+      - series: martlet_snapshot_sent_timestamp_seconds{job="martlet-saved", instance="a"}
+        values: 0+3600x30
+      - series: martlet_backup_timestamp_seconds{job="martlet-saved", instance="a"}
+        values: 0+3600x30
+      # A member of 0.9.0 sends a backup in hour 10, and is upgraded in hour 12.
+      - series: martlet_snapshot_sent_timestamp_seconds{job="martlet-upgraded", instance="a"}
+        values: 0x9 36000x1 0x18
+      - series: martlet_backup_timestamp_seconds{job="martlet-upgraded", instance="a"}
+        values: _x12 0x18
+    alert_rule_test:
+      - alertname: MartletBackupMissing
+        eval_time: 30h
+        exp_alerts:
+          - exp_labels: {job: martlet-full, severity: warning}
+            exp_annotations: {summary: "martlet-full: no backup has been taken for 25 hours."}
+
   - name: backups
     interval: 1h
     input_series:

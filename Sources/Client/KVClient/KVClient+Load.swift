@@ -9,12 +9,18 @@ extension KVClient {
     public func statusWithClients(
         at endpoint: Int
     ) async throws(KVClientError) -> Etcd.StatusResponse {
-        // etcd's message lacks the field, so it is decoded into `unknownFields` and sent from
+        try await status(at: endpoint, request: MemberDetails.requestWithClients)
+    }
+
+    /// - Parameter encoded: a `StatusRequest` with Martlet's extensions.
+    package func status(
+        at endpoint: Int, request encoded: [UInt8]
+    ) async throws(KVClientError) -> Etcd.StatusResponse {
+        // etcd's message lacks these fields, so they are decoded into `unknownFields` and sent from
         // there.
-        guard
-            let request: Etcdserverpb_StatusRequest = try? Etcdserverpb_StatusRequest(
-                serializedBytes: MemberDetails.requestWithClients)
-        else { preconditionFailure("the request for clients is not a valid message") }
+        guard let request = try? Etcdserverpb_StatusRequest(serializedBytes: encoded) else {
+            preconditionFailure("the status request is not a valid message")
+        }
         return try await call(.status, request, effect: .reads, at: endpoint)
     }
 }

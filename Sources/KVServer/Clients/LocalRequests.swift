@@ -1,3 +1,4 @@
+import EtcdBackup
 import EtcdWire
 import KVCore
 import MartletHTTP2
@@ -6,11 +7,16 @@ import MartletHTTP2
 final class LocalRequests: RequestHandler {
     private let call: LocalRequest
     private let details: StatusDetails
+    private let downloads: SnapshotDownloads
     private let outbox: ClientOutbox
 
-    init(_ call: LocalRequest, details: StatusDetails, outbox: ClientOutbox) {
+    init(
+        _ call: LocalRequest, details: StatusDetails, downloads: SnapshotDownloads,
+        outbox: ClientOutbox
+    ) {
         self.call = call
         self.details = details
+        self.downloads = downloads
         self.outbox = outbox
     }
 
@@ -22,12 +28,14 @@ final class LocalRequests: RequestHandler {
         do throws(EtcdError) {
             let principal: Principal? = session.principal(on: stream)
             let wantsClients: Bool = call == .status && MemberDetails.asksForClients(message[...])
-            if let needsRoot = wantsClients ? true : call.needsRoot,
+            let confirmsBackup: Bool = call == .status && BackupConfirmation.isMarked(message)
+            if let needsRoot = wantsClients || confirmsBackup ? true : call.needsRoot,
                 let rejection = details.replica.authorizationError(
                     of: principal, needsRoot: needsRoot)
             {
                 throw rejection
             }
+            if confirmsBackup { downloads.countBackup() }
             if call == .defragment { details.replica.defragment() }
             let response: [UInt8] = try call.response(
                 message, from: details.replica.status,

@@ -1,3 +1,4 @@
+import EtcdBackup
 import EtcdWire
 import MartletHTTP2
 import MartletReplica
@@ -26,7 +27,8 @@ final class SnapshotRequests: RequestHandler {
         }
         let download = SnapshotDownload(
             replica: replica, connection: session.connection, stream: stream, outbox: outbox,
-            account: session.account, queue: downloads)
+            account: session.account, queue: downloads,
+            awaitsConfirmation: BackupConfirmation.isMarked(message))
         guard !downloads.add(download) else { return }
         let detail: String =
             "\(SnapshotDownloads.maxWaiting) snapshot downloads are already queued; retry later"

@@ -193,9 +193,13 @@ extension Metric {
     static let healthProblem = Metric(
         .gauge, "martlet_health_problem",
         "Whether this member has the labelled problem, which also fails kvctl's health checks.")
-    static let lastBackup = Metric(
+    static let lastSnapshotSent = Metric(
         .gauge, "martlet_snapshot_sent_timestamp_seconds",
         "When this process last sent a client a whole snapshot, in seconds since 1970, or 0.")
+    static let lastBackup = Metric(
+        .gauge, "martlet_backup_timestamp_seconds",
+        "When kvctl last confirmed a backup on disk to this process, or another client was sent a "
+            + "whole snapshot, in seconds since 1970, or 0.")
     static let certificateExpiry = Metric(
         .gauge, "martlet_certificate_expiration_timestamp_seconds",
         "Earliest expiry of the certificates loaded for this use, in seconds since 1970.")

@@ -22,7 +22,8 @@ struct SnapshotCommand: AsyncParsableCommand {
         return file
     }
 
-    /// Downloads a snapshot from one endpoint, and shows the progress.
+    /// Downloads a snapshot from one endpoint, and shows the progress. The member does not count it
+    /// as a backup until `confirm`.
     static func download(
         from index: Int, _ client: KVClient, to write: ([UInt8]) throws -> Void
     ) async throws {
@@ -31,10 +32,21 @@ struct SnapshotCommand: AsyncParsableCommand {
         // This takes seconds if the member is writing one of its own snapshots.
         progress.show("waiting for \(client.endpoints[index]) to start the snapshot")
         var byteCount = 0
-        _ = try await client.snapshot(at: index) { bytes in
+        _ = try await client.snapshot(at: index, request: BackupConfirmation.markedRequest) {
+            bytes in
             try write(bytes)
             byteCount += bytes.count
             progress.show("\(byteCount >> 20) MiB received")
+        }
+    }
+
+    /// Tells the member that its snapshot is verified and on disk. The backup is good either way.
+    static func confirm(to index: Int, _ client: KVClient) async {
+        do throws(KVClientError) {
+            _ = try await client.status(at: index, request: BackupConfirmation.markedRequest)
+        } catch {
+            Output.printError(
+                "warning: the backup is saved, but the member's metrics may not count it: \(error)")
         }
     }
 
@@ -48,7 +60,8 @@ struct SnapshotCommand: AsyncParsableCommand {
                 gets its final name only after it is complete, verified and synced.
 
                 FILE can be - for standard output, or a pipe. The reader then gets the bytes as they \
-                arrive, so check the exit code, with `set -o pipefail` in a shell.
+                arrive, so check the exit code, with `set -o pipefail` in a shell. Such a stream does \
+                not count for the alert MartletBackupMissing.
 
                 With --dir, the name is martlet-TIME-CLUSTER-rREVISION.snap, and --require-quorum is \
                 implied, so that a stale backup never replaces a current one. \
@@ -114,14 +127,17 @@ struct SnapshotCommand: AsyncParsableCommand {
             var file: OutputFile = try SnapshotCommand.openOutput(path)
             var isUsed: Bool = false
             let source = SnapshotSource(client: client, options: choice)
-            try await source.first(canRetry: { !file.hasStreamed }) { index in
+            let member: Int = try await source.first(canRetry: { !file.hasStreamed }) { index in
                 if isUsed, case .file = file.destination {
                     file = try OutputFile(path, isPrivate: true)
                 }
                 isUsed = true
                 try await Self.download(from: index, client, to: file.write)
+                return index
             }
             try file.commit(isSynced: true)
+            // Only the reader of a stream knows whether it has stored the bytes.
+            if case .file = file.destination { await SnapshotCommand.confirm(to: member, client) }
             guard file.destination != .standardOutput else {
                 return Output.note("Snapshot written to standard output")
             }
@@ -142,6 +158,7 @@ struct SnapshotCommand: AsyncParsableCommand {
                 try await directory.add(name) {
                     try await Self.download(from: index, client, to: $0.write)
                 }
+                await SnapshotCommand.confirm(to: index, client)
                 return name
             }
             var removed: [String] = []

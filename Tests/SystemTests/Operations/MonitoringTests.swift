@@ -153,6 +153,28 @@ struct MonitoringTests {
         try #require(try run("env", ["ETCDCTL_API=3"] + save).code == 0)
         let sent = try #require(value(series, in: try metrics(of: port)))
         #expect((start...Date().timeIntervalSince1970).contains(sent))
+        let backup: Double? = value("martlet_backup_timestamp_seconds", in: try metrics(of: port))
+        #expect(try #require(backup) >= sent)
+    }
+
+    @Test(
+        "a backup by kvctl counts only once it is on disk", .needs(.curl),
+        arguments: ["backup.snap", "--dir backups"])
+    func confirmedBackup(destination: String) async throws {
+        let harness = try await KvctlHarness()
+        func time(of event: String) throws -> Double {
+            let text: String = try metrics(of: harness.cluster.clientPorts[0])
+            return try #require(value("martlet_\(event)_timestamp_seconds", in: text))
+        }
+        let save: String = #"cd "$DIR"; "$KVCTL" snapshot save"#
+        let failure: String = try harness.script(
+            "(trap '' XFSZ; ulimit -f 0; \(save) \(destination)) 2>&1 | cat")
+        #expect(failure.contains("File too large"))
+        _ = try harness.script("\(save) - | cat >/dev/null")
+        #expect(try time(of: "snapshot_sent") > 0)
+        #expect(try time(of: "backup") == 0)
+        _ = try harness.script("\(save) \(destination)")
+        #expect(try time(of: "backup") >= time(of: "snapshot_sent"))
     }
 
     @Test("a watch stream counts as open until its client disconnects", .needs(.curl, .etcdctl))

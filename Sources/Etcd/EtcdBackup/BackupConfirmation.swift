@@ -1,0 +1,27 @@
+import EtcdWire
+
+/// Lets a member count a backup only once the client has it on disk.
+///
+/// The client marks its `SnapshotRequest`, so that the download itself does not count. After it has
+/// verified and synced the file, it sends a `StatusRequest` with the same mark. The mark is a field
+/// that neither message has in etcd, so etcd and members of 0.9.0 ignore it.
+package enum BackupConfirmation {
+    /// In a `StatusRequest`, field 1000 requests the list of clients.
+    private static let field: UInt32 = 1_001
+
+    /// An encoded request that has only the mark.
+    package static var markedRequest: [UInt8] {
+        var message: [UInt8] = []
+        WireWriter.appendBool(field, true, to: &message)
+        return message
+    }
+
+    package static func isMarked(_ request: [UInt8]) -> Bool {
+        var reader = WireReader(request[...])
+        while let tag = try? reader.nextTag() {
+            if tag.fieldNumber == field { return (try? reader.readBool(tag)) == true }
+            guard (try? reader.skip(tag)) != nil else { break }
+        }
+        return false
+    }
+}
