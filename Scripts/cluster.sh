@@ -48,7 +48,8 @@ Options for a new cluster (the first `up`, or `restore`), which apply until `cle
   --base-port PORT  serve clients on PORT, PORT+10, PORT+20 and so on; each peer port is one higher
                     (default: clients 2379 22379 32379 and so on, peers 2380 22380 32380)
   --tls             use TLS for clients and between members, with a CA and certificates that
-                    openssl creates in DIR/tls
+                    `kvctl tls` creates in DIR/tls. The port above each peer port then serves
+                    metrics and health checks without TLS
 
 Options for `restore`:
   --without-users, --skip-hash-check    see `kvctl snapshot restore --help`
@@ -71,6 +72,8 @@ client_port() {
     esac
 }
 peer_port() { echo $(($(client_port "$1") + 1)); }
+# Bash has no TLS, so this script asks a member with TLS at a plaintext port for metrics.
+metrics_port() { if [ "$(scheme)" = https ]; then echo $(($(client_port "$1") + 2)); else client_port "$1"; fi; }
 # A cluster keeps what it began with.
 scheme() { if [ -e "$dir/tls/ca.pem" ]; then echo https; else echo http; fi; }
 client_url() { echo "$(scheme)://127.0.0.1:$(client_port "$1")"; }
@@ -146,38 +149,25 @@ build() {
 
 # --- TLS ----------------------------------------------------------------------------------------
 
-new_key=(-newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes)
-
 make_authority() {
     [ ! -e "$dir/tls/ca.pem" ] || return 0
     local n
     for n in $(seq 1 "$max_nodes"); do
-        [ ! -e "$dir/n$n" ] || die "the members in $dir were created without TLS; to migrate them, see docs/guides/security.md"
+        [ ! -e "$dir/n$n" ] || die "the members in $dir were created without TLS; to migrate them, see docs/guides/maintenance.md"
     done
-    command -v openssl >/dev/null || die "openssl is missing; install it, or omit --tls"
-    mkdir -p "$dir/tls"
-    # Only its owner may read keys.
-    (umask 077 && openssl req -x509 -days 365 -subj "/CN=Martlet cluster.sh" "${new_key[@]}" \
-        -keyout "$dir/tls/ca.key" -out "$dir/tls/ca.new" 2>"$dir/tls/log") ||
-        die "openssl failed to create the CA; see $dir/tls/log"
-    mv "$dir/tls/ca.new" "$dir/tls/ca.pem"
+    "$(bin)/kvctl" tls ca --dir "$dir/tls" >/dev/null
 }
 
-# One certificate for each node: it speaks for the addresses that others reach the node by.
 make_certificate() {
-    local name="$dir/tls/n$1"
-    [ ! -e "$name.pem" ] || return 0
-    (umask 077 && openssl req -new -subj "/CN=n$1" "${new_key[@]}" -keyout "$name.key" -out "$name.csr" &&
-        openssl x509 -req -days 365 -in "$name.csr" -CA "$dir/tls/ca.pem" -CAkey "$dir/tls/ca.key" \
-            -CAcreateserial -extfile <(echo "subjectAltName=DNS:localhost,IP:127.0.0.1") \
-            -out "$name.pem") >>"$dir/tls/log" 2>&1 || die "openssl failed to create a certificate; see $dir/tls/log"
+    [ ! -e "$dir/tls/members/n$1/member.pem" ] || return 0
+    "$(bin)/kvctl" tls member "n$1" localhost 127.0.0.1 --dir "$dir/tls" --overwrite >/dev/null
 }
 
-# One word a line. Clients need only the authority's certificate; nodes show one another their own.
+# One word a line. Clients need only the CA's certificate; members show one another their own.
 tls_flags() {
-    printf '%s\n' --cert-file "$dir/tls/n$1.pem" --key-file "$dir/tls/n$1.key" \
-        --peer-cert-file "$dir/tls/n$1.pem" --peer-key-file "$dir/tls/n$1.key" \
-        --peer-trusted-ca-file "$dir/tls/ca.pem"
+    local own="$dir/tls/members/n$1/member"
+    printf '%s\n' --cert-file "$own.pem" --key-file "$own.key" --peer-cert-file "$own.pem" --peer-key-file "$own.key" \
+        --peer-trusted-ca-file "$dir/tls/ca.pem" --listen-metrics-urls "http://127.0.0.1:$(metrics_port "$1")"
 }
 
 # --- nodes --------------------------------------------------------------------------------------
@@ -222,7 +212,7 @@ claim_ports() {
     if [ -n "$base_port" ] || ! ports_are_fixed; then echo "$base_port" >"$dir/base-port"; fi
 }
 
-require_member_ports() { require_ports "member $1" "$(client_port "$1")" "$(peer_port "$1")"; }
+require_member_ports() { require_ports "member $1" "$(client_port "$1")" "$(peer_port "$1")" "$(metrics_port "$1")"; }
 require_agent_ports() { require_ports "the agent" "$(agent_http_port)" "$(agent_dns_port)"; }
 
 # require_ports OWNER PORT...
@@ -289,18 +279,12 @@ launch() {
         ${security[@]+"${security[@]}"}
 }
 
-# http_get PORT PATH [SCHEME] prints the response, and fails unless its status is 200.
+# http_get PORT PATH prints the response, and fails unless its status is 200.
 http_get() (
-    local request response
-    printf -v request 'GET %s HTTP/1.1\r\nHost: 127.0.0.1:%s\r\nConnection: close\r\n\r\n' "$2" "$1"
-    if [ "${3-}" = https ]; then
-        response=$(printf %s "$request" | timeout 2 openssl s_client -quiet -verify_return_error \
-            -CAfile "$dir/tls/ca.pem" -connect "127.0.0.1:$1") || true
-    else
-        exec 3<>"/dev/tcp/127.0.0.1/$1" || exit
-        printf %s "$request" >&3
-        response=$(timeout 2 cat <&3) || true
-    fi
+    local response
+    exec 3<>"/dev/tcp/127.0.0.1/$1" || exit
+    printf 'GET %s HTTP/1.1\r\nHost: 127.0.0.1:%s\r\nConnection: close\r\n\r\n' "$2" "$1" >&3
+    response=$(timeout 2 cat <&3) || true
     [[ $response == "HTTP/1.1 200 "* ]] && echo "$response"
 ) 2>/dev/null
 
@@ -311,9 +295,9 @@ member_ctl() {
 }
 
 # Whether a linearizable read succeeds; `endpoint health` also fails while an alarm is active. The
-# probe needs no login. kvctl reaches members that require a client certificate, or lack the probe.
+# probe needs no login. kvctl reaches members that lack the probe.
 member_serves() {
-    http_get "$(client_port "$1")" /readyz/linearizable_read "$(scheme)" ||
+    http_get "$(metrics_port "$1")" /readyz/linearizable_read ||
         member_ctl "$1" get --prefix --count-only health
 } >/dev/null
 
@@ -580,7 +564,7 @@ member_state() {
         if [[ $text == *'"isLearner":true'* ]]; then role=learner; fi
         echo "$role $(json_field "$text" raftTerm) $(json_field "$text" revision)" \
             "$(json_field "$text" raftAppliedIndex)"
-    elif text=$(http_get "$(client_port "$1")" /metrics "$(scheme)"); then
+    elif text=$(http_get "$(metrics_port "$1")" /metrics); then
         if [ "$(metric "$text" etcd_server_is_leader)" = 1 ]; then role=leader; fi
         if [ "$(metric "$text" etcd_server_is_learner)" = 1 ]; then role=learner; fi
         echo "$role $(metric "$text" martlet_raft_term) $(metric "$text" martlet_revision)" \

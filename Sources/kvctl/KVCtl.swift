@@ -51,7 +51,10 @@ struct KVCtl: AsyncParsableCommand {
                     SpaceCommand.self, DoctorCommand.self, TopCommand.self, VersionCommand.self,
                 ]),
             CommandGroup(
-                name: "USERS", subcommands: [UserCommand.self, RoleCommand.self, AuthCommand.self]),
+                name: "SECURITY",
+                subcommands: [
+                    TLSCommand.self, UserCommand.self, RoleCommand.self, AuthCommand.self,
+                ]),
         ])
 }
 

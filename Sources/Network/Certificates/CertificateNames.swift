@@ -64,3 +64,14 @@ package struct CertificateNames: Equatable, Sendable {
             && host[0].hasSuffix(ends[1])
     }
 }
+
+extension GeneralName {
+    /// The subject alternative name for a host name or an IP address.
+    init(host: String) {
+        guard let address = IPAddress(host) else {
+            self = .dnsName(host)
+            return
+        }
+        self = .ipAddress(ASN1OctetString(contentBytes: address.bytes[...]))
+    }
+}

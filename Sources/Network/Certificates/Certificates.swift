@@ -1,10 +1,11 @@
 // Certificates: parsing of X.509 certificates, PEM files and revocation lists.
 //
 // The TLS library verifies signatures. This module reads the other fields, to decide which peers to
-// admit and to explain a rejection. It also generates the certificates for `--auto-tls`.
+// admit and to explain a rejection. It also generates the certificates for `--auto-tls` and
+// `kvctl tls`.
 //
 // Guarantees: the module uses only values, with no files and no clock. Parsing any input returns a
-// value or throws `MalformedBytes`. No private key is retained or printed.
+// value or throws `MalformedBytes`. Only `CertificateAuthority` retains a private key.
 
 import MartletByteCoding
 import MartletIPAddresses

@@ -1,5 +1,4 @@
 import Crypto
-import MartletIPAddresses
 import SwiftASN1
 import X509
 
@@ -44,10 +43,7 @@ package struct SelfSignedCertificate: Sendable {
 
     private func signed(with key: Certificate.PrivateKey) throws -> [UInt8] {
         let name = try X509.DistinguishedName { CommonName(commonName) }
-        let names = hosts.filter { $0.allSatisfy(\.isASCII) }.map { host -> GeneralName in
-            guard let address = IPAddress(host) else { return .dnsName(host) }
-            return .ipAddress(ASN1OctetString(contentBytes: address.bytes[...]))
-        }
+        let names = hosts.filter { $0.allSatisfy(\.isASCII) }.map(GeneralName.init(host:))
         let certificate = try Certificate(
             version: .v3, serialNumber: .init(bytes: serial), publicKey: key.publicKey,
             notValidBefore: Date(timeIntervalSince1970: Double(notBefore)),

@@ -74,7 +74,7 @@ final class GrowthTests {
 
     @Test(
         "cluster.sh --tls starts and grows a TLS cluster, and prints the client settings",
-        .needs(.curl, .etcdctl, .openssl))
+        .needs(.curl, .etcdctl))
     func secured() throws {
         let port = try Ports.consecutive(30).lowerBound
         try cluster(["up", "--tls", "--size", "2"], port: port)
@@ -90,7 +90,7 @@ final class GrowthTests {
         }
         let plain = try run("curl", ["-sS", "http://127.0.0.1:\(port + 1)/"])
         #expect(plain.output.contains("accepts only TLS"), "\(plain)")
-        for key in ["ca", "n1", "n2"] {
+        for key in ["ca", "members/n1/member", "members/n2/member"] {
             let attributes = try FileManager.default.attributesOfItem(
                 atPath: folder.path + "/tls/\(key).key")
             #expect(attributes[.posixPermissions] as? Int == 0o600)

@@ -41,7 +41,7 @@ struct ManualOperatorExampleTests {
     @Test func deployment() throws { try check(.deployment) }
     @Test(.needs(.curl)) func sites() throws { try check(.sites) }
     @Test func recovery() throws { try check(.recovery) }
-    @Test(.needs(.openssl)) func security() throws { try check(.security) }
+    @Test(.needs(.curl, .openssl, .prometheus)) func security() throws { try check(.security) }
     @Test(.needs(.curl, .prometheus, .python3)) func monitoring() throws { try check(.monitoring) }
     @Test(.needs(.etcdctl, .xz)) func migration() throws { try check(.migration) }
 }

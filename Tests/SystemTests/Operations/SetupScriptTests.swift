@@ -20,7 +20,7 @@ struct SetupScriptTests {
     }
 
     @Test(
-        "cluster.sh works without a login, or says that it needs one", .needs(.openssl),
+        "cluster.sh works without a login, or says that it needs one",
         arguments: [[], ["--tls"]])
     func withoutLogin(flags: [String]) throws {
         let port = try Ports.consecutive(30).lowerBound

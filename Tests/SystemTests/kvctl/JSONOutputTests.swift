@@ -190,6 +190,9 @@ private final class Walk {
 
     func users() async throws {
         try await each(
+            "tls ca --dir $DIR/tls", "tls member n1 localhost --dir $DIR/tls",
+            "tls client alice --dir $DIR/tls --endpoints https://localhost:2379")
+        try await each(
             "user add root:pw", "user add alice:pw", "role add r", "user grant-role root root",
             "role grant-permission r read a", "user grant-role alice r", "user get alice",
             "user list", "role get r", "role list", "auth status")
