@@ -198,8 +198,7 @@ extension Metric {
         "When this process last sent a client a whole snapshot, in seconds since 1970, or 0.")
     static let lastBackup = Metric(
         .gauge, "martlet_backup_timestamp_seconds",
-        "When kvctl last confirmed a backup on disk to this process, or another client was sent a "
-            + "whole snapshot, in seconds since 1970, or 0.")
+        "Unix time of the last backup that kvctl has stored or another client was sent, or 0.")
     static let certificateExpiry = Metric(
         .gauge, "martlet_certificate_expiration_timestamp_seconds",
         "Earliest expiry of the certificates loaded for this use, in seconds since 1970.")

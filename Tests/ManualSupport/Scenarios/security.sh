@@ -74,9 +74,9 @@ canary() {
     eventually prints web-1 kvctl get --prefix --keys-only martlet/instances/
     alice rollout start /shop/greeting hi --to 100%
     eventually grep hi agent/greeting
-    alice rollout status /shop/greeting --wait --timeout "${hang_seconds}s"
+    alice rollout status /shop/greeting --wait --timeout "${hang_seconds:?}s"
     alice rollout promote /shop/greeting
-    alice put /shop/workers 2 --wait --timeout "${hang_seconds}s"
+    alice put /shop/workers 2 --wait --timeout "${hang_seconds:?}s"
     fails grep -E 'permission denied|martlet/|/agents/|/skydns/' logs/agent logs/shop
     stop agent shop
 }
@@ -89,11 +89,12 @@ browser_and_prometheus() {
         --web.listen-address 127.0.0.1:8000
 }
 
+presents() { openssl s_client -connect 10.0.0.1:2379 </dev/null | openssl x509 | cmp - "$1"; }
+
 rotate_certificate() {
     example renewal
     install -m 0600 -t /etc/martlet/tls1 tls/members/n1/*
-    presents() { openssl s_client -connect 10.0.0.1:2379 </dev/null | openssl x509 | cmp - tls/members/n1/member.pem; }
-    eventually presents
+    eventually presents tls/members/n1/member.pem
 }
 
 rotate_password() {
