@@ -69,6 +69,12 @@ final class ReplicaLogger {
             isSnapshotOutOfSpace = false
             logger.info(
                 "snapshot written", metadata: ["index": "\(index)", "bytes": "\(byteCount)"])
+        case .failed(_, let error) where error.kind == .missing:
+            logger.warning(
+                """
+                a snapshot was deleted while it was being written, and will be retried; exclude \
+                the data directory from clean-up jobs
+                """, metadata: ["cause": "\(error)"])
         case .failed(_, let error):
             // Any other error stops the member, which logs it then.
             guard error.kind == .noSpace, !isSnapshotOutOfSpace else { return }

@@ -426,6 +426,9 @@ public struct DurableLog: ~Copyable {
         case (.read(let request, _, _), .missing):
             // The segment was removed while the read was queued.
             outputs.append(.entriesGone(request: request))
+        case (.prepareSegment(_, .reserve), .missing):
+            // Something has deleted this temporary file; the next attempt takes another source.
+            isPreparingSegment = false
         case (.prepareSegment(_, .new), .noSpace):
             // The segment has no data yet; the next attempt recreates it.
             isPreparingSegment = false

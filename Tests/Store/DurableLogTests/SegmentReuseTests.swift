@@ -47,6 +47,30 @@ struct SegmentReuseTests {
         #expect(recovered.tornTail == nil)
     }
 
+    @Test("a log whose reserve has been deleted allocates new segments")
+    func deletedReserve() throws {
+        let disk = try freshDisk()
+        var opened = disk
+        var driver = LogDriver(
+            opening: disk, recovered: try LogRecovery.open(&opened, identity: testIdentity))
+        driver.log.expectGrowth(byteCount: 30 * smallSettings.segmentByteCount)
+        for index: UInt64 in 1...120 {
+            driver.log.append(
+                .init(entries: [entry(index, size: 3_000)]), token: index, commitIndex: 0)
+            driver.settle()
+            guard index == 60 else { continue }
+            driver.log.compact(to: LogBase(index: index, term: 1, chain: 3, configuration: []))
+            driver.settle()
+            let spares = try driver.disk.list().filter { $0.hasSuffix(".tmp") }
+            #expect(spares.count > 1)
+            for file in spares { try driver.disk.remove(file) }
+        }
+        #expect(driver.failure == nil)
+        #expect(driver.durable.last == 120)
+        let recovered = try LogRecovery.open(&driver.disk, identity: testIdentity)
+        #expect(recovered.entries == (61...120).map { entry($0, size: 3_000) })
+    }
+
     @Test("a log that grows as expected allocates no segment, and then gives them back")
     func reserve() throws {
         var disk = try freshDisk()

@@ -94,6 +94,19 @@ struct SnapshotPolicyTests {
         #expect(member.snapshots.count == before + 1)
     }
 
+    @Test("a deletion frees the disk although a snapshot precedes its compaction")
+    func lateCompaction() throws {
+        let member = try Member { _ in }
+        try member.put(keys: 0..<20)
+        try member.deleteAll()
+        while member.snapshots.isEmpty { try member.put(keys: 0..<1) }
+        #expect(try member.snapshotBytes > 80_000)
+        try member.compact()
+        try member.put(keys: 0..<20, bytes: 10)
+        #expect(try member.snapshotBytes < 10_000)
+        #expect(member.snapshots.count == 2)
+    }
+
     @Test("compacting updates causes no snapshot, unless the member is defragmented")
     func history() throws {
         let member = try Member { _ in }

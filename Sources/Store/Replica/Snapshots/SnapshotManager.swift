@@ -14,17 +14,17 @@ struct SnapshotManager: ~Copyable {
     private var byteCount: Int
     /// The size of the entries logged since the newest snapshot.
     private var logBytes: Int
-    /// The most that the files are known to hold since the last snapshot began. It omits the revision
-    /// history, which returns after each compaction.
+    /// The most live data that the files are known to hold, including what has since been deleted.
+    /// It omits the revision history of updates, which returns after each compaction.
     private var peakBytes: Int
     private var isWriting = false
     /// Whether a peer is waiting for a snapshot to be written.
     private var isRequested = false
     /// The size of the entries that the snapshot in progress covers.
     private var writingLogBytes = 0
-    /// No snapshot starts before this time, because the disk was full at the last attempt.
+    /// No snapshot starts before this time, because the last attempt failed.
     private var pausedUntil: Microseconds = 0
-    /// The backoff after the next attempt that finds the disk full.
+    /// The backoff after the next attempt that fails.
     private var backoffMicroseconds = SnapshotManager.initialBackoffMicroseconds
     /// A snapshot from a leader, held while Raft decides whether to install it.
     var incoming: LoadedSnapshot?
@@ -63,23 +63,25 @@ struct SnapshotManager: ~Copyable {
         memberships.append((index, record))
     }
 
-    /// The first backoff on a full disk. It doubles each time, because a failed snapshot costs the
-    /// disk as much work as a successful one.
+    /// The first backoff. It doubles each time, because a failed snapshot costs the disk as much
+    /// work as a successful one.
     private static let initialBackoffMicroseconds: Microseconds = 5_000_000
     private static let maxBackoffMicroseconds: Microseconds = 300_000_000
 
-    private mutating func begin() {
+    private mutating func begin(_ node: borrowing NodeState) {
         isRequested = false
         isWriting = true
         writingLogBytes = logBytes
         logBytes = 0
-        peakBytes = 0
+        // Deleted keys that no compaction has freed yet go into the new file too.
+        peakBytes = min(peakBytes, Self.storedBytes(node))
     }
 
-    /// Schedules a retry after a backoff, because the disk was full.
-    private mutating func backOffOnFullDisk(now: Microseconds) {
+    /// Schedules a retry after a backoff.
+    private mutating func backOff(now: Microseconds) {
         isWriting = false
         logBytes += writingLogBytes
+        peakBytes = max(peakBytes, byteCount)
         pausedUntil = now + backoffMicroseconds
         backoffMicroseconds = min(2 * backoffMicroseconds, Self.maxBackoffMicroseconds)
     }
@@ -117,8 +119,13 @@ struct SnapshotManager: ~Copyable {
 
     /// Whether a snapshot would free more than it writes, and enough to matter.
     private func hasShrunk(_ node: borrowing NodeState) -> Bool {
-        let stored: Int = Int(node.store.logicalBytes + node.store.changeHistoryBytes)
+        let stored: Int = Self.storedBytes(node)
         return peakBytes - stored > max(stored, node.settings.snapshotLogBytes / 4)
+    }
+
+    /// About what a snapshot would hold now, before compression.
+    private static func storedBytes(_ node: borrowing NodeState) -> Int {
+        Int(node.store.logicalBytes + node.store.changeHistoryBytes)
     }
 
     private func hasEnoughEntries(_ node: borrowing NodeState) -> Bool {
@@ -150,7 +157,7 @@ struct SnapshotManager: ~Copyable {
         if logBytes > max(node.settings.snapshotLogBytes, byteCount) {
             Bound.snapshotLogBytes.reached()
         }
-        begin()
+        begin(node)
         node.effects.append(.writeSnapshot(snapshotJob(&node)))
     }
 
@@ -173,7 +180,10 @@ struct SnapshotManager: ~Copyable {
         switch outcome {
         case .failed(_, let error) where error.kind == .noSpace:
             node.log.expectGrowth(byteCount: 0)
-            backOffOnFullDisk(now: node.now)
+            backOff(now: node.now)
+        case .failed(_, let error) where error.kind == .missing:
+            // Something has deleted the temporary file. The log still has every entry.
+            backOff(now: node.now)
         case .failed(_, let error): node.stop(.log(.disk(error)))
         case .written(let index, let byteCount):
             ended()
@@ -351,7 +361,7 @@ struct SnapshotManager: ~Copyable {
         self.mark = mark
         self.byteCount = snapshot.byteCount
         logBytes = 0
-        peakBytes = 0
+        peakBytes = snapshot.byteCount
         node.log.expectGrowth(byteCount: 0)
     }
 
