@@ -101,9 +101,11 @@ public struct DurableLog: ~Copyable {
     /// sync.
     private static var maxEntriesInOversizedBatch: Int { 8 }
 
-    private let settings: DurableLogSettings
-    private let identity: DirectoryIdentity
-    private let epoch: UInt64
+    // These three and `firstOwnSegment` never change. With a `let`, Swift 6.2 rejects the mutating
+    // call in the initializer of a noncopyable type.
+    private var settings: DurableLogSettings
+    private var identity: DirectoryIdentity
+    private var epoch: UInt64
     /// The vote and the base as of the last append.
     private var vote: RecordedVote
     private var base: LogBase
@@ -148,7 +150,7 @@ public struct DurableLog: ~Copyable {
     /// because a later one that succeeded after a failure would leave a gap.
     private var isShorteningLog = false
     /// The first segment that this process started. It and all later ones have the configured size.
-    private let firstOwnSegment: UInt64
+    private var firstOwnSegment: UInt64
     private var nextBatchNumber: UInt64
     private var locations: BatchIndex
 

@@ -56,7 +56,8 @@ public struct Replica: ~Copyable {
     var snapshots: SnapshotManager
     private var retention = ChangeRetention()
 
-    let applyObserver: ApplyObserver?
+    /// It never changes. With a `let`, Swift 6.2 rejects the mutating call in the initializer.
+    private(set) var applyObserver: ApplyObserver?
     /// When `.timer` is due next. It is stored, because computing it on demand would copy the state
     /// that it depends on.
     public private(set) var nextDeadline: Microseconds = 0

@@ -102,29 +102,28 @@ package enum Base64 {
     private static func decodeGroups(_ text: [UInt8], into bytes: inout [UInt8]) -> Int {
         let size = text.count / 4 * 3
         var groups = 0
-        bytes.append(addingCapacity: size) { span in
-            span.withUnsafeMutableBufferPointer { out, count in
-                text.withUnsafeBufferPointer { text in
-                    values.withUnsafeBufferPointer { values in
-                        // Each group's four characters are within `text`, and its three bytes
-                        // within `size`.
-                        while groups < text.count / 4 {
-                            let position = groups * 4
-                            let first = values[Int(text[position])]
-                            let second = values[Int(text[position + 1])]
-                            let third = values[Int(text[position + 2])]
-                            let fourth = values[Int(text[position + 3])]
-                            guard first | second | third | fourth != noDigit else { break }
-                            out[groups * 3] = first << 2 | second >> 4
-                            out[groups * 3 + 1] = second << 4 | third >> 2
-                            out[groups * 3 + 2] = third << 6 | fourth
-                            groups += 1
-                        }
+        bytes.append(byteCount: size) { out in
+            text.withUnsafeBufferPointer { text in
+                values.withUnsafeBufferPointer { values in
+                    // Each group's four characters are within `text`, and its three bytes
+                    // within `size`.
+                    while groups < text.count / 4 {
+                        let position = groups * 4
+                        let first = values[Int(text[position])]
+                        let second = values[Int(text[position + 1])]
+                        let third = values[Int(text[position + 2])]
+                        let fourth = values[Int(text[position + 3])]
+                        guard first | second | third | fourth != noDigit else { break }
+                        out[groups * 3] = first << 2 | second >> 4
+                        out[groups * 3 + 1] = second << 4 | third >> 2
+                        out[groups * 3 + 2] = third << 6 | fourth
+                        groups += 1
                     }
                 }
-                count = groups * 3
             }
+            return size
         }
+        bytes.removeLast(size - groups * 3)
         return groups * 4
     }
 }

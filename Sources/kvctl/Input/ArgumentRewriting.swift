@@ -40,7 +40,7 @@ enum ArgumentRewriting {
         // The parser allows only one list of operands, and drops the first `--`. `run` has two
         // lists, so it gets a second one as their boundary.
         if own.dropFirst(position).first == "run", end < arguments.endIndex { moved.append("--") }
-        return own[position...] + moved + arguments[end...]
+        return Array(own[position...]) + moved + Array(arguments[end...])
     }
 
     /// The global flags among the arguments, with their values.

@@ -284,6 +284,8 @@ extension Formatter {
             if number == [UInt8(ascii: "0")] { missing -= 1 }
             number.append(UInt8(ascii: "."))
         }
-        return number + Array(repeating: UInt8(ascii: "0"), count: max(0, missing)) + text[end...]
+        number += repeatElement(UInt8(ascii: "0"), count: max(0, missing))
+        number += text[end...]
+        return number
     }
 }
