@@ -1,8 +1,9 @@
-"""Prints the regions of code that never ran, according to a coverage export of llvm-cov.
+"""Prints the regions of code that never ran, according to two coverage exports of llvm-cov.
 
-Usage: uncovered.py EXPORT [REASONS]
+Usage: uncovered.py SIMULATION TESTS REASONS
 
-REASONS lists the regions that are expected not to run. Entries that match no region are reported.
+REASONS lists the regions that are expected not to run. Any other such region makes the exit code 1.
+Entries that match no region are reported.
 """
 import fnmatch
 import json
@@ -55,12 +56,13 @@ class Reason:
 
 
 def main():
-    known = []
-    if len(sys.argv) > 2:
-        lines = Path(sys.argv[2]).read_text().splitlines()
-        known = [Reason(line) for line in lines if line and not line.startswith("#")]
+    simulation, tests, reasons = sys.argv[1:]
+    known = [Reason(line) for line in Path(reasons).read_text().splitlines() if line and not line.startswith("#")]
+    simulated, counts = regions(simulation), regions(tests)
+    for place, count in simulated.items():
+        counts[place] = counts.get(place, 0) + count
     left = 0
-    for file, line in unentered(regions(sys.argv[1])):
+    for file, line in unentered(counts):
         text = file.read_text().splitlines()[line - 1].strip()
         name = f"{next(part for part in file.parts if part in MODULES)}/{file.name}"
         if any(reason.covers(name, text) for reason in known):
@@ -70,7 +72,10 @@ def main():
     for reason in known:
         if not reason.uses:
             print(f"no longer matches any code: {reason.text}")
+    tested = sum(count > 0 and not simulated.get(place) for place, count in counts.items())
+    print(f"{len(counts)} regions, of which only unit tests enter {tested}")
     print(f"{left} uncovered regions without a reason, {sum(reason.uses for reason in known)} with one")
+    sys.exit(1 if left else 0)
 
 
 if __name__ == "__main__":

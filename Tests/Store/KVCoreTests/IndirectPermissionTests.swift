@@ -102,6 +102,35 @@ struct IndirectPermissionTests {
         }
     }
 
+    @Test("only a user who may change a staged key can list or renew its lease")
+    func lease() {
+        let member = member()
+        for user in ["bob", "alice", "bob"] {
+            let caller = member.principal(user)
+            let listed: Void? = try? member.store.check(.read, lease: 1, by: caller)
+            let renewed: Void? = try? member.store.checkRenewal(of: 1, by: caller)
+            #expect([listed != nil, renewed != nil] == [user == "bob", user == "bob"])
+        }
+    }
+
+    @Test("only root and its holders may read a role")
+    func role() {
+        let member = member()
+        let readers = ["alice", "bob", "root"].filter {
+            (try? member.store.checkQuery(aboutRole: Array("bob".utf8), by: member.principal($0)))
+                != nil
+        }
+        #expect(readers == ["bob", "root"])
+    }
+
+    @Test("users cannot be changed before every member supports them")
+    func earlyUsers() {
+        let member = Member()
+        let entry = AuthEntry(
+            .addRole([1]), tokenSecret: [UInt8](repeating: 7, count: AuthState.tokenSecretBytes))
+        #expect(member.apply(.auth, entry.encode()).error == .notCapable)
+    }
+
     @Test(
         "every read omits the staged values of keys that the user may not read",
         arguments: ["alice", "bob"])

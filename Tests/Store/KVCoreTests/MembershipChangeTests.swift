@@ -86,6 +86,9 @@ struct MembershipChangeTests {
     @Test("a removal must leave at least one voter and an active majority")
     func removal() throws {
         #expect(rejection(view([member(1)]), .remove(id: 1)) == .notEnoughStartedMembers)
+        // The staging members will vote soon.
+        let growing = three.map { member($0) } + [member(4, .staging), member(5, .staging)]
+        #expect(rejection(view(growing, down: [4, 5]), .remove(id: 2)) == .unhealthyCluster)
         #expect(
             rejection(view([member(1), member(2, .staging)]), .remove(id: 1))
                 == .notEnoughStartedMembers)

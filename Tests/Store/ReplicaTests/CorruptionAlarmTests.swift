@@ -35,6 +35,20 @@ struct CorruptionAlarmTests {
         if case .failure(let failure)? = cluster.responses[request] { failure.error } else { nil }
     }
 
+    @Test("a corrupt member sends no snapshot, which would spread its state")
+    func snapshot() throws {
+        let cluster = try cluster()
+        corrupt(0, cluster)
+        write(to: cluster, on: 1)
+        func send(from replica: inout Replica) -> Bool {
+            replica.snapshots.streamSnapshot(to: 3, &replica.node, replica.corruption)
+            return replica.node.effects.contains {
+                if case .sendSnapshot = $0 { true } else { false }
+            }
+        }
+        #expect([0, 1].map { send(from: &cluster.nodes[$0].running!.replica) } == [false, true])
+    }
+
     @Test(
         "a corrupt member stops serving, gives up leadership, and is repaired by a resync",
         arguments: [true, false])
