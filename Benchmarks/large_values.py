@@ -122,14 +122,14 @@ def start_cluster(programs: str, directory: Path, size: int, stack: contextlib.E
 
 
 def measure_writes(member: Member) -> None:
-    member.update_all()
+    """Counts from the first update, when the member has no obsolete segments to reuse yet."""
     member.update_all()
     before = member.written_bytes()
     passes = 3
     for _ in range(passes):
         member.update_all()
     ratio = (member.written_bytes() - before) / (passes * KEYS * VALUE_BYTES)
-    report("Bytes written per byte put, steady updates", f"{ratio:.1f}")
+    report("Bytes written per byte put, bulk updates", f"{ratio:.1f}")
 
 
 def measure_emptying(member: Member) -> None:
@@ -157,7 +157,10 @@ def measure_old_revision(member: Member) -> None:
 
 
 def measure_catch_up(members: list[Member]) -> None:
+    """The follower has data of its own to load, and then needs a snapshot and the log after it."""
     *others, absent = members
+    others[0].update_all()
+    absent.revision()
     absent.kill()
     others[0].revision()
     others[0].update_all()
@@ -165,6 +168,8 @@ def measure_catch_up(members: list[Member]) -> None:
     for member in others:
         member.await_snapshot()
     report("A follower's catch-up", f"{absent.restart():.1f} s")
+    absent.await_snapshot()
+    report("Its next restart, to the first read", f"{absent.restart():.1f} s")
 
 
 def main(programs: str, folder: str) -> None:

@@ -237,7 +237,9 @@ extension Raft {
     mutating func logRead(for peer: MemberID, range: ClosedRange<LogIndex>) {
         guard role == .leader, case .reading(let wanted)? = progress[peer]?.mode else { return }
         guard wanted == range else { return }
-        let isKnownToMatch = progress[peer]!.match + 1 == range.lowerBound
+        // Appends are in flight only if the peer was known to match before the read.
+        let isKnownToMatch =
+            progress[peer]!.match + 1 == range.lowerBound || !progress[peer]!.inflight.isEmpty
         progress[peer]!.mode = isKnownToMatch ? .replicate : .probe(awaitingResponse: false)
         guard range.lowerBound > log.base.index, range.upperBound <= log.lastIndex else {
             progress[peer]!.becomeProbe()
@@ -246,6 +248,8 @@ extension Raft {
         }
         progress[peer]!.next = range.lowerBound
         sendAppend(range, to: peer)
+        // Read the next entries while the peer writes these.
+        replicate(to: peer)
     }
 
     mutating func peerDisconnected(_ peer: MemberID) {
@@ -311,14 +315,14 @@ extension Raft {
     ) {
         let state = progress[peer]!
         switch state.mode {
-        case .replicate:
+        case .reading where state.inflight.isEmpty, .snapshot:
+            return
+        case .replicate, .reading:
             // Ignore a stale, reordered rejection. A match index of 0 does not prove that it is
             // stale.
             if previous <= state.match, state.match > 0 { return }
         case .probe:
             if previous != state.next - 1 { return }
-        case .reading, .snapshot:
-            return
         }
         guard previous > 0 else { return sendBeginning(to: peer) }
         progress[peer]!.becomeProbe()

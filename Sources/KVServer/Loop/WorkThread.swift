@@ -40,6 +40,13 @@ final class WorkThread<State>: @unchecked Sendable {
         loop.execute { self.perform(work) }
     }
 
+    /// Submits work whose result another thread awaits. The thread must not be closed yet.
+    func result<Value: Sendable>(of work: @escaping @Sendable (inout State) -> Value)
+        -> EventLoopFuture<Value>
+    {
+        loop.submit { work(&self.state!) }
+    }
+
     private func perform(_ work: Work) {
         guard state != nil else { return }
         work(&state!)

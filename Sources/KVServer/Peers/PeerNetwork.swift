@@ -20,7 +20,8 @@ final class PeerNetwork {
     /// Writes and loads incoming snapshots. It is a separate thread because the sender waits for
     /// each chunk, which must not queue behind this member's own snapshot. It is lazy because most
     /// members never receive one, and not throttled because a member that lacks one logs nothing.
-    private lazy var receivingDisk = DiskThread(directory: directory)
+    /// It bypasses the page cache, because the file is not read until the next start.
+    private lazy var receivingDisk = DiskThread(directory: directory, writesDirectly: true)
     private let logger: Logger
     /// The outbound links. There are so few that a linear search is faster than hashing.
     @exclusivity(unchecked) private var links: [PeerLink] = []

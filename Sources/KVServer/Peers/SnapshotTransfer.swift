@@ -1,8 +1,5 @@
-import KVCore
-import Logging
 import MartletDurableLog
 import MartletRaftCore
-import MartletReplica
 import MartletSocketTransport
 import NIOCore
 
@@ -11,7 +8,7 @@ import NIOCore
 /// durable, or 0 on failure.
 enum SnapshotFrames {
     static let chunkBytes = 256 << 10
-    /// The timeout for sending one chunk, or for the receiver to load the whole snapshot.
+    /// The timeout for sending one chunk, or for the receiver's response after the last.
     static let progressTimeout = TimeAmount.seconds(60)
 
     /// Encodes the header: the leader's term, then the snapshot's index.
@@ -20,6 +17,12 @@ enum SnapshotFrames {
         buffer.writeInteger(term, endianness: .little)
         buffer.writeInteger(index, endianness: .little)
         return [UInt8](buffer: buffer)
+    }
+
+    /// Returns nil if the frame is too short for a header.
+    static func term(inHeader frame: [UInt8]) -> Term? {
+        var buffer = ByteBuffer(bytes: frame)
+        return buffer.readMultipleIntegers(endianness: .little, as: (Term, LogIndex).self)?.0
     }
 }
 
@@ -161,131 +164,5 @@ final class SnapshotSender {
         progressTimer?.cancel()
         channel?.close(promise: nil)
         finished(delivery)
-    }
-}
-
-/// Receives one snapshot from a peer into a temporary file, verifies it, and renames it into place.
-final class SnapshotReceiver {
-    private let channel: Channel
-    private let disk: DiskThread
-    private let clusterID: UInt64
-    private let limits: StoreLimits
-    private let finished: (LoadedSnapshot, Term) -> Void
-    private let logger: Logger
-    private var header: (term: Term, index: LogIndex)?
-    private var offset = 0
-    private var isFinished = false
-
-    init(
-        channel: Channel, disk: DiskThread, clusterID: UInt64, limits: StoreLimits, logger: Logger,
-        finished: @escaping (LoadedSnapshot, Term) -> Void
-    ) {
-        self.channel = channel
-        self.disk = disk
-        self.clusterID = clusterID
-        self.limits = limits
-        self.logger = logger
-        self.finished = finished
-    }
-
-    func received(_ frame: [UInt8]) {
-        guard !isFinished else { return }
-        guard header != nil else {
-            var bytes = ByteBuffer(bytes: frame)
-            guard let term = bytes.readInteger(endianness: .little, as: Term.self),
-                let index = bytes.readInteger(endianness: .little, as: LogIndex.self)
-            else {
-                channel.close(promise: nil)
-                return
-            }
-            header = (term, index)
-            disk.submit { disk in try? disk.remove(SnapshotName.incoming) }
-            return
-        }
-        if frame.isEmpty {
-            complete()
-        } else {
-            write(frame)
-        }
-    }
-
-    /// Writes a chunk to the file. Reading from the peer pauses until the write completes.
-    private func write(_ piece: [UInt8]) {
-        let guarded = NIOLoopBound(self, eventLoop: channel.eventLoop)
-        let channel = channel
-        channel.setOption(.autoRead, value: false).whenComplete { _ in }
-        let start = offset
-        offset += piece.count
-        let isSyncDue = SnapshotChunkSizes().isSyncDue(from: start, to: offset)
-        disk.submit { disk in
-            var failure: DiskError?
-            do throws(DiskError) {
-                try disk.write(SnapshotName.incoming, offset: start, bytes: piece)
-                if isSyncDue { try disk.sync(SnapshotName.incoming) }
-            } catch {
-                failure = error
-            }
-            channel.eventLoop.execute { [failure] in
-                if let failure { guarded.value.fail("\(failure)") }
-                channel.setOption(.autoRead, value: true).whenComplete { _ in }
-            }
-        }
-    }
-
-    private func complete() {
-        guard let header else { return }
-        let guarded = NIOLoopBound(self, eventLoop: channel.eventLoop)
-        let loop = channel.eventLoop
-        disk.submit { [clusterID, limits] disk in
-            let result: Result<LoadedSnapshot, LogError>
-            do throws(LogError) {
-                let loaded = try LoadedSnapshot.load(
-                    SnapshotName.incoming, from: &disk, clusterID: clusterID, limits: limits)
-                do throws(DiskError) {
-                    try disk.sync(SnapshotName.incoming)
-                    try disk.rename(
-                        SnapshotName.incoming, to: SnapshotName.file(loaded.base.index))
-                    try disk.syncDirectory()
-                } catch {
-                    throw .disk(error)
-                }
-                result = .success(loaded)
-            } catch {
-                result = .failure(error)
-            }
-            loop.execute { guarded.value.loaded(result, term: header.term) }
-        }
-    }
-
-    private func loaded(_ result: Result<LoadedSnapshot, LogError>, term: Term) {
-        switch result {
-        case .success(let snapshot):
-            guard !isFinished else { return }
-            isFinished = true
-            finished(snapshot, term)
-            respond(1)
-        case .failure(let error): fail("\(error)")
-        }
-    }
-
-    private func fail(_ reason: String) {
-        guard !isFinished else { return }
-        isFinished = true
-        logger.warning("cannot store the snapshot from the leader: \(reason)")
-        // Remove the partial file, because on a full disk the log needs its space.
-        disk.submit { disk in try? disk.remove(SnapshotName.incoming) }
-        respond(0)
-    }
-
-    private func respond(_ status: UInt8) {
-        channel.writeAndFlush(PeerFraming.frame([status]), promise: nil)
-    }
-
-    func connectionClosed() { isFinished = true }
-
-    /// Aborts the transfer because a newer one replaces it.
-    func abandon() {
-        isFinished = true
-        channel.close(promise: nil)
     }
 }

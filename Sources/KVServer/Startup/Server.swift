@@ -226,8 +226,12 @@ enum Server {
                 identity = try bootstrap(configuration, joining: assignment, &disk)
                 logger.info("initialized a new data directory")
             }
+            let preloader = SnapshotPreloader(
+                directory: configuration.dataDirectory, clusterID: identity.clusterID,
+                limits: configuration.replica.store)
             var recovered = try RecoveredReplica.open(
-                &disk, identity: identity, limits: configuration.replica.store)
+                &disk, identity: identity, limits: configuration.replica.store,
+                preloaded: preloader.take)
             try recovered.begin(boot: boot, on: &disk)
             disk.closeAll()
             if let torn = recovered.tornTail {

@@ -188,6 +188,20 @@ package struct PosixDisk: Disk {
         posix_fadvise(descriptor, 0, 0, POSIX_FADV_DONTNEED)
     }
 
+    package mutating func allocate(_ file: String, byteCount: Int) throws(DiskError) {
+        // Allocating would keep the contents of a file that is left from before a restart.
+        guard try self.byteCount(of: file) == nil else {
+            return try create(file, byteCount: byteCount)
+        }
+        let descriptor = try descriptor(file, creating: true)
+        try checkFreeSpace(for: byteCount, on: descriptor, file)
+        guard posix_fallocate(descriptor, 0, off_t(byteCount)) == 0 else {
+            // Writing either succeeds where allocating is unsupported, or reports the cause.
+            return try create(file, byteCount: byteCount)
+        }
+        guard uninterrupted({ fsync(descriptor) }) == 0 else { throw failure("sync", file) }
+    }
+
     /// Fails early if the disk has too little free space. The attempt itself would fill the disk
     /// for all other writers while it lasts.
     private func checkFreeSpace(

@@ -14,6 +14,9 @@ public protocol Disk {
     ) throws(DiskError)
     /// Creates an allocated, synced file of zeroes, replacing any file of that name.
     mutating func create(_ file: String, byteCount: Int) throws(DiskError)
+    /// Has the result of `create`, but may reserve the space without writing it. The first write to
+    /// each part of the file then takes longer to sync.
+    mutating func allocate(_ file: String, byteCount: Int) throws(DiskError)
     /// Writes all bytes without syncing, and creates or extends the file if necessary.
     mutating func write(_ file: String, offset: Int, bytes: [UInt8]) throws(DiskError)
     /// Makes the file's content and size durable.
@@ -27,6 +30,11 @@ public protocol Disk {
 }
 
 extension Disk {
+    /// The default implementation, which writes the zeroes.
+    public mutating func allocate(_ file: String, byteCount: Int) throws(DiskError) {
+        try create(file, byteCount: byteCount)
+    }
+
     /// The default implementation, which allocates a new buffer for each read.
     public mutating func read(
         _ file: String, offset: Int, byteCount: Int, into buffer: inout [UInt8]
@@ -73,6 +81,8 @@ public struct DiskError: Error, Equatable, Sendable, CustomStringConvertible {
 public enum DiskStep: Equatable, Sendable {
     /// See `Disk.create`.
     case create(file: String, byteCount: Int)
+    /// See `Disk.allocate`.
+    case allocate(file: String, byteCount: Int)
     /// See `Disk.write`.
     case write(file: String, offset: Int, bytes: [UInt8])
     /// See `Disk.sync`.
@@ -121,6 +131,8 @@ public struct DiskOperation: Equatable, Sendable {
                 switch step {
                 case .create(let file, let byteCount):
                     try disk.create(file, byteCount: byteCount)
+                case .allocate(let file, let byteCount):
+                    try disk.allocate(file, byteCount: byteCount)
                 case .write(let file, let offset, let bytes):
                     try disk.write(file, offset: offset, bytes: bytes)
                 case .sync(let file): try disk.sync(file)

@@ -39,6 +39,9 @@ public struct DurableLogSettings: Equatable, Sendable {
     /// it cannot know that they are empty.
     public var maxReadySegments = 4
 
+    /// The average batch size above which new segments are allocated without writing zeroes.
+    var bulkBatchBytes: Int { maxBatchPayloadBytes / 4 }
+
     /// Creates the default settings.
     public init() {}
 }
@@ -152,6 +155,11 @@ public struct DurableLog: ~Copyable {
     /// The first segment that this process started. It and all later ones have the configured size.
     private var firstOwnSegment: UInt64
     private var nextBatchNumber: UInt64
+    /// The number of batches that this process has written to the active segment.
+    private var segmentBatchCount: Int = 0
+    /// Whether the last full segment took so few syncs that zero-filling a new one would cost more
+    /// than it saves.
+    private var isWritingInBulk: Bool = false
     private var locations: BatchIndex
 
     private var inFlight: [UInt64: Purpose] = [:]
@@ -528,7 +536,10 @@ public struct DurableLog: ~Copyable {
             allocation = .rename(file: reserve.take(), to: file)
         } else {
             source = .new
-            allocation = .create(file: file, byteCount: settings.segmentByteCount)
+            allocation =
+                isWritingInBulk
+                ? .allocate(file: file, byteCount: settings.segmentByteCount)
+                : .create(file: file, byteCount: settings.segmentByteCount)
         }
         let header = SegmentHeader(
             number: number, epoch: epoch, identity: identity,
@@ -550,6 +561,10 @@ public struct DurableLog: ~Copyable {
         if offset + queue[0].frame.byteCount > settings.segmentByteCount {
             guard !ready.isEmpty else { return }  // The next segment is being prepared.
             Bound.segmentBytes.reached()
+            let written: Int = offset - LogFormat.sectorByteCount
+            isWritingInBulk =
+                segment >= firstOwnSegment && written > segmentBatchCount * settings.bulkBatchBytes
+            segmentBatchCount = 0
             segment = ready.removeFirst()
             offset = LogFormat.sectorByteCount
             queue[0].frame.prependState(vote: writtenVote, base: writtenBase)
@@ -580,6 +595,7 @@ public struct DurableLog: ~Copyable {
         if batch.resets { locations.noteWrittenReset() }
         locations.noteWrite(segment: segment, highestEntry: batch.highestEntry)
         nextBatchNumber += 1
+        segmentBatchCount += 1
         expectedBatchByteCount = min(frame.count, Self.maxExpectedBatchByteCount)
         offset = start + frame.count
         syncWatermark = (segment, offset)

@@ -43,9 +43,12 @@ public struct RecoveredReplica: Sendable {
     }
 
     /// Recovers a data directory. The only change that it makes is to remove unfinished files.
+    ///
+    /// - Parameter preloaded: Returns the snapshot in a file, if the caller has loaded it already.
     public static func open(
         _ disk: inout some Disk, identity: DirectoryIdentity, limits: StoreLimits,
-        pieces: SnapshotChunkSizes = SnapshotChunkSizes()
+        pieces: SnapshotChunkSizes = SnapshotChunkSizes(),
+        preloaded: (_ file: String) -> LoadedSnapshot? = { _ in nil }
     ) throws(LogError) -> RecoveredReplica {
         let log = try LogRecovery.open(&disk, identity: identity)
         guard let membership = MembershipRecord.decode(log.base.configuration[...]) else {
@@ -56,7 +59,8 @@ public struct RecoveredReplica: Sendable {
         let metadata = log.entries.map { EntryMetadata(term: $0.term, bytes: $0.bytes) }
         let positions = chainPositions(log, metadata)
         let snapshot = try newestSnapshot(
-            &disk, positions: positions, identity: identity, limits: limits, pieces: pieces)
+            &disk, positions: positions, identity: identity, limits: limits, pieces: pieces,
+            preloaded: preloaded)
         let older = try settle(&disk, on: snapshot)
         return RecoveredReplica(
             identity: identity, logBox: TransferBox(log), metadata: metadata, snapshot: snapshot,
@@ -102,7 +106,7 @@ public struct RecoveredReplica: Sendable {
     /// Loads the newest snapshot that matches the log.
     private static func newestSnapshot(
         _ disk: inout some Disk, positions: [LogPosition], identity: DirectoryIdentity,
-        limits: StoreLimits, pieces: SnapshotChunkSizes
+        limits: StoreLimits, pieces: SnapshotChunkSizes, preloaded: (String) -> LoadedSnapshot?
     ) throws(LogError) -> LoadedSnapshot? {
         let base = positions[0].index
         let last = positions[positions.count - 1].index
@@ -115,16 +119,21 @@ public struct RecoveredReplica: Sendable {
         }
         for index in try snapshotIndexes(&disk).reversed() where found == nil {
             guard index >= base, index <= last else { continue }
-            let snapshot = try LoadedSnapshot.load(
-                SnapshotName.file(index), from: &disk, clusterID: identity.clusterID,
-                limits: limits, pieces: pieces)
+            let file: String = SnapshotName.file(index)
+            let snapshot: LoadedSnapshot =
+                if let snapshot = preloaded(file) {
+                    snapshot
+                } else {
+                    try LoadedSnapshot.load(
+                        file, from: &disk, clusterID: identity.clusterID, limits: limits,
+                        pieces: pieces)
+                }
             let position = LogPosition(
                 index: index, term: snapshot.base.term, chain: snapshot.base.chain)
             guard positions[Int(index - base)] == position else { continue }
             guard (try? snapshot.mark) != nil else {
                 throw .corrupt(
-                    file: SnapshotName.file(index), offset: 0,
-                    reason: "cannot decode the membership in its header")
+                    file: file, offset: 0, reason: "cannot decode the membership in its header")
             }
             found = snapshot
         }

@@ -48,6 +48,21 @@ struct PosixDiskTests {
         }
     }
 
+    @Test(
+        "an allocated file reads as zeros, also if one of its size existed",
+        arguments: [0, 1 << 20])
+    func allocate(formerSize: Int) throws {
+        try withDirectory { directory in
+            var disk = PosixDisk(directory: directory)
+            defer { disk.closeAll() }
+            if formerSize > 0 {
+                try disk.write("log", offset: 0, bytes: [UInt8](repeating: 7, count: formerSize))
+            }
+            try disk.allocate("log", byteCount: 1 << 20)
+            #expect(try disk.contents(of: "log") == [UInt8](repeating: 0, count: 1 << 20))
+        }
+    }
+
     @Test("creating a file fills it with zeros and replaces an existing file")
     func create() throws {
         try withDirectory { directory in

@@ -47,6 +47,34 @@ struct SegmentReuseTests {
         #expect(recovered.tornTail == nil)
     }
 
+    @Test("new segments are zero-filled unless the log is written in large batches")
+    func bulk() throws {
+        var disk = try freshDisk()
+        var driver = LogDriver(
+            opening: disk, recovered: try LogRecovery.open(&disk, identity: testIdentity))
+        var last: UInt64 = 0
+        var isZeroFilled: [Bool] = []
+        for size in [40, 3_000, 40] {
+            var newest: DiskStep?
+            for _ in 0..<100 {
+                last += 1
+                driver.log.append(
+                    .init(entries: [entry(last, size: size)]), token: last, commitIndex: 0)
+                driver.collect()
+                while let step = driver.pending.first?.steps.first {
+                    if step.isAllocation { newest = step }
+                    _ = driver.performOne()
+                }
+            }
+            if case .create = try #require(newest) {
+                isZeroFilled.append(true)
+            } else {
+                isZeroFilled.append(false)
+            }
+        }
+        #expect(isZeroFilled == [true, false, true])
+    }
+
     @Test("a log whose reserve has been deleted allocates new segments")
     func deletedReserve() throws {
         let disk = try freshDisk()
@@ -87,7 +115,7 @@ struct SegmentReuseTests {
                     .init(entries: [entry(last, size: 3_000)]), token: last, commitIndex: 0)
                 driver.collect()
                 while let operation = driver.pending.first {
-                    if case .create? = operation.steps.first {
+                    if operation.steps.first?.isAllocation == true {
                         allocations[allocations.count - 1] += 1
                     }
                     _ = driver.performOne()
@@ -153,5 +181,14 @@ struct SegmentReuseTests {
         try disk.write(ready, offset: 0, bytes: disk.read(files[0], offset: 0, byteCount: 512))
         let recovered = try LogRecovery.open(&disk, identity: testIdentity)
         #expect(recovered.lastIndex == last && recovered.base == base)
+    }
+}
+
+extension DiskStep {
+    fileprivate var isAllocation: Bool {
+        switch self {
+        case .create, .allocate: true
+        default: false
+        }
     }
 }

@@ -107,6 +107,18 @@ struct SnapshotPolicyTests {
         #expect(member.snapshots.count == 2)
     }
 
+    @Test("a snapshot whose temporary file was deleted is written again")
+    func deletedFile() throws {
+        let member = try Member { _ in }
+        member.cluster.snapshotError = DiskError(
+            kind: .missing, call: "rename", file: SnapshotName.outgoing, reason: "no such file")
+        while member.cluster.snapshotError != nil { try member.put(keys: 0..<1) }
+        #expect(member.snapshots.isEmpty)
+        member.cluster.run(microseconds: 6_000_000)
+        try member.put(keys: 0..<1)
+        #expect(member.snapshots.count == 1)
+    }
+
     @Test("compacting updates causes no snapshot, unless the member is defragmented")
     func history() throws {
         let member = try Member { _ in }

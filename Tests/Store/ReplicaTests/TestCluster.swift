@@ -4,6 +4,7 @@ import MartletDurableLog
 import MartletRaftCore
 import MartletReplica
 import MartletTestSupport
+import Testing
 
 /// A cluster of production replicas on simulated disks and links, in one thread and virtual time.
 final class TestCluster {
@@ -82,6 +83,8 @@ final class TestCluster {
     /// How long a job for another thread takes.
     var jobMicroseconds: Microseconds = 3_000
     private(set) var streamCount = 0
+    /// The error with which the next snapshot fails.
+    var snapshotError: DiskError?
     /// The number of ranges that were too large to read directly.
     private(set) var largeRangeCount = 0
     /// The time of each request's response.
@@ -328,7 +331,10 @@ final class TestCluster {
             deliver(.diskCompleted(completion), to: position)
         case .snapshot(let position, let boot, let job):
             guard nodes[position].boot == boot, nodes[position].running != nil else { return }
-            deliver(.snapshotWritten(job.run(on: &nodes[position].disk)), to: position)
+            let failure = snapshotError.take().map {
+                SnapshotOutcome.failed(index: job.base.index, $0)
+            }
+            deliver(.snapshotWritten(failure ?? job.run(on: &nodes[position].disk)), to: position)
         case .job(let position, let boot, let job):
             if nodes[position].boot == boot, let event = job.run() { deliver(event, to: position) }
         case .stream(let from, let to, let boot, let file, let term):
@@ -345,14 +351,9 @@ final class TestCluster {
             let bytes = try? nodes[from].disk.read(file, offset: 0, byteCount: size)
         {
             do {
-                let aside = SnapshotName.incoming
-                try target.disk.remove(aside)
-                try target.disk.write(aside, offset: 0, bytes: bytes)
-                try target.disk.sync(aside)
-                try target.disk.rename(aside, to: file)
-                try target.disk.syncDirectory()
-                let loaded = try LoadedSnapshot.load(
-                    file, from: &target.disk, clusterID: 99, limits: settings.store)
+                let incoming = IncomingSnapshot(clusterID: 99, limits: settings.store)
+                try incoming.append(bytes, on: &target.disk)
+                let loaded = try #require(try incoming.finish(on: &target.disk))
                 succeeded = true
                 deliver(
                     .snapshotReceived(

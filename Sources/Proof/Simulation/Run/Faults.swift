@@ -19,6 +19,7 @@ enum FaultKind: CaseIterable {
     case lostResponses
     case fork
     case filling
+    case cleanUp
     case upgrade
     case hungDisk
     case memoryPressure
@@ -63,7 +64,7 @@ struct Faults {
         case .backup: mean = scenario.work.backupEveryMicroseconds
         case .lostResponses: mean = scenario.network.lostResponsesEveryMicroseconds
         case .fork: mean = scenario.network.forksEveryMicroseconds
-        case .filling: mean = scenario.disk.fillsEveryMicroseconds
+        case .filling, .cleanUp: mean = scenario.disk.fillsEveryMicroseconds
         case .upgrade: mean = scenario.machine.upgradeEveryMicroseconds
         case .purge: mean = scenario.work.purgeEveryMicroseconds
         case .hungDisk: mean = scenario.disk.hangsEveryMicroseconds
@@ -105,6 +106,7 @@ extension SimulationRun {
         case .spoiledState: corruptState()
         case .oldCopy: copyOrRollBack()
         case .filling: fillDisks()
+        case .cleanUp: deleteTemporaryFiles()
         case .upgrade: changeRelease()
         case .hungDisk: hangDisk()
         case .purge: purgeHistory()
@@ -143,6 +145,14 @@ extension SimulationRun {
             log("n\(member.id)'s disk has only \(left) bytes free")
             member.disk.capacity = member.disk.usedBytes + left
             schedule(.diskSpaceFreed(member: member.position), in: duration)
+        }
+    }
+
+    /// Frees disk space as an operator or a clean-up job would.
+    private func deleteTemporaryFiles() {
+        for member in runningMembers {
+            log("n\(member.id)'s temporary files are deleted")
+            member.disk.deleteTemporaryFiles()
         }
     }
 

@@ -228,6 +228,14 @@ struct SimulatedDisk: Disk {
         try checkPower("remove", file)
     }
 
+    /// Another process does this, so it is none of the member's calls and cannot fail.
+    mutating func deleteTemporaryFiles() {
+        for file in names.keys.sorted() where file.hasSuffix(".tmp") {
+            names[file] = nil
+            unsyncedNames.append(.unlink(file))
+        }
+    }
+
     mutating func syncDirectory() throws(DiskError) {
         try call("sync directory", ".")
         try checkPower("sync directory", ".")

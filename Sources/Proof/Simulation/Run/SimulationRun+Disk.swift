@@ -34,7 +34,7 @@ extension SimulationRun {
     private func takesAFileAway(_ operation: DiskOperation) -> Bool {
         switch operation.steps.first {
         case .remove, .rename: true
-        case .create, .write, .sync, .read, .syncDirectory, nil: false
+        case .create, .allocate, .write, .sync, .read, .syncDirectory, nil: false
         }
     }
 
@@ -123,8 +123,7 @@ extension SimulationRun {
         deliver(.snapshotWritten(outcome), to: member)
     }
 
-    /// Copies a snapshot to a peer as production does: into a temporary file, which is synced and
-    /// renamed.
+    /// Copies a snapshot to a peer.
     func transfer(
         _ file: String, term: Term, from: Member, boot: UInt64, to: Member, _ event: Event
     ) {
@@ -193,19 +192,16 @@ extension SimulationRun {
     private func store(
         _ snapshot: Member.ReceivedSnapshot, on member: Member
     ) -> LoadedSnapshot? {
+        let incoming = IncomingSnapshot(
+            clusterID: member.identity.clusterID, limits: scenario.settings.store)
+        let step: Int = scenario.settings.snapshotChunkSizes.readBytes
         do {
-            let aside = SnapshotName.incoming
-            try member.disk.remove(aside)
-            try member.disk.write(aside, offset: 0, bytes: snapshot.bytes)
-            try member.disk.sync(aside)
-            try member.disk.rename(aside, to: snapshot.file)
-            try member.disk.syncDirectory()
-            return try LoadedSnapshot.load(
-                snapshot.file, from: &member.disk, clusterID: member.identity.clusterID,
-                limits: scenario.settings.store, pieces: scenario.settings.snapshotChunkSizes)
+            for start in stride(from: 0, to: snapshot.bytes.count, by: step) {
+                try incoming.append(Array(snapshot.bytes[start...].prefix(step)), on: &member.disk)
+            }
+            return try incoming.finish(on: &member.disk)
         } catch {
             log("n\(member.id) failed to store \(snapshot.file): \(error)")
-            try? member.disk.remove(SnapshotName.incoming)
             return nil
         }
     }

@@ -15,35 +15,21 @@ public struct LoadedSnapshot: Sendable {
         _ file: String, from disk: inout some Disk, clusterID: UInt64, limits: StoreLimits,
         pieces: SnapshotChunkSizes = SnapshotChunkSizes()
     ) throws(LogError) -> LoadedSnapshot {
-        var reader = SnapshotFileReader(clusterID: clusterID)
-        var decoder = SnapshotDecoder(limits: limits)
-        do {
-            guard let size = try disk.byteCount(of: file) else {
-                throw LogError.missing(file: file, reason: "the log refers to it")
+        var loader = SnapshotLoader(file: file, clusterID: clusterID, limits: limits)
+        let size: Int?
+        do throws(DiskError) { size = try disk.byteCount(of: file) } catch { throw .disk(error) }
+        guard let size else { throw .missing(file: file, reason: "the log refers to it") }
+        var piece: [UInt8] = []
+        for offset in stride(from: 0, to: size, by: pieces.readBytes) {
+            let count: Int = min(pieces.readBytes, size - offset)
+            do throws(DiskError) {
+                try disk.read(file, offset: offset, byteCount: count, into: &piece)
+            } catch {
+                throw .disk(error)
             }
-            var offset = 0
-            while offset < size {
-                let count = min(pieces.readBytes, size - offset)
-                let piece = try disk.read(file, offset: offset, byteCount: count)
-                var content: [[UInt8]] = []
-                try reader.feed(piece) { content.append($0) }
-                for bytes in content { try decoder.feed(bytes) }
-                offset += count
-            }
-            try reader.finish()
-            let store = try decoder.finish()
-            guard let base = reader.base, store.appliedIndex == base.index else {
-                throw LogError.corrupt(
-                    file: file, offset: 0, reason: "its header does not match its content")
-            }
-            return LoadedSnapshot(base: base, byteCount: size, store: TransferBox(store))
-        } catch let error as DiskError {
-            throw .disk(error)
-        } catch let error as LogError {
-            throw error
-        } catch {
-            throw .corrupt(file: file, offset: 0, reason: "it \(error)")
+            try loader.feed(piece)
         }
+        return try loader.finish()
     }
 
     var mark: SnapshotMark {
