@@ -15,7 +15,30 @@ extension KVClient {
         _ method: RPCMethod, _ request: some Message, effect: CallEffect, at endpoint: Int? = nil,
         timeout: Duration? = nil, onRetry: (KVClientError) -> Void = { _ in }
     ) async throws(KVClientError) -> Response {
-        let message: [UInt8] = Self.encode(request)
+        let encoded = EncodedRequest(
+            method: method, message: Self.encode(request),
+            isSerializable: (request as? Etcd.RangeRequest)?.serializable == true)
+        let (response, index) = try await send(
+            encoded, effect: effect, at: endpoint, timeout: timeout,
+            requiredPermissions: { RequiredPermissions.describe(method, request) }, onRetry: onRetry
+        )
+        return try Self.decode(response, endpoint: pool.endpoints[index])
+    }
+
+    private struct EncodedRequest {
+        let method: RPCMethod
+        let message: [UInt8]
+        /// Whether a member responds from its own state, without a quorum.
+        let isSerializable: Bool
+    }
+
+    /// The retry loop of `call`. It works on bytes, or it would be compiled for each type of request.
+    private func send(
+        _ request: EncodedRequest, effect: CallEffect, at endpoint: Int?, timeout: Duration?,
+        requiredPermissions: () -> String?, onRetry: (KVClientError) -> Void
+    ) async throws(KVClientError) -> (response: [UInt8], endpoint: Int) {
+        let method: RPCMethod = request.method
+        let message: [UInt8] = request.message
         let start: ContinuousClock.Instant = .now
         let deadline = start + (timeout ?? configuration.commandTimeout)
         var backoff = Backoff()
@@ -42,13 +65,13 @@ extension KVClient {
                             method, message, effect: effect, at: index, timeout: share,
                             waitLimit: waitLimit, requiresLeader: requiresLeader)
                         if position > 0 { pool.prefer(index) }
-                        recordSuccess(of: method, request, response, at: index, sentAt: start)
+                        recordSuccess(of: request, response, at: index, sentAt: start)
                     } else {
                         response = try await attempt(
                             method, message, effect: effect, at: index, timeout: share,
                             waitLimit: waitLimit, requiresLeader: requiresLeader)
                     }
-                    return try decode(response, from: index)
+                    return (response, index)
                 } catch {
                     if endpoint == nil, error.cause.blamesEndpoint, !Task.isCancelled {
                         pool.avoid(index)
@@ -57,7 +80,7 @@ extension KVClient {
                     case .retryable(let cause) where endpoint != nil && cause.isMemberBehind:
                         throw cause
                     case .permanent(let cause):
-                        throw explain(cause, needs: RequiredPermissions.describe(method, request))
+                        throw explain(cause, needs: requiredPermissions())
                     case .noConnection(let cause):
                         roundFailure = cause.unlessVaguer(than: roundFailure)
                     case .retryable(let cause):
@@ -89,14 +112,14 @@ extension KVClient {
     }
 
     private func recordSuccess(
-        of method: RPCMethod, _ request: some Message, _ response: [UInt8], at index: Int,
+        of request: EncodedRequest, _ response: [UInt8], at index: Int,
         sentAt: ContinuousClock.Instant
     ) {
         // Even a fenced member responds to these.
-        guard method != .memberList, method != .alarm else { return }
-        let isLocal: Bool = (request as? Etcd.RangeRequest)?.serializable == true
+        guard request.method != .memberList, request.method != .alarm else { return }
         pool.served(
-            by: Self.clusterID(in: response), at: index, provesQuorum: !isLocal, sentAt: sentAt)
+            by: Self.clusterID(in: response), at: index, provesQuorum: !request.isSerializable,
+            sentAt: sentAt)
     }
 
     /// With less time left, a retry would turn a write's known failure into an unknown outcome.
@@ -107,16 +130,6 @@ extension KVClient {
             .timedOut,
             cause: "no response within \(GoDuration.text(rounding: configuration.commandTimeout))",
             remedy: "raise the timeout, or check the server's log")
-    }
-
-    private func decode<Response: Message>(
-        _ bytes: [UInt8], from index: Int
-    ) throws(FailedAttempt) -> Response {
-        do {
-            return try Self.decode(bytes, endpoint: pool.endpoints[index])
-        } catch {
-            throw .permanent(error)
-        }
     }
 
     static func encode(_ message: some Message) -> [UInt8] {

@@ -15,7 +15,7 @@ enum RequiredPermissions {
     private static let maxKeyBytes: Int = 200
 
     /// A phrase such as `write permission on key "a"`; nil if the request does not determine it.
-    static func describe(_ method: RPCMethod, _ request: some Message) -> String? {
+    static func describe(_ method: RPCMethod, _ request: any Message) -> String? {
         switch request {
         case let request as Etcd.RangeRequest: describe("read", request.key, request.rangeEnd)
         case let request as Etcd.PutRequest: list(of: .with { $0.requestPut = request })
