@@ -67,7 +67,9 @@ extension KVClient {
     {
         do throws(KVClientError) {
             // A watch cannot tell that no event will come.
-            guard revision > 1, try await differs(range, at: revision, from: revision - 1) else {
+            guard revision > 1,
+                try await difference(of: range, at: revision, from: revision - 1) != nil
+            else {
                 return []
             }
         } catch {
@@ -98,11 +100,18 @@ extension KVClient {
         return found
     }
 
-    /// Whether a range has a newer key, or another number of keys, than at an earlier revision.
+    /// How a range differs from its state at an earlier revision.
+    package enum Difference {
+        case newerKey
+        /// No key is newer, but some were deleted or have expired.
+        case fewerKeys
+    }
+
+    /// Returns nil if a range is the same as at an earlier revision.
     ///
     /// - Parameter revision: 0 for the latest.
-    package func differs(_ range: KeyRange, at revision: Int64 = 0, from earlier: Int64)
-        async throws(KVClientError) -> Bool
+    package func difference(of range: KeyRange, at revision: Int64 = 0, from earlier: Int64)
+        async throws(KVClientError) -> Difference?
     {
         var puts = Etcd.RangeRequest.keys(range)
         puts.revision = revision
@@ -110,11 +119,11 @@ extension KVClient {
         puts.keysOnly = true
         puts.limit = 1
         let later: Etcd.RangeResponse = try await self.range(puts)
-        guard later.kvs.isEmpty else { return true }
+        guard later.kvs.isEmpty else { return .newerKey }
         var count = Etcd.RangeRequest.keys(range)
         count.revision = earlier
         count.countOnly = true
-        return try await self.range(count).count != later.count
+        return try await self.range(count).count == later.count ? nil : .fewerKeys
     }
 
     private static func keepRequestingProgress(of watch: Watch) -> Task<Void, any Error> {

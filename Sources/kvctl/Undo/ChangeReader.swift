@@ -39,12 +39,16 @@ struct ChangeReader {
         }
     }
 
-    /// Whether a key was put after a change, or the number of keys has changed.
-    func hasWrites(after change: StoredChange) async throws(KVClientError) -> Bool {
-        for range in try await HistoryReader.readable(subtree.ranges, by: client).0 {
-            if try await client.differs(range, from: change.revisions.upperBound) { return true }
+    /// How the keys differ from their state after a change, if they do.
+    func difference(after change: StoredChange) async throws(KVClientError) -> KVClient.Difference?
+    {
+        var found: KVClient.Difference?
+        for range in try await HistoryReader.readable(subtree.ranges, by: client).0
+        where found != .newerKey {
+            found =
+                try await client.difference(of: range, from: change.revisions.upperBound) ?? found
         }
-        return false
+        return found
     }
 
     /// The change history silently omits the keys that the caller may not read.

@@ -18,12 +18,29 @@ extension UndoCommand {
             await UndoMarker(id: id, reader.client).clear()
         }
         let target: Target = try announce(choice.outcome, latest: facts.latest)
-        if case .latest = target, (try? await reader.hasWrites(after: facts.latest)) == true {
-            Output.note(
-                "kvctl: undo chooses that change, although a lease has ended or another client has "
-                    + "written since. \(revisionHint)")
+        if case .latest = target, let event = try? await laterEvent(after: facts.latest, reader) {
+            Output.note("kvctl: undo chooses that change, although \(event)")
         }
         return target
+    }
+
+    /// Describes what has happened to the keys since the latest manual change, if anything.
+    private func laterEvent(after change: StoredChange, _ reader: ChangeReader)
+        async throws(KVClientError) -> String?
+    {
+        switch try await reader.difference(after: change) {
+        case nil:
+            return nil
+        case .newerKey:
+            return "another client has written since. \(revisionHint)"
+        case .fewerKeys:
+            if let lease = change.records.map(\.kv.lease).first(where: { $0 != 0 }),
+                try await reader.client.leaseTimeToLive(lease).ttl < 0
+            {
+                return "its lease has ended"
+            }
+            return "a key has since been removed. \(revisionHint)"
+        }
     }
 
     /// Empty if the caller has no permission for rollouts.

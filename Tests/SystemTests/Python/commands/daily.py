@@ -165,7 +165,7 @@ def overrides(session: Session) -> None:
     lease = session.run("lease grant 1h --print-id-only").strip()
     session.run(f"put e/a fix --lease {lease}")
     session.run(f"lease revoke {lease}")
-    assert "a lease has ended" in session.run("undo e/") and session.read("e/") == {"a": "permanent"}
+    assert "although its lease has ended\n" in session.run("undo e/") and session.read("e/") == {"a": "permanent"}
 
     session.run("put c/b permanent")
     lease = session.run("lease grant 1h --print-id-only").strip()
