@@ -29,7 +29,7 @@ extension Raft {
     /// campaign if others treat it as one, but its own vote is not counted. A member that has
     /// joined needs its first snapshot.
     var canCampaign: Bool {
-        (configuration.isVoter(id) || isCountedOn) && !log.needsBeginning && !isWithdrawn
+        (configuration.isVoter(id) || isTreatedAsVoter) && !log.needsBeginning && !isWithdrawn
     }
 
     /// Whether this member is the leader or has had contact with it within an election timeout.
@@ -134,7 +134,7 @@ extension Raft {
         guard !canCampaign, !hasRecentLeader(now: now),
             configuration.contains(id) || configurationIndex > commitIndex
         else { return }
-        isCountedOn = true
+        isTreatedAsVoter = true
         resetElectionDeadline(now: now)
     }
 

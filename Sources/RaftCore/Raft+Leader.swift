@@ -413,7 +413,7 @@ extension Raft {
             becomeFollower(term: term, leader: nil, now: now)
             // A quorum now has this member's entries, so campaigning again would only disrupt the
             // voters.
-            isCountedOn = false
+            isTreatedAsVoter = false
         }
     }
 }

@@ -128,7 +128,7 @@ extension Raft {
             becomeFollower(term: term, leader: newLeader, now: now)
         }
         lastLeaderContact = now
-        isCountedOn = false
+        isTreatedAsVoter = false
         awaitLeader(now: now)
     }
 

@@ -76,7 +76,7 @@ public struct Raft: Equatable, Sendable {
     var quickPreVotesLeft: Int = 0
     /// Whether a candidate with an older log has treated this non-voter as a voter since its last
     /// contact with a leader.
-    var isCountedOn = false
+    var isTreatedAsVoter = false
     var wantsCommits = false
     var campaignOrder: CampaignOrder = .equal
     var isWithdrawn: Bool = false
@@ -184,7 +184,7 @@ public struct Raft: Equatable, Sendable {
         return (log.entry(at: index), configuration)
     }
     /// Returns the number of configurations in the log after an index.
-    package func configurations(behind index: LogIndex) -> Int {
+    package func configurationCount(after index: LogIndex) -> Int {
         log.configurations.count { $0.index > index }
     }
     /// Returns the configuration in effect at an index in the log.

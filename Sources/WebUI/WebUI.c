@@ -52,6 +52,9 @@ static const unsigned char commands_js[] = {
 static const unsigned char compare_js[] = {
 #embed "Files/compare.js"
 };
+static const unsigned char confirmations_js[] = {
+#embed "Files/confirmations.js"
+};
 static const unsigned char conflict_js[] = {
 #embed "Files/conflict.js"
 };
@@ -147,9 +150,6 @@ static const unsigned char notes_js[] = {
 };
 static const unsigned char overrides_js[] = {
 #embed "Files/overrides.js"
-};
-static const unsigned char pendinglist_js[] = {
-#embed "Files/pendinglist.js"
 };
 static const unsigned char permissions_js[] = {
 #embed "Files/permissions.js"
@@ -258,6 +258,7 @@ static const martlet_web_asset assets[] = {
     ASSET(codefield, js),
     ASSET(commands, js),
     ASSET(compare, js),
+    ASSET(confirmations, js),
     ASSET(conflict, js),
     ASSET(current, js),
     ASSET(diff, js),
@@ -290,7 +291,6 @@ static const martlet_web_asset assets[] = {
     ASSET(merge, js),
     ASSET(notes, js),
     ASSET(overrides, js),
-    ASSET(pendinglist, js),
     ASSET(permissions, js),
     ASSET(precedence, js),
     ASSET(prefixdiff, js),

@@ -61,15 +61,4 @@ public struct WatchResponse: Equatable, Sendable {
         WireWriter.appendEnum(1, kind.rawValue, to: &out)
         return event
     }
-
-    /// Appends one element of `events` without a previous key-value.
-    @inlinable
-    public static func appendEvent(
-        _ kind: EventKind, key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer,
-        _ numbers: KeyValueNumbers, to out: inout [UInt8]
-    ) {
-        let event = beginEvent(kind, to: &out)
-        WireWriter.appendKeyValue(2, key: key, value: value, numbers, to: &out)
-        WireWriter.endMessage(event, to: &out)
-    }
 }

@@ -36,8 +36,8 @@ extension Replica {
     /// The change of the voters that this leader is holding and may propose at any time.
     package var heldChange: MembershipChange? { membership.heldChange }
     /// Returns the number of configurations in the log after an index.
-    package func configurations(behind index: LogIndex) -> Int {
-        node.core.configurations(behind: index)
+    package func configurationCount(after index: LogIndex) -> Int {
+        node.core.configurationCount(after: index)
     }
     /// The rolling hash of all applied changes.
     package var stateHash: UInt64 { node.store.stateHash }

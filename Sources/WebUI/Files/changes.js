@@ -3,10 +3,10 @@
 import { keyFrom, keyText, startsWith } from './bytes.js';
 import { readPage } from './changelog.js';
 import { heads, showChanges } from './changetable.js';
+import { ConfirmationList } from './confirmations.js';
 import { keepCurrent } from './current.js';
 import { attempt, button, el, emptyHint, failure, plural, say, show } from './dom.js';
 import { call } from './gateway.js';
-import { PendingList } from './pendinglist.js';
 import { confirmAndRevert, confirmAndUndo } from './revert.js';
 import { RolloutList } from './rolloutlist.js';
 
@@ -30,7 +30,7 @@ class ChangesView {
       'aria-label': 'Key prefix', autocapitalize: 'off', autocomplete: 'off',
       input: () => this.typed(),
     });
-    this.waiting = new PendingList(el('h2', {}, 'Pending confirmations'), () => this.refreshNow());
+    this.waiting = new ConfirmationList(el('h2', {}, 'Pending confirmations'), () => this.refreshNow());
     this.trouble = el('div', {});
     this.rollouts = new RolloutList(page, () => this.refreshNow());
     this.table = el('table', { class: 'change-log' },

@@ -3,11 +3,11 @@
 
 import { readApplications, readFailuresWith, unseenApplications } from './applications.js';
 import { toBase64 } from './bytes.js';
+import { ConfirmationList } from './confirmations.js';
 import { el, failure, show } from './dom.js';
 import { describeRule } from './keyrule.js';
 import { describeLock, readLockOf } from './locks.js';
 import { noteView, readNotes } from './notes.js';
-import { PendingList } from './pendinglist.js';
 import { mayWriteKey } from './permissions.js';
 import { ReaderList, readersOf } from './readers.js';
 import { redraw } from './redraw.js';
@@ -61,7 +61,7 @@ export class KeyStatus {
       // Reloading the page would remove the error.
       if (hasSucceeded) acted();
     };
-    this.pending = new PendingList(el('h3', {}, 'Awaits confirmation'), changed);
+    this.pending = new ConfirmationList(el('h3', {}, 'Awaits confirmation'), changed);
     this.control = new RolloutControl(changed);
     this.rollout = el('section', { class: 'rollout', 'aria-label': 'Rollout' });
     this.readers = new ReaderList(key, kv);

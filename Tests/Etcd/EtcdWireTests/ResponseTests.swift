@@ -188,18 +188,14 @@ struct ResponseTests {
                 var event = Mvccpb_Event()
                 event.type = kind == .put ? .put : .delete
                 event.kv = keyValue.generated
+                let open = WatchResponse.beginEvent(kind, to: &events)
+                WireWriter.appendKeyValue(2, keyValue, to: &events)
                 if generator.flag() {
                     let previous = generator.keyValue()
                     event.prevKv = previous.generated
-                    let open = WatchResponse.beginEvent(kind, to: &events)
-                    WireWriter.appendKeyValue(2, keyValue, to: &events)
                     WireWriter.appendKeyValue(3, previous, to: &events)
-                    WireWriter.endMessage(open, to: &events)
-                } else {
-                    withBytes(keyValue) {
-                        WatchResponse.appendEvent(kind, key: $0, value: $1, $2, to: &events)
-                    }
                 }
+                WireWriter.endMessage(open, to: &events)
                 generated.events.append(event)
             }
             let header = generator.header()

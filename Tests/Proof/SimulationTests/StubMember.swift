@@ -33,7 +33,7 @@ struct StubMember: MemberView {
         return log.first { $0.index == index }
     }
 
-    func configurations(behind index: LogIndex) -> Int {
+    func configurationCount(after index: LogIndex) -> Int {
         configurationIndexes.count { $0 > index }
     }
 

@@ -28,7 +28,7 @@ protocol MemberView: ~Copyable {
     /// A leader's match index for each peer.
     var peerMatches: [(member: MemberID, match: LogIndex)] { get }
     func position(at index: LogIndex) -> LogPosition?
-    func configurations(behind index: LogIndex) -> Int
+    func configurationCount(after index: LogIndex) -> Int
 }
 
 extension Replica: MemberView {}

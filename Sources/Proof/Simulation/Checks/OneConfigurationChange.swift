@@ -6,7 +6,7 @@ struct OneConfigurationChange {
         _ member: borrowing some MemberView & ~Copyable, history: borrowing CommittedHistory
     ) throws(Violation) {
         guard member.isLeader else { return }
-        let count = member.configurations(behind: history.last.index)
+        let count = member.configurationCount(after: history.last.index)
         if count > 0 { Check.oneConfigurationChange.decided() }
         guard count <= 1 else {
             throw Violation(

@@ -8,7 +8,7 @@ import { redraw } from './redraw.js';
 import { confirmAndRevoke } from './revoke.js';
 import { mayConfirm, readLease } from './wills.js';
 
-export class PendingList {
+export class ConfirmationList {
   /**
    * @param {HTMLElement} title Shown above the list unless it is empty.
    * @param {(hasSucceeded: boolean) => void} changed Called after an action.
