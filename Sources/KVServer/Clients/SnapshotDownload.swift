@@ -193,13 +193,21 @@ final class SnapshotDownload {
     private func waitForClient() {
         let waited: TimeAmount = .now() - lastSentAt
         if storage == .viewOnly || queue.hasWaiting, waited > RangeStreams.stallLimit {
-            connection.reset(stream)
-            connection.flush()
-            return remove()
+            return end(GRPCStatus(.resourceExhausted, stallMessage))
         }
         let pause: TimeAmount = min(max(waited, Self.pauses.lowerBound), Self.pauses.upperBound)
         let guarded = NIOLoopBound(self, eventLoop: replica.loop)
         replica.loop.scheduleTask(in: pause) { guarded.value.proceed() }
+    }
+
+    private var stallMessage: String {
+        let seconds: Int64 = RangeStreams.stallLimit.nanoseconds / 1_000_000_000
+        let cause: String =
+            queue.hasWaiting
+            ? "another backup was waiting" : "the member had no disk space to keep it"
+        return
+            "martlet: the snapshot was ended, because the client read nothing for \(seconds) s and "
+            + "\(cause); save it again, to a destination that keeps up"
     }
 
     private func chunkRead(_ chunk: Result<[UInt8], DiskError>) {

@@ -8,4 +8,9 @@ struct DiskSpaceTests {
     func space(scenario: String) throws {
         try PythonScript.check("cluster/space.py", [scenario, PythonScript.programs])
     }
+
+    @Test("a stalled backup that another one displaces is told why")
+    func displaced() throws {
+        try PythonScript.check("cluster/space.py", ["displaced", PythonScript.programs])
+    }
 }

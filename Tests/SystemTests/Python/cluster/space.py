@@ -8,6 +8,7 @@ import http.client
 import json
 import os
 import socket
+import subprocess
 from base64 import b64decode, b64encode
 
 from harness import HANG_SECONDS
@@ -58,6 +59,18 @@ def backup(store):
     assert status["revision"] == int(revision), status
 
 
+def displaced(store):
+    """The first backup writes to a pipe that nobody reads until the second has finished."""
+    for number in range(48):
+        put(store, f"key/{number}")
+    command = [store.programs / "kvctl", "--endpoints", store.endpoint, "snapshot", "save", "-"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as stalled:
+        assert stalled.stdout.read(1)
+        store.kvctl("snapshot", "save", store.directory / "second")
+        error = stalled.communicate()[1].decode()
+    assert stalled.returncode != 0 and "another backup was waiting" in error, error
+
+
 def defragment(store):
     for _ in range(40):
         revision = put(store, "key")
@@ -68,4 +81,4 @@ def defragment(store):
 
 
 if __name__ == "__main__":
-    run_scenario(backup, defragment)
+    run_scenario(backup, displaced, defragment)
