@@ -49,6 +49,7 @@ team() {
     example team
     prints "permission denied" alice put /other value
     prints "permission denied" alice put martlet/instances/web-1/shop value
+    prints "permission denied" alice put martlet/instances/shop-1//other/ value
     eventually grep '"user":"alice".*/shop/greeting' /var/lib/martlet1/audit.jsonl
     start shop kvctl --profile tls/clients/alice/default.conf run /shop/ --app shop --as shop-1 -- sleep infinity
 }

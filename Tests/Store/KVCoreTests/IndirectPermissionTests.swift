@@ -113,6 +113,34 @@ struct IndirectPermissionTests {
         }
     }
 
+    @Test(
+        "a status can be written only for a range that the user may read",
+        arguments: [
+            ("bob/", ["bob"]), ("bob/secret", ["bob", "web"]), ("", []), ("b", []),
+            ("bob/secret (Consul key)", ["bob", "web"]), ("b (alice/)", []), ("alice/", ["alice"]),
+        ] as [(String, [String])])
+    func status(range: String, allowed: [String]) {
+        let member = member()
+        let statuses = Permission(
+            .write, key: Array("martlet/instances/".utf8),
+            rangeEnd: Array("martlet/instances0".utf8))
+        let put = putRequest("martlet/instances/name/" + range, "{}")
+        let nested = txnRequest(else: [.txn(TxnRequest(put))])
+        let entries: [Entry] = [
+            (.put, encoded(put.encode)), (.txn, encoded(nested.encode)),
+            Self.onLease(.will, 2, put),
+            Self.onLease(.confirmedCommit, 2, put),
+        ]
+        for user in ["alice", "bob", "web"] {
+            #expect(member.change(.grantPermission(statuses, role: Array(user.utf8))) == nil)
+            for (kind, body) in entries {
+                let check: Void? = try? member.store.checkStatusWrites(
+                    kind, body[...], by: member.principal(user))
+                #expect((check != nil) == allowed.contains(user), "\(user), \(kind)")
+            }
+        }
+    }
+
     @Test("only root and its holders may read a role")
     func role() {
         let member = member()

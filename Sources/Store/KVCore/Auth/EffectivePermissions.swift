@@ -35,6 +35,8 @@ final class EffectivePermissions: Sendable {
     private let readable: [RangeUnion]
     private let writable: [RangeUnion]
     let isRoot: Bool
+    /// Whether a user other than root may write any subscriber's status.
+    let writesStatuses: Bool
 
     init(of user: AuthState.User, in state: AuthState) {
         self.user = user
@@ -42,6 +44,8 @@ final class EffectivePermissions: Sendable {
         roles = isRoot ? [] : user.roles.compactMap { state.roles[$0] }
         readable = roles.map(\.readable)
         writable = roles.map(\.writable)
+        let statuses = RangeUnion([KeyRange(prefix: ReservedKeys.instances[...])])
+        writesStatuses = writable.contains { !$0.intersection(statuses).isEmpty }
     }
 
     var name: [UInt8] { user.name }

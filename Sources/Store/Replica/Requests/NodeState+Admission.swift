@@ -38,7 +38,9 @@ extension NodeState {
         } else if case .extensionRequest(.will) = request.kind {
             try store.checkWill(request.body[...], by: request.principal)
         }
-        if !store.appliesIndirectPermissions, let kind = request.kind.keyChangingEntry {
+        guard let kind = request.kind.keyChangingEntry else { return }
+        try store.checkStatusWrites(kind, request.body[...], by: request.principal)
+        if !store.appliesIndirectPermissions {
             try store.checkIndirect(kind, request.body[...], by: request.principal)
         }
     }

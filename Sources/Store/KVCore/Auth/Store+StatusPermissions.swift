@@ -1,0 +1,48 @@
+import EtcdWire
+
+/// The additional permission for a subscriber's status, `martlet/instances/NAME/RANGE`. A status
+/// passes or fails the canaries of its range, so its writer must be allowed to read that range.
+///
+/// A member checks this before it proposes, because members of earlier releases must apply the same
+/// entries.
+extension Store {
+    /// Checks a request that is about to become an entry. A malformed one is rejected elsewhere.
+    public func checkStatusWrites(
+        _ kind: EntryKind, _ body: ArraySlice<UInt8>, by principal: Principal?
+    ) throws(EtcdError) {
+        guard let permissions = try self.permissions(of: principal), permissions.writesStatuses
+        else {
+            return
+        }
+        try Self.transaction(kind, body)?.forEachWrite { write throws(EtcdError) in
+            guard case .put(let put) = write, put.key.starts(with: ReservedKeys.instances) else {
+                return
+            }
+            guard
+                Self.ranges(ofStatus: put.key).contains(where: { permissions.allow(.read, key: $0) }
+                )
+            else { throw .permissionDenied }
+        }
+    }
+
+    private static func transaction(_ kind: EntryKind, _ body: ArraySlice<UInt8>) -> TxnRequest? {
+        switch kind {
+        case .put: (try? PutRequest(decoding: body)).map(TxnRequest.init)
+        case .txn: try? TxnRequest(decoding: body)
+        case .confirmedCommit, .will: (try? LeaseTransaction(decoding: body))?.transaction
+        case .noop, .deleteRange, .compact, .leaseGrant, .leaseRevoke, .leaseCheckpoint,
+            .leaseExpiry,
+            .alarm, .auth, .memberAttributes, .clusterVersion, .configuration, .memberReport,
+            .historyExpiry, .purge:
+            nil
+        }
+    }
+
+    /// The first key of the range in a status's key, with and without a trailing ` (READER)`.
+    private static func ranges(ofStatus key: ArraySlice<UInt8>) -> [ArraySlice<UInt8>] {
+        let path: ArraySlice<UInt8> = key.dropFirst(ReservedKeys.instances.count)
+        let label: ArraySlice<UInt8> = path.drop { $0 != UInt8(ascii: "/") }.dropFirst()
+        let reader: Int? = label.indices.last { label[$0...].starts(with: " (".utf8) }
+        return [label, label[..<(reader ?? label.endIndex)]].map { $0.isEmpty ? [0] : $0 }
+    }
+}
