@@ -7,7 +7,7 @@ import CMartletCRC32C
 /// bytes, each takes 1,430 instructions with tables and 140 with the CPU instruction (`valgrind
 /// --tool=callgrind`).
 public enum CRC32C {
-    private static let isInHardware = martlet_crc32c_prepare()
+    static let isInHardware: Bool = martlet_crc32c_prepare()
 
     private static let tables: [UInt32] = {
         var tables = [UInt32](repeating: 0, count: 8 * 256)

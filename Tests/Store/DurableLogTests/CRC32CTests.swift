@@ -1,3 +1,4 @@
+import FoundationEssentials
 import MartletTestSupport
 import Testing
 
@@ -9,6 +10,13 @@ struct CRC32CTests {
     func checkValue() {
         #expect(CRC32C.checksum("123456789".utf8) == 0xE306_9283)
         #expect(CRC32C.checksum([]) == 0)
+    }
+
+    @Test("the CPU instruction is used if the kernel lists it")
+    func detection() throws {
+        let features: [Substring] = try String(contentsOfFile: "/proc/cpuinfo", encoding: .utf8)
+            .split(whereSeparator: \.isWhitespace)
+        #expect(CRC32C.isInHardware == (features.contains("sse4_2") || features.contains("crc32")))
     }
 
     @Test("the CPU instruction and the tables agree at any length, alignment and seed")
