@@ -109,6 +109,6 @@ package final class TestCA {
         var text = [CChar](repeating: 0, count: 32)
         strftime(&text, text.count, "%Y%m%d%H%M%SZ", &parts)
         return String(
-            decoding: text.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
+            decoding: text.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
     }
 }

@@ -30,7 +30,7 @@ enum Bcrypt {
             return false
         }
         let setting = Array(prefix.utf8) + hash[4...]
-        guard let found = crypt(password, setting.map(CChar.init(bitPattern:)) + [0]) else {
+        guard let found = crypt(password, setting.map(CChar.init(truncatingIfNeeded:)) + [0]) else {
             return false
         }
         return Secrets.areEqual(found[4...], hash[4...])
@@ -41,7 +41,7 @@ enum Bcrypt {
         guard !password.contains(0) else { return nil }
         let data = UnsafeMutableRawPointer.allocate(
             byteCount: MemoryLayout<crypt_data>.size, alignment: 16)
-        var phrase = password.map(CChar.init(bitPattern:)) + [0]
+        var phrase = password.map(CChar.init(truncatingIfNeeded:)) + [0]
         defer {
             // Wipe the password from memory before freeing it.
             explicit_bzero(data, MemoryLayout<crypt_data>.size)
@@ -54,7 +54,7 @@ enum Bcrypt {
             return nil
         }
         return Array(UnsafeBufferPointer(start: text, count: strlen(text))).map(
-            UInt8.init(bitPattern:))
+            UInt8.init(truncatingIfNeeded:))
     }
 }
 

@@ -77,7 +77,7 @@ enum PeerOrigin {
     private static func pointerRecords(of address: IPAddress) -> [String] {
         var names = [CChar](repeating: 0, count: maxReverseNameBytes)
         let count = martlet_lookup_ptr(reverseZoneName(of: address), &names, names.count)
-        return names[..<count].map { UInt8(bitPattern: $0) }.split(separator: 0)
+        return names[..<count].map { UInt8(truncatingIfNeeded: $0) }.split(separator: 0)
             .map { String(decoding: $0, as: UTF8.self) }
     }
 
@@ -88,7 +88,9 @@ enum PeerOrigin {
                 address, socklen_t(count), &name, socklen_t(name.count), nil, 0, NI_NAMEREQD)
         }
         return code == 0
-            ? String(decoding: name.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
+            ? String(
+                decoding: name.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) },
+                as: UTF8.self)
             : nil
     }
 
@@ -108,7 +110,7 @@ enum PeerOrigin {
             if code == 0 {
                 found.append(
                     String(
-                        decoding: name.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) },
+                        decoding: name.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) },
                         as: UTF8.self))
             }
             next = info.pointee.ai_next

@@ -94,7 +94,8 @@ package struct DirectoryLock: ~Copyable {
         while fgets(&line, Int32(line.count), locks) != nil {
             // "3: FLOCK  ADVISORY  WRITE 4711 fd:01:1234 0 EOF"
             let text = String(
-                decoding: line.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
+                decoding: line.prefix { $0 != 0 }.map(UInt8.init(truncatingIfNeeded:)),
+                as: UTF8.self)
             let fields = text.split(separator: " ")
             if fields.count > 5, fields[1] == "FLOCK", fields[5].hasSuffix(":\(status.st_ino)") {
                 return Int32(fields[4])

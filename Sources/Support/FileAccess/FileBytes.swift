@@ -92,5 +92,5 @@ func retryingInterrupts<Value: SignedInteger>(_ call: () -> Value) -> Value {
 
 extension String {
     /// The path as a C string.
-    var cPath: [CChar] { rawBytes.map { CChar(bitPattern: $0) } + [0] }
+    var cPath: [CChar] { rawBytes.map { CChar(truncatingIfNeeded: $0) } + [0] }
 }

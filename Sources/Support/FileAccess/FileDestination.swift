@@ -123,7 +123,7 @@ package enum FileDestination: Equatable, Sendable {
         var buffer = [CChar](repeating: 0, count: Int(PATH_MAX))
         let count: Int = readlink(path.cPath, &buffer, buffer.count)
         guard count > 0 else { throw FileError(.write, path) }
-        let target = String(rawBytes: buffer[..<count].map { UInt8(bitPattern: $0) })
+        let target = String(rawBytes: buffer[..<count].map { UInt8(truncatingIfNeeded: $0) })
         return target.utf8.first == UInt8(ascii: "/") ? target : directory(of: path) + target
     }
 

@@ -46,7 +46,7 @@ extension String {
         var bytes: [UInt8] = []
         var next = start
         while next.pointee != 0 {
-            bytes.append(UInt8(bitPattern: next.pointee))
+            bytes.append(UInt8(truncatingIfNeeded: next.pointee))
             next += 1
         }
         self.init(rawBytes: bytes)

@@ -65,7 +65,7 @@ enum TimeText {
         guard localtime_r(&seconds, &parts) != nil else { return "?" }
         var text = [CChar](repeating: 0, count: 64)
         let count = strftime(&text, text.count, format, &parts)
-        return String(decoding: text[..<count].map { UInt8(bitPattern: $0) }, as: UTF8.self)
+        return String(decoding: text[..<count].map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
     }
 
     /// Parses a date, a date and time, or a time of day, which means its latest occurrence. An ISO

@@ -129,9 +129,10 @@ struct EditCommand: AsyncParsableCommand {
     /// editor detects the syntax.
     private func draftFile() throws(CommandFailure) -> String {
         let base = EnvironmentDefaults.environment("TMPDIR") ?? "/tmp"
-        var template = "\(base)/kvctl-edit-XXXXXX".rawBytes.map { CChar(bitPattern: $0) } + [0]
+        var template =
+            "\(base)/kvctl-edit-XXXXXX".rawBytes.map { CChar(truncatingIfNeeded: $0) } + [0]
         guard mkdtemp(&template) != nil else { throw FileIO.failure("cannot write to", base) }
-        let directory = String(rawBytes: template.dropLast().map { UInt8(bitPattern: $0) })
+        let directory = String(rawBytes: template.dropLast().map { UInt8(truncatingIfNeeded: $0) })
         let name = key.split(separator: "/").last.map(String.init) ?? "value"
         let isPlain = name != "." && name != ".." && name.utf8.count < 200
         return "\(directory)/\(isPlain ? name : "value")"

@@ -262,7 +262,8 @@ final class ChildProcess: Sendable {
     /// pipe, it cannot block kvctl or raise SIGPIPE if the command does not read it.
     static func unnamedFile(_ bytes: [UInt8]) throws(CommandFailure) -> Int32 {
         let directory = EnvironmentDefaults.environment("TMPDIR") ?? "/tmp"
-        var template = "\(directory)/kvctl-XXXXXX".rawBytes.map { CChar(bitPattern: $0) } + [0]
+        var template =
+            "\(directory)/kvctl-XXXXXX".rawBytes.map { CChar(truncatingIfNeeded: $0) } + [0]
         var descriptor: Int32 = mkstemp(&template)
         if descriptor >= 0 { unlink(template) } else { descriptor = martlet_memory_file() }
         guard descriptor >= 0 else { throw FileIO.failure("cannot write to", directory) }

@@ -167,7 +167,7 @@ import Testing
         let name = Array(path.utf8) + [0xff]
         try AtomicFile.write([1], to: String(rawBytes: name), isSynced: true)
         #expect(try FileBytes.read(String(rawBytes: name), maxBytes: 1) == [1])
-        let terminated: [CChar] = name.map { CChar(bitPattern: $0) } + [0]
+        let terminated: [CChar] = name.map { CChar(truncatingIfNeeded: $0) } + [0]
         let result = unlink(terminated)
         #expect(result == 0)
     }

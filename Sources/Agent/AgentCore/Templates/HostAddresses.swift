@@ -68,7 +68,7 @@ final class HostAddresses: Sendable {
                 entry.ai_addr, entry.ai_addrlen, &text, socklen_t(text.count), nil, 0,
                 NI_NUMERICHOST)
             guard result == 0 else { continue }
-            let bytes = text.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }
+            let bytes = text.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }
             found.insert(String(decoding: bytes, as: UTF8.self))
         }
         return found.sorted()

@@ -41,7 +41,7 @@ enum NetworkInterfaces {
         guard result == 0 else { return nil }
         // Drop the zone of `fe80::1%eth0`, because the interface is a separate field.
         let bytes = text.prefix { $0 != 0 && $0 != CChar(UInt8(ascii: "%")) }
-        return String(decoding: bytes.map { UInt8(bitPattern: $0) }, as: UTF8.self)
+        return String(decoding: bytes.map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
     }
 
     private static func prefixLength(_ mask: UnsafeMutablePointer<sockaddr>) -> Int {
