@@ -37,6 +37,11 @@ if [ "$wrappers" = on ] && has swift-frontend; then
     flags+=(-Xswiftc -driver-use-frontend-path -Xswiftc "$PWD/Scripts/compilers/swift-frontend.sh")
     # The driver would otherwise look for the Swift runtime beside that script.
     flags+=(-Xswiftc -resource-dir -Xswiftc "$MARTLET_TOOLCHAIN/lib/swift")
+    # The compiler is 5 % faster with jemalloc, which kvserver needs anyway. One that is built with
+    # assertions, as Debian's is, crashes with it.
+    if [ -e /usr/include/jemalloc/jemalloc.h ] && [[ $(swiftc --version 2>&1) != *+assertions* ]]; then
+        export MARTLET_COMPILER_MALLOC=libjemalloc.so.2
+    fi
 fi
 
 exec swift "$1" "${flags[@]}" "${@:3}"

@@ -12,6 +12,5 @@ for module in "${unoptimized[@]}"; do
     if [[ " $* " == *" -module-name $module "* ]]; then set -- "$@" -Onone; fi
 done
 
-# The compiler is 5 % faster with jemalloc, which kvserver needs anyway.
-if [ -e /usr/include/jemalloc/jemalloc.h ]; then export LD_PRELOAD=libjemalloc.so.2; fi
+if [ -n "${MARTLET_COMPILER_MALLOC-}" ]; then export LD_PRELOAD=$MARTLET_COMPILER_MALLOC; fi
 exec "$MARTLET_TOOLCHAIN/bin/swift-frontend" "$@"
