@@ -82,7 +82,7 @@ progress() {
     if [ -t 1 ]; then printf '\r\033[K'; fi
 }
 
-command -v swift >/dev/null || die "swift is not on PATH; install the Swift 6.3 toolchain"
+Scripts/require-swift.sh
 Scripts/install-packages.sh --log .build/apt.log || {
     (($? != 2)) || exit 2
     die "cannot install the build dependencies; see $PWD/.build/apt.log"

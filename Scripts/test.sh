@@ -19,7 +19,7 @@ case "${1-}" in
 esac
 
 Scripts/require-linux.sh
-command -v swift >/dev/null || { echo "swift is not on PATH; install the Swift 6.3 toolchain" >&2; exit 2; }
+Scripts/require-swift.sh || exit 2
 Scripts/install-packages.sh python3=python3
 python3 -c 'import sys; sys.exit(sys.version_info < (3, 11) and "the tests need Python 3.11 or later")'
 PYTHONPATH=Scripts exec python3 -B -m testrun "$@"

@@ -44,7 +44,7 @@ def run(command, code=0, fails=""):
         command.split(), env={**os.environ, "FAILS": fails}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
         text=True)
     assert result.returncode == code, result
-    setup = ("swiftpm.sh", "require-linux.sh", "install-packages.sh")
+    setup = ("swiftpm.sh", "require-linux.sh", "require-swift.sh", "install-packages.sh")
     return result.stdout, sorted(call for call in Path("calls").read_text().splitlines() if not call.startswith(setup))
 
 
@@ -52,7 +52,7 @@ with scratch_directory():
     shutil.copytree(repository / "Scripts/testrun", "Scripts/testrun")
     for name in (".ci/run", "Scripts/test.sh"):
         install(name, (repository / name).read_text())
-    for name in ("swiftpm", "require-linux", "install-packages", "test-tools", "lint", "docc"):
+    for name in ("swiftpm", "require-linux", "require-swift", "install-packages", "test-tools", "lint", "docc"):
         install(f"Scripts/{name}.sh", RECORDER)
     for name in ("release/kvsim", "release/kvmicro", "debug/kvfuzz"):
         install(f".build/{name}", RECORDER)
