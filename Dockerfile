@@ -18,9 +18,10 @@ FROM docker.io/library/debian:bookworm-slim
 RUN --mount=type=bind,from=packages,target=/packages \
     groupadd --gid 10001 martlet \
     && useradd --uid 10001 --gid martlet --home-dir /var/lib/martlet --shell /usr/sbin/nologin martlet \
+    && architecture=$(dpkg --print-architecture) \
     && apt-get update \
     && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends ca-certificates \
-        /packages/martlet_*.deb /packages/martlet-static_*.deb \
+        /packages/martlet_*_"$architecture".deb /packages/martlet-static_*_"$architecture".deb \
     && chmod 1777 /var/lib/martlet \
     && rm -rf /var/lib/apt/lists/* /var/cache/apt/archives/*.deb
 

@@ -28,7 +28,10 @@ jobs:
   package:
     if: github.ref_type == 'tag'
     needs: test
-    runs-on: ubuntu-latest
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 120
     container:
       image: swift:6.3-bookworm
@@ -46,18 +49,18 @@ jobs:
       - run: Scripts/install-packages.sh python3=python3
       - run: Scripts/build-release.sh
       - run: Scripts/package.sh --bin .build-release --out dist
-      - name: Make the archive and the checksums
+      - name: Make the archive, and name its SBOM
         run: |
           name=martlet-${GITHUB_REF_NAME#v}-linux-$(dpkg --print-architecture)
+          # The other architecture has an SBOM of the same name.
+          mv dist/martlet_*.cdx.json "dist/$name.cdx.json"
           Scripts/staging/stage.sh "$RUNNER_TEMP/$name" .build-release
           strip --strip-debug "$RUNNER_TEMP/$name"/bin/*
           install -D -m 644 Packaging/copyright "$RUNNER_TEMP/$name/share/doc/martlet/copyright"
           tar -C "$RUNNER_TEMP" -czf "dist/$name.tar.gz" "$name"
-          cd dist
-          sha256sum martlet* >SHA256SUMS
       - uses: actions/upload-artifact@v6
         with:
-          name: release
+          name: release-${{ runner.arch }}
           path: dist
           if-no-files-found: error
 
@@ -71,8 +74,11 @@ jobs:
     steps:
       - uses: actions/download-artifact@v7
         with:
-          name: release
+          pattern: release-*
+          merge-multiple: true
           path: dist
+      - run: sha256sum martlet* >SHA256SUMS
+        working-directory: dist
       - name: Create the release
         env:
           GH_TOKEN: ${{ github.token }}
