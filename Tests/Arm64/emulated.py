@@ -16,6 +16,7 @@ ARM64: str = ".build/release"
 BUILD: list[str] = [
     "Scripts/swiftpm.sh", "build", "release", "--destination", "Tests/Arm64/destination.json",
     "-Xswiftc", "-resource-dir", "-Xswiftc", "/sysroot/usr/libexec/swift/lib/swift",
+    "--pkg-config-path", "/sysroot/usr/lib/aarch64-linux-gnu/pkgconfig",
     "--disable-sandbox", "--disable-automatic-resolution",
 ]
 #: Whole test targets, suites and single tests.

@@ -53,6 +53,9 @@ done
 # Unchanged files keep their times, so that they are not compiled again.
 rsync --recursive --links --perms --checksum --delete --exclude=.git --exclude-from=.gitignore . "$root/source"
 # The root has no network.
-swift package --package-path "$root/source" resolve >"$root.resolve.log" 2>&1 ||
-    fail "cannot resolve the Swift packages; see $root.resolve.log"
+if [ ! "$root/resolved" -nt "$root/source/Package.swift" ]; then
+    swift package --package-path "$root/source" resolve >"$root.resolve.log" 2>&1 ||
+        fail "cannot resolve the Swift packages; see $root.resolve.log"
+    touch "$root/resolved"
+fi
 exec Tests/Arm64/root.sh "$root" run env PYTHONPATH=Scripts python3 -B Tests/Arm64/emulated.py "$@"

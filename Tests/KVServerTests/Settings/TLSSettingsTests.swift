@@ -83,7 +83,7 @@ struct TLSSettingsTests {
             ),
             (["--auto-tls", "--self-signed-cert-validity=0"], "choose 1 to 100"),
             (pair + ["--client-cert-allowed-hostname="], "is empty"),
-        ])
+        ] as [([String], String)])
     func refused(arguments: [String], text: String) throws {
         let error = #expect(throws: StartupError.self) { try settings(arguments) }
         #expect(error?.exitStatus == .invalidSettings)

@@ -316,7 +316,8 @@ struct DamageTests {
         do {
             _ = try LogRecovery.open(&disk, identity: other)
             Issue.record("the segment was accepted")
-        } catch .foreign(let file, _) {
+        } catch {
+            guard case .foreign(let file, _) = error else { throw error }
             #expect(file == segment)
         }
     }

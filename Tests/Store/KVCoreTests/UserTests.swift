@@ -325,7 +325,9 @@ struct UserTests {
         }
         let granted = grants.values.flatMap(\.self)
         // Add each key's successor, so that every gap between two grants contains a key.
-        let all = Self.keys + Self.keys.map { $0 + [0] } + Self.keys.map { $0 + [3] } + [[3]]
+        let successors: [[UInt8]] = [0, 3].flatMap { (last: UInt8) in Self.keys.map { $0 + [last] }
+        }
+        let all: [[UInt8]] = Self.keys + successors + [[3]]
         let permissions = try #require(try member.store.permissions(of: member.principal("alice")))
         for access in [Permission.Access.read, .write] {
             let allowed = all.filter { key in

@@ -340,8 +340,12 @@ struct UserTests {
         cluster.nodes[1].clusterVersion = 3
         try cluster.start(1)
         cluster.run(microseconds: 1_500_000)
-        #expect(cluster.nodes.allSatisfy { $0.running?.replica.auth.roleNames == [[2]] })
+        func roleNames(of node: TestCluster.Node) -> [[UInt8]]? {
+            let auth: AuthState? = node.running?.replica.auth
+            return auth?.roleNames
+        }
+        #expect(cluster.nodes.allSatisfy { roleNames(of: $0) == [[2]] })
         try cluster.run(.addRole([1]))
-        #expect(cluster.nodes.allSatisfy { $0.running?.replica.auth.roleNames == [[1], [2]] })
+        #expect(cluster.nodes.allSatisfy { roleNames(of: $0) == [[1], [2]] })
     }
 }

@@ -26,8 +26,10 @@ struct ExposedKeys: Sendable {
         /// The parts around some keys, which must be in ascending order.
         func removing(_ keys: [[UInt8]]) -> [Interval] {
             let holes: [[UInt8]] = keys.filter(contains)
-            return zip([start] + holes.map { $0 + [0] }, holes + [end]).filter { $0 != $1 }
-                .map { Interval(start: $0, end: $1) }
+            let successors: [[UInt8]] = holes.map { $0 + [0] }
+            let starts: [[UInt8]] = [start] + successors
+            let ends: [[UInt8]?] = holes + [end]
+            return zip(starts, ends).filter { $0 != $1 }.map { Interval(start: $0, end: $1) }
         }
     }
 
