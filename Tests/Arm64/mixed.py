@@ -12,10 +12,11 @@ import sys
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
 from harness.gateway import Gateway, encoded
-from harness.martlet import Martlet
+from harness.martlet import Martlet, is_healthy
 from harness.processes import wait_for
 
 NAMES: tuple[str, ...] = ("first", "second", "third")
@@ -37,7 +38,9 @@ class MixedCluster(Martlet):
     def launch(self, *names: str) -> None:
         for name in names:
             self.start_member(name, *FLAGS, program=self.architectures[name] / "kvserver")
-        self.await_health()
+        for name in names:
+            member = self.members[name]
+            assert wait_for(partial(is_healthy, member.host, member.port)), f"{name} is not healthy"
 
     def kill_all(self) -> None:
         for name in NAMES:
@@ -97,7 +100,9 @@ def survive_kills(cluster: MixedCluster) -> None:
 
 
 def transfer_snapshot(cluster: MixedCluster, receiver: str) -> None:
-    cluster.kill(receiver)
+    # A leader keeps its log for a member that has recently needed a snapshot. A restart ends that.
+    cluster.kill_all()
+    cluster.launch(*(name for name in NAMES if name != receiver))
     with cluster.writing():
         cluster.await_writes(4 * SNAPSHOT_ENTRIES)
     cluster.launch(receiver)

@@ -33,6 +33,8 @@ root_make() {
     dpkg-deb --fsys-tarfile "$new"/swiftlang_*_arm64.deb |
         tar --extract --keep-directory-symlink --exclude=bin --directory "$new/sysroot"
     rm "$new"/swiftlang_*_arm64.deb
+    # Debian omits this library. Tests that import Foundation link it, but ours use nothing of it.
+    echo '!<arch>' >"$new/sysroot/usr/libexec/swift/lib/swift/linux/lib_Testing_Foundation.a"
     # With these, arm64 programs need no environment variable to find their libraries.
     ln -s /sysroot/usr/lib/{ld-linux-aarch64.so.1,aarch64-linux-gnu} "$new/usr/lib"
     echo '127.0.0.1 localhost' >"$new/etc/hosts"
