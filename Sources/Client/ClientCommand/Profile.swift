@@ -17,6 +17,8 @@ package struct Profile {
 
     private let path: String
     private var lines: [String: (number: Int, text: String)] = [:]
+    /// Every line as it was read, including comments.
+    private var source: [String] = []
 
     /// The profile's value for a flag.
     package subscript(flag: String) -> EnvironmentDefaults.Setting? {
@@ -26,6 +28,12 @@ package struct Profile {
                 : .init(
                     source: "\(path):\(line.number): \(flag)", text: line.text, isInProfile: true)
         }
+    }
+
+    /// The file's lines, except those that set one of these flags.
+    package func source(without flags: [String]) -> [String] {
+        let numbers: [Int] = flags.compactMap { lines[$0]?.number }
+        return source.indices.filter { !numbers.contains($0 + 1) }.map { source[$0] }
     }
 
     /// Loads a profile by name or path. Without either, loads `default` if it exists.
@@ -96,14 +104,14 @@ package struct Profile {
             defer { rest = [] }
             return rest
         }
-        var number = 0
-        while let line = try text.next() {
-            number += 1
-            try take(String(rawBytes: line), number, environment)
+        while let bytes = try text.next() {
+            let line = String(rawBytes: bytes)
+            source.append(line)
+            try take(line, source.count, environment)
         }
     }
 
-    private var holdsPassword: Bool {
+    package var holdsPassword: Bool {
         self["password"] != nil || self["user"]?.text.contains(":") == true
     }
 

@@ -60,6 +60,15 @@ struct CertificateDirectory: ParsableArguments {
         }
     }
 
+    /// The alternative names of a certificate file; none if it is missing or unreadable.
+    func names(ofCertificate parts: [String]) -> CertificateNames {
+        guard let bytes = try? FileBytes.read(path(parts), maxBytes: Self.maxFileBytes),
+            let block = PEMFile(bytes).blocks.first,
+            let facts = try? CertificateFacts(block.bytes)
+        else { return CertificateNames() }
+        return facts.names
+    }
+
     var caCommand: String { "kvctl tls ca --dir=\(root.shellQuoted)" }
 
     /// Fails if one of these files exists, unless it may be replaced.
@@ -91,7 +100,7 @@ struct CertificateDirectory: ParsableArguments {
         for file in staged { try file.commit(isSynced: true) }
     }
 
-    private func exists(_ parts: [String]) -> Bool {
+    func exists(_ parts: [String]) -> Bool {
         var status = stat()
         return FileIO.withPath(path(parts).rawBytes) { lstat($0, &status) } == 0
     }

@@ -38,6 +38,7 @@ struct TLSCommand: AsyncParsableCommand {
         var certificate: String { stem + ".pem" }
         var key: String { stem + ".key" }
         var path: String { directory.path(subdirectory) }
+        var names: CertificateNames { directory.names(ofCertificate: subdirectory + [certificate]) }
 
         /// Returns the files and the certificate's expiry. It writes nothing.
         func issue(to holder: CertificateAuthority.Holder, days: Int) throws -> (
@@ -151,7 +152,14 @@ struct TLSCommand: AsyncParsableCommand {
                 directory: directory, subdirectory: ["members", name], stem: "member")
             let (files, notAfter) = try bundle.issue(
                 to: .member(name: name, hosts: hosts), days: days)
+            let previous: CertificateNames = bundle.names
             try directory.write(files, to: bundle.subdirectory)
+            let dropped: CertificateNames = previous.subtracting(bundle.names)
+            if !dropped.isEmpty {
+                Output.printError(
+                    "warning: the certificate no longer covers \(dropped.text); if clients or "
+                        + "peers still connect there, repeat this command with all hosts")
+            }
             let installed: String = Self.installedDirectory
             let certificate: String = "\(installed)/\(bundle.certificate)"
             let key: String = "\(installed)/\(bundle.key)"
@@ -185,6 +193,8 @@ struct TLSCommand: AsyncParsableCommand {
 
                 Members with client-cert-auth take the user from the certificate. For all others, \
                 add --with-password. To create the user itself, run `kvctl user add`.
+
+                A renewal keeps the profile, except for what --endpoints or a password replaces.
                 """)
 
         private static let profile: String = "default.conf"
@@ -205,24 +215,34 @@ struct TLSCommand: AsyncParsableCommand {
             try CertificateText.checkUser(name)
             let bundle = Bundle(
                 directory: directory, subdirectory: ["clients", name], stem: "client")
-            var lines: [String] = [
-                "endpoints: \(try endpoints())", "cacert: \(CertificateDirectory.caCertificate)",
-                "cert: \(bundle.certificate)", "key: \(bundle.key)",
+            let location: [String] = bundle.subdirectory + [Self.profile]
+            let profile: String = directory.path(location)
+            let isRenewal: Bool = directory.overwrite && directory.exists(location)
+            let previous: Profile? = isRenewal ? try Profile.load(profile) : nil
+            var settings: [(flag: String, value: String)] = []
+            if previous?["endpoints"] == nil || !globals.connection.endpoints.isEmpty {
+                settings.append(("endpoints", try endpoints()))
+            }
+            let paths: [(flag: String, value: String)] = [
+                ("cacert", CertificateDirectory.caCertificate), ("cert", bundle.certificate),
+                ("key", bundle.key),
             ]
+            settings += paths.filter { previous?[$0.flag] == nil }
             let (files, notAfter) = try bundle.issue(to: .client(user: name), days: days)
             try directory.checkAbsent([Self.profile], in: bundle.subdirectory)
             let password: String? = try password()
             // A profile removes one pair of single quotes, and has no escapes.
-            if let password { lines += ["user: '\(name)'", "password: '\(password)'"] }
+            if let password { settings += [("user", "'\(name)'"), ("password", "'\(password)'")] }
+            var lines: [String] = previous?.source(without: settings.map(\.flag)) ?? []
+            lines += settings.map { "\($0.flag): \($0.value)" }
             let content: [UInt8] = lines.flatMap { ($0 + "\n").rawBytes }
             let file = CertificateDirectory.File(
                 name: Self.profile, content: content, isPrivate: true)
             try directory.write(files + [file], to: bundle.subdirectory)
-            let profile: String = directory.path(bundle.subdirectory + [Self.profile])
             let login: String =
-                password == nil
-                ? "The profile has no password: only members with client-cert-auth learn its user."
-                : "The profile logs in with the password."
+                password != nil || previous?.holdsPassword == true
+                ? "The profile logs in with the password."
+                : "The profile has no password: only members with client-cert-auth learn its user."
             Output.write(
                 globals.printer.certificate(
                     of: name, in: bundle.path, notAfter: notAfter,
@@ -247,8 +267,22 @@ struct TLSCommand: AsyncParsableCommand {
             return endpoints.map(\.description).joined(separator: ",")
         }
 
+        /// Beside `--user` or its variable, `--password` is that user's.
+        private func checkOwnerOfPassword() throws(CommandFailure) {
+            let variable: EnvironmentDefaults.Setting? =
+                EnvironmentDefaults(environment: EnvironmentDefaults.environment)["user"]
+            let flag: String? = globals.connection.login.user
+            guard let owner = flag ?? variable?.text, !owner.isEmpty, owner != name else { return }
+            let source: String = (flag == nil ? variable?.source : nil) ?? "--user"
+            throw .usage(
+                "--password belongs to the user in \(source), and would be saved in the profile of "
+                    + "\(name); this command needs no login, so remove \(source), and give the "
+                    + "password of \(name)")
+        }
+
         private func password() throws(CommandFailure) -> String? {
             var given: String? = globals.connection.login.password
+            if given != nil { try checkOwnerOfPassword() }
             if given == nil, withPassword {
                 do { given = try PasswordPrompt.ask("Password of \(name): ") } catch {
                     throw .usage("\(error.text); pass --password")

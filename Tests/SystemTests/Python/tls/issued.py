@@ -23,16 +23,17 @@ CA = "tls/ca.pem"
 DAY = 86_400
 
 
-def run(*command, code=0):
+def run(*command, code=0, **variables):
     result = subprocess.run(
         command, capture_output=True, text=True, errors="replace", timeout=HANG_SECONDS, start_new_session=True,
-        env={**os.environ, "ETCDCTL_API": "3", "XDG_CONFIG_HOME": str(Path.cwd()), "MARTLET_ENDPOINTS": ""})
+        env={**os.environ, "ETCDCTL_API": "3", "XDG_CONFIG_HOME": str(Path.cwd()), "MARTLET_ENDPOINTS": "",
+             **variables})
     assert result.returncode == code, result
     return result.stdout + result.stderr
 
 
-def tls(martlet, *arguments, code=0):
-    return run(martlet.programs / "kvctl", "tls", *arguments, code=code)
+def tls(martlet, *arguments, code=0, **variables):
+    return run(martlet.programs / "kvctl", "tls", *arguments, code=code, **variables)
 
 
 def as_user(martlet, user, *arguments, code=0):
@@ -104,6 +105,29 @@ def roles(martlet):
     assert "reserved" in tls(martlet, "client", "martlet-member", "--endpoints", martlet.endpoint, code=2)
 
 
+def renew_profile(martlet):
+    profile, certificate = Path("tls/clients/bob/default.conf"), Path("tls/clients/bob/client.pem")
+    tls(martlet, "client", "bob", "--endpoints", "https://old:2379", "--password", "first")
+    profile.write_text("# Production\n" + profile.read_text())
+    settings, issued = profile.read_text(), certificate.read_text()
+    renew = "client", "bob", "--overwrite"
+    assert "logs in with the password" in tls(martlet, *renew, MARTLET_ENDPOINTS="https://other:2379")
+    assert profile.read_text() == settings and certificate.read_text() != issued
+    for flag, old, new in ("--endpoints", "https://old:2379", "https://new:2379"), ("--password", "first", "second"):
+        tls(martlet, *renew, flag, new)
+        settings = settings.replace(old, new)
+        assert sorted(profile.read_text().splitlines()) == sorted(settings.splitlines()), flag
+    assert profile.stat().st_mode & 0o777 == 0o600
+
+
+def renew_hosts(martlet):
+    renew = "member", "n2", "--overwrite"
+    assert "no longer" not in tls(martlet, *renew, HOST, "::1", "a.b.example", "c.example", "*.d.example")
+    assert "no longer" not in tls(martlet, *renew, HOST, "0::1", "*.b.example", "C.example", "*.d.example")
+    warning = tls(martlet, *renew, "::1", "c.example", "a.d.example")
+    assert f"no longer covers *.b.example, *.d.example, {HOST};" in warning
+
+
 def renewal(martlet):
     member = "member", "n1", HOST
     client = "client", "alice", "--endpoints", martlet.endpoint
@@ -125,6 +149,9 @@ def renewal(martlet):
     assert start <= expiry - 365 * DAY <= time.time()
     assert ssl.cert_time_to_seconds(openssl(f"x509 -in {certificate} -noout -enddate").decode()[9:-1]) == expiry
     verify(certificate, "sslserver", ca="old.pem")
+
+    renew_profile(martlet)
+    renew_hosts(martlet)
 
     # During a change of the CA, its file has both certificates.
     tls(martlet, "ca", "--dir", "next")
@@ -161,7 +188,11 @@ def invalid_input(martlet):
     assert "https://" in tls(martlet, "client", "alice", "--endpoints=http://a", code=2)
     assert "--password" in tls(martlet, *client, "alice", "--with-password", code=2)
     assert "line break" in tls(martlet, *client, "alice", "--password", "a\nuser: root", code=2)
+    foreign = *client, "alice", "--with-password", "--password", "of-root"
+    assert "remove --user" in tls(martlet, *foreign, "--user", "root", code=2)
+    assert "remove ETCDCTL_USER" in tls(martlet, *foreign, code=2, ETCDCTL_USER="root")
     assert files() == before
+    tls(martlet, *client, "alice", "--user", "alice", "--password", "own")
     tls(martlet, "ca", "--dir", "other")
     shutil.copy("other/ca.key", "tls")
     assert "no certificate matches the key" in tls(martlet, "member", "n1", HOST, code=1)
