@@ -51,7 +51,9 @@ team() {
     prints "permission denied" alice put martlet/instances/web-1/shop value
     prints "permission denied" alice put martlet/instances/shop-1//other/ value
     eventually grep '"user":"alice".*/shop/greeting' /var/lib/martlet1/audit.jsonl
-    start shop kvctl --profile tls/clients/alice/default.conf run /shop/ --app shop --as shop-1 -- sleep infinity
+    start shop kvctl --profile tls/clients/alice/default.conf run /shop/ --app shop --as shop-1 --drain 0s \
+        --put /services/shop/1=address -- sleep infinity
+    eventually has_value /services/shop/1 address
 }
 
 agent() {
@@ -90,12 +92,36 @@ browser_and_prometheus() {
         --web.listen-address 127.0.0.1:8000
 }
 
+scheduled_backup() {
+    cp -r tls/clients/root .
+    example backup-profile
+    env "$(cat /etc/default/martlet-backup)" kvctl snapshot save --dir backups
+}
+
 presents() { openssl s_client -connect 10.0.0.1:2379 </dev/null | openssl x509 | cmp - "$1"; }
 
 rotate_certificate() {
     example renewal
     install -m 0600 -t /etc/martlet/tls1 tls/members/n1/*
     eventually presents tls/members/n1/member.pem
+}
+
+# Established connections would hide a rejection, so each member restarts with its new files.
+change_ca() {
+    example new-ca
+    for file in /etc/martlet/tls{1,2,3}/ca.pem tls/clients/root/ca.pem; do cp tls-new/ca.pem "$file"; done
+    for member in 1 2 3; do
+        example reissue "s/n1/n$member/; s/client root/& --overwrite/"
+        install -m 0600 -t /etc/martlet/tls$member tls-new/members/n$member/*
+        stop n$member
+        start_member $member
+        healthy
+    done
+    example old-ca
+    [ "$(grep -c BEGIN tls/clients/root/ca.pem)" = 1 ]
+    for n in 1 2 3; do cp tls/ca.pem /etc/martlet/tls$n; done
+    restart_members
+    prints '<title>' curl -fsS --cacert tls/ca.pem https://10.0.0.1:2379/ui/
 }
 
 rotate_password() {
@@ -187,6 +213,7 @@ scenario() {
     agent
     canary
     example backup
+    scheduled_backup
     # On a busy machine, doctor reports a slow disk until the startup writes have aged out.
     block doctor >doctor.block
     eventually bash -e doctor.block
@@ -197,12 +224,13 @@ scenario() {
     rotate_password
     rotate_jwt_key
     lose_root_password
+    change_ca
     require_certificates
     delete_cluster
     migrate
     # A CA and its users can be created only once, so each round secures a new cluster.
     delete_cluster
     unset MARTLET_PROFILE
-    rm -r tls agent metrics /etc/default/kvagent
+    rm -r tls agent metrics /etc/default/{kvagent,martlet-backup}
 }
 twice scenario
