@@ -1,5 +1,5 @@
 # Alert rules for Prometheus. They select the scrape jobs whose name has "martlet" or "etcd" in it.
-# docs/guides/monitoring.md#alerts gives the action for each alert.
+# docs/guides/troubleshooting.md#alerts gives the action for each alert.
 groups:
   - name: martlet
     rules:

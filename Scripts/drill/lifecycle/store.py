@@ -120,7 +120,7 @@ class Store:
         self._backed_up = self._applied
 
     async def restore(self) -> None:
-        """Replaces the data of the stopped members, as docs/guides/recovery.md says."""
+        """Replaces the data of the stopped members, as docs/guides/restore.md says."""
         peers = ",".join(f"{member.name}={member.peer_url}" for member in self.cluster.members)
         for member in self.cluster.members:
             shutil.rmtree(member.data)

@@ -124,7 +124,7 @@ for part; do
     rm -rf "${work:?}/$part"
     cp -r --sparse=always "$work/machine" "$work/$part"
     install -D -m 644 -t "$share/source/.build-release" "$packages"/martlet{,-static}_*.deb
-    cp -r --parents .dockerignore Dockerfile compose.yaml Packaging docs/guides Tests/Deployment/guest "$share/source"
+    cp -r --parents .dockerignore Dockerfile compose.yaml Packaging docs/{guides,reference} Tests/Deployment/guest "$share/source"
     guest boot
     "test_$part"
     guest cut
