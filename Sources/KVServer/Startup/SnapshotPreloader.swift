@@ -8,6 +8,8 @@ import NIOCore
 /// whether that snapshot is the one to use, but it almost always is.
 final class SnapshotPreloader {
     private var preloaded: (file: String, snapshot: EventLoopFuture<LoadedSnapshot?>)?
+    /// It runs until `take` has returned, because a wait for a stopped loop's future never ends.
+    private var thread: DiskThread?
 
     /// Starts loading. It changes nothing in the directory.
     init(directory: String, clusterID: UInt64, limits: StoreLimits) {
@@ -19,8 +21,10 @@ final class SnapshotPreloader {
             try? LoadedSnapshot.load(file, from: &disk, clusterID: clusterID, limits: limits)
         }
         preloaded = (file, snapshot)
-        thread.close()
+        self.thread = thread
     }
+
+    deinit { thread?.close() }
 
     /// Waits for the snapshot, and returns it if it is the wanted one and could be loaded. Otherwise
     /// it is freed, and recovery loads the file itself and reports any error.
