@@ -216,7 +216,9 @@ static pid_t start_command(char *const command[], char **environment,
         dup2(null, STDIN_FILENO);
         dup2(null, STDOUT_FILENO);
     }
-    volatile int error = 0;
+    // A variable could not carry the error under qemu-user, whose vfork shares no memory.
+    int failure[2];
+    if (pipe2(failure, O_CLOEXEC) != 0) return -errno;
     pid_t parent = getpid();
     pid_t child = vfork();
     if (child == 0) {
@@ -227,10 +229,16 @@ static pid_t start_command(char *const command[], char **environment,
         sigemptyset(&none);
         sigprocmask(SIG_SETMASK, &none, NULL);
         execvpe(command[0], command, environment);
-        error = errno;
+        ssize_t written = write(failure[1], &errno, sizeof errno);
+        (void)written;
         _exit(127);
     }
-    return child < 0 ? -errno : error ? -error : child;
+    if (child < 0) child = -errno;
+    close(failure[1]);
+    int error;
+    bool has_failed = TEMP_FAILURE_RETRY(read(failure[0], &error, sizeof error)) == sizeof error;
+    close(failure[0]);
+    return has_failed ? -error : child;
 }
 
 /// Reaps the children that have exited. Returns whether any is left.
