@@ -2,9 +2,10 @@
 source ./harness.sh
 
 # Revisions, ports, column widths and the instance that goes first differ between runs. The wait can
-# also end before every instance has reported that it is held.
+# also end before every instance has reported that it is held, and before the failed one has recovered.
 normalized() {
-    sed -E 's/^shop-. +[0-9]+ +(held|waiting)/shop-N N held/; s/(revision |127.0.0.1:|by shop-)[0-9]+/\1N/; s/ +/ /g; s/ $//' >"$1"
+    sed -E -e 's/updating +no( +revision)/held yes\1/' \
+        -e 's/^shop-. +[0-9]+ +(held|waiting)/shop-N N held/; s/(revision |127.0.0.1:|by shop-)[0-9]+/\1N/; s/ +/ /g; s/ $//' >"$1"
     grep -v '^shop-N' "$1"
     sed -n '/^shop-N/p' "$1" | sort
 }
