@@ -57,6 +57,8 @@ def main(patterns: list[str]) -> int:
 
     shutil.rmtree(processes.LOGS, ignore_errors=True)
     processes.LOGS.mkdir(parents=True)
+    # Otherwise the tests would search with Bundle.allBundles, which crashes in this Foundation.
+    os.environ["MARTLET_TEST_PROGRAMS"] = os.path.abspath(ARM64)
     report = Report()
     report.say(subprocess.getoutput("swift --version").splitlines()[0])
     if build(report):
