@@ -21,7 +21,9 @@ enum ProcessGroup {
     private static let maxAncestors: Int = 1_024
 
     /// Whether a command can get a group of its own.
-    static let allowsOwn: Bool = ProcessStatus(of: "self")?.hasTerminal == false
+    ///
+    /// The thread's status is read, because qemu-user replaces the process's, without a terminal.
+    static let allowsOwn: Bool = ProcessStatus(of: "thread-self")?.hasTerminal == false
 
     static func sender(_ pid: pid_t) -> Sender {
         var process: pid_t = pid

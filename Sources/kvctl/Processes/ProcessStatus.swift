@@ -8,7 +8,7 @@ struct ProcessStatus {
 
     /// Nil if the process is gone.
     ///
-    /// - Parameter process: its ID, or `self`.
+    /// - Parameter process: its ID, or `thread-self`.
     init?(of process: String) {
         // A process chooses its name, which precedes these fields and can contain any character.
         guard let bytes = try? FileIO.read("/proc/\(process)/stat"),
