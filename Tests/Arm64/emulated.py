@@ -26,6 +26,8 @@ TESTS: list[str] = [
     "kvctlTests.ProcessTreeModelTests", "SystemTests.ProcessTreeTests",
     "SmokeTests", "SystemTests.ReleasedDataTests", "SystemTests.GuideTests/actors",
 ]
+#: Its unoptimized loops over 33 MiB take many minutes under emulation.
+OMITTED: str = "DurableLogTests.SnapshotFileTests/largeContent()"
 CHECKS: list[checks.Check] = [
     checks.Check("mixed cluster", f"PYTHONPATH=Tests/SystemTests/Python python3 -B Tests/Arm64/mixed.py {X86} {ARM64}"),
     checks.Check("simulator hashes", f"Tests/Arm64/compare-seeds.sh {X86} {ARM64}"),
@@ -42,7 +44,7 @@ def build(report: Report) -> bool:
 
 
 def listed_tests() -> list[str]:
-    available = suites.list_tests()
+    available = [test for test in suites.list_tests() if test != OMITTED]
     tests: list[str] = []
     for name in TESTS:
         found = [test for test in available if re.match(rf"{re.escape(name)}\b", test)]
@@ -73,4 +75,9 @@ def main(patterns: list[str]) -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:]))
+    try:
+        sys.exit(main(sys.argv[1:]))
+    except KeyboardInterrupt:
+        sys.exit(130)
+    finally:
+        processes.stop_all()

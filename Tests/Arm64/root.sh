@@ -46,9 +46,9 @@ root_run() {
     # The header of an arm64 ELF program, and the bits of it that count.
     local magic='\x7fELF\x02\x01\x01\x00\x00\x00\x00\x00\x00\x00\x00\x00\x02\x00\xb7\x00'
     local mask='\xff\xff\xff\xff\xff\xff\xff\x00\xff\xff\xff\xff\xff\xff\xff\xff\xfe\xff\xff\xff'
-    # The mounts, the emulator and all processes end with their namespaces.
+    # The mounts, the emulator and all processes end with their namespaces, and those with this shell.
     # shellcheck disable=SC2016  # The inner shell expands its arguments.
-    exec unshare --map-root-user --mount --net --pid --kill-child bash -ec '
+    setpriv --pdeathsig KILL unshare --map-root-user --mount --net --pid --kill-child bash -ec '
         mount --rbind /dev "$1/dev"
         mount --rbind /sys "$1/sys"
         mount -t proc proc "$1/proc"
