@@ -31,7 +31,7 @@ final class CertificateNameTests {
             options.caFile = TLSFile(authority.certificate, setting: "--trusted-ca-file")
         }
         options.verifiesPeer = verifiesPeer
-        options.protocols = ["http/1.1", "h2"]
+        options.protocols = ["h2", "http/1.1"]
         let port = try Ports.free(1)[0]
         let logger = Logger(label: "test")
         try loop.submit { [loop, options] in
@@ -63,10 +63,11 @@ final class CertificateNameTests {
     /// Returns the names that the server sees for this client certificate, over HTTP/1.1 and
     /// HTTP/2.
     private func names(_ port: Int, _ pair: TestCA.Pair?) throws -> [String] {
-        try ["--http1.1", "--http2-prior-knowledge"].map { version in
+        let grpc: [String] = ["--http2", "-X", "POST", "-H", "content-type: application/grpc"]
+        return try [["--http1.1"], grpc].map { (flags: [String]) -> String in
             let response = try run(
                 "curl",
-                ["-sSi", version, "--cacert", authority.certificate]
+                ["-sSi", "--cacert", authority.certificate] + flags
                     + (pair?.flags ?? []) + ["https://127.0.0.1:\(port)/"])
             let lines = response.output.split(whereSeparator: \.isNewline)
             let message = lines.first { $0.hasPrefix("grpc-message: ") }?.dropFirst(14)
