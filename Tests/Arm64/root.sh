@@ -49,6 +49,7 @@ root_run() {
     # The mounts, the emulator and all processes end with their namespaces, and those with this shell.
     # shellcheck disable=SC2016  # The inner shell expands its arguments.
     setpriv --pdeathsig KILL unshare --map-root-user --mount --net --pid --kill-child bash -ec '
+        mount --bind "$1" "$1"  # Otherwise nothing inside could create a mount namespace.
         mount --rbind /dev "$1/dev"
         mount --rbind /sys "$1/sys"
         mount -t proc proc "$1/proc"
