@@ -68,6 +68,14 @@ package struct PosixDisk: Disk {
         return descriptor
     }
 
+    /// Only a write at the start creates a file. If another process has deleted it since, a later
+    /// write would otherwise create one with zeroes in place of the earlier bytes.
+    private mutating func descriptor(_ file: String, writingAt offset: Int) throws(DiskError)
+        -> Int32
+    {
+        try descriptor(file, creating: offset == 0)
+    }
+
     private mutating func closeDescriptor(_ file: String) {
         open.removeAll { item in
             guard item.file == file else { return false }
@@ -257,7 +265,7 @@ package struct PosixDisk: Disk {
 
     package mutating func write(_ file: String, offset: Int, bytes: [UInt8]) throws(DiskError) {
         if writesDirectly, try writeDirectly(file, offset: offset, bytes) { return }
-        let descriptor = try descriptor(file, creating: true)
+        let descriptor = try descriptor(file, writingAt: offset)
         let code = bytes.withUnsafeBytes { Self.writeAll(descriptor, at: offset, $0) }
         try check(write: code, file)
     }
@@ -267,7 +275,7 @@ package struct PosixDisk: Disk {
     private mutating func writeDirectly(
         _ file: String, offset: Int, _ bytes: [UInt8]
     ) throws(DiskError) -> Bool {
-        let descriptor = try descriptor(file, creating: true)
+        let descriptor = try descriptor(file, writingAt: offset)
         let aligned = UnsafeMutableRawBufferPointer.allocate(
             byteCount: bytes.count, alignment: Self.directAlignment)
         defer { aligned.deallocate() }

@@ -17,7 +17,8 @@ public protocol Disk {
     /// Has the result of `create`, but may reserve the space without writing it. The first write to
     /// each part of the file then takes longer to sync.
     mutating func allocate(_ file: String, byteCount: Int) throws(DiskError)
-    /// Writes all bytes without syncing, and creates or extends the file if necessary.
+    /// Writes all bytes without syncing, and extends the file if necessary. A write at offset 0
+    /// also creates it.
     mutating func write(_ file: String, offset: Int, bytes: [UInt8]) throws(DiskError)
     /// Makes the file's content and size durable.
     mutating func sync(_ file: String) throws(DiskError)

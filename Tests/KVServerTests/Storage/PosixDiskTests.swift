@@ -63,6 +63,20 @@ struct PosixDiskTests {
         }
     }
 
+    @Test("a file that is deleted between two writes is not recreated", arguments: [false, true])
+    func deleted(writesDirectly: Bool) throws {
+        try withDirectory { directory in
+            var disk = PosixDisk(directory: directory, writesDirectly: writesDirectly)
+            let block = [UInt8](repeating: 7, count: 4_096)
+            try disk.write("a.tmp", offset: 0, bytes: block)
+            try FileManager.default.removeItem(atPath: directory + "/a.tmp")
+            // As when a write is not aligned for direct I/O.
+            disk.closeAll()
+            #expect(throws: DiskError.self) { try disk.write("a.tmp", offset: 4_096, bytes: block) }
+            #expect(try disk.list().isEmpty)
+        }
+    }
+
     @Test("creating a file fills it with zeros and replaces an existing file")
     func create() throws {
         try withDirectory { directory in
