@@ -62,6 +62,7 @@ enum RequiredPermissions {
         case .requestRange(let range): [describe("read", range.key, range.rangeEnd)]
         case .requestPut(let put):
             [describe(put.prevKv ? "readwrite" : "write", put.key, Data())]
+                + needs(ofStatus: put.key)
                 + (put.lease == 0 ? [] : ["write permission on all keys of the lease"])
         case .requestDeleteRange(let deletion):
             [describe(deletion.prevKv ? "readwrite" : "write", deletion.key, deletion.rangeEnd)]
@@ -69,6 +70,14 @@ enum RequiredPermissions {
             (txn.success + txn.failure).flatMap(needs(of:))
                 + txn.compare.map { describe("read", $0.key, $0.rangeEnd) }
         }
+    }
+
+    /// A subscriber's status, `martlet/instances/NAME/RANGE`, is a statement about its range.
+    private static func needs(ofStatus key: Data) -> [String] {
+        guard key.starts(with: ReservedKeys.instances) else { return [] }
+        let path: Data = key.dropFirst(ReservedKeys.instances.count)
+        let range: Data = path.drop { $0 != UInt8(ascii: "/") }.dropFirst()
+        return ["read permission on \(quoted(range))"]
     }
 
     private static func describe(_ access: String, _ key: Data, _ end: Data) -> String {

@@ -86,7 +86,7 @@ final class SnapshotReceiver {
     private func fail(_ error: LogError) {
         guard !isFinished else { return }
         isFinished = true
-        logger.warning("cannot store the snapshot from the leader: \(error)")
+        logger.warning("cannot store the snapshot from the leader: \(error.cause); it will retry")
         respond(0)
     }
 

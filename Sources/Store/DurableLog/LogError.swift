@@ -12,31 +12,41 @@ public enum LogError: Error, Equatable, Sendable, CustomStringConvertible {
     case unsupportedVersion(file: String, found: UInt32, supported: UInt32)
 
     /// The file, the cause and the remedy.
-    public var description: String {
+    public var description: String { "\(cause); \(remedy)" }
+
+    /// The file and what is wrong with it.
+    public var cause: String {
         switch self {
-        case .disk(let error):
-            switch error.kind {
-            case .noSpace:
-                "\(error); free space on the disk, then start the member again"
-            case .missing, .tooShort, .system:
-                "\(error); check the disk, then start the member again"
-            }
+        case .disk(let error): "\(error)"
         case .corrupt(let file, let offset, let reason):
-            """
-            \(file) is damaged at byte \(offset): \(reason); nothing was changed. Remove this \
-            member from the cluster and add it again with an empty data directory
-            """
-        case .missing(let file, let reason):
-            """
-            \(file) is missing: \(reason); nothing was changed. Put the file back, or remove this \
-            member from the cluster and add it again with an empty data directory
-            """
-        case .foreign(let file, let reason):
-            "\(file): \(reason); check --data-dir, --name and --initial-cluster"
+            "\(file) is damaged at byte \(offset): \(reason)"
+        case .missing(let file, let reason): "\(file) is missing: \(reason)"
+        case .foreign(let file, let reason): "\(file): \(reason)"
         case .unsupportedVersion(let file, let found, let supported):
+            "\(file) has format version \(found), but this release reads \(supported)"
+        }
+    }
+
+    /// What to do for a member that has stopped with this error.
+    private var remedy: String {
+        switch self {
+        case .disk(let error) where error.kind == .noSpace:
+            "free space on the disk, then start the member again"
+        case .disk: "check the disk, then start the member again"
+        case .corrupt:
             """
-            \(file) has format version \(found), but this release reads \(supported); start the \
-            release that wrote it. To copy its keys without leases and history, use \
+            nothing was changed. Remove this member from the cluster and add it again with an \
+            empty data directory
+            """
+        case .missing:
+            """
+            nothing was changed. Put the file back, or remove this member from the cluster and add \
+            it again with an empty data directory
+            """
+        case .foreign: "check --data-dir, --name and --initial-cluster"
+        case .unsupportedVersion:
+            """
+            start the release that wrote it. To copy its keys without leases and history, use \
             etcdctl make-mirror
             """
         }

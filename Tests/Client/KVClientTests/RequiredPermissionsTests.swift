@@ -33,6 +33,13 @@ struct RequiredPermissionsTests {
         #expect(needs == #"write permission on key "a""#)
     }
 
+    @Test("a subscriber's status also needs read permission on its range")
+    func status() {
+        let put = KVTransaction(then: [.put("martlet/instances/shop-1//shared/", "")])
+        let needs = RequiredPermissions.describe(.txn, put.request)
+        #expect(needs?.hasSuffix(#", read permission on "/shared/""#) == true)
+    }
+
     @Test("an administrative request needs the root role")
     func root() {
         let request = Etcdserverpb_MemberRemoveRequest()

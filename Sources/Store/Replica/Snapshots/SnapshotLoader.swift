@@ -23,6 +23,8 @@ struct SnapshotLoader: ~Copyable {
             var content: [[UInt8]] = []
             try reader.feed(piece) { content.append($0) }
             for bytes in content { try decoder.feed(bytes) }
+        } catch MartletDurableLog.SnapshotError.corrupt(let offset, let reason) {
+            throw .corrupt(file: file, offset: offset, reason: reason)
         } catch {
             throw .corrupt(file: file, offset: 0, reason: "it \(error)")
         }
