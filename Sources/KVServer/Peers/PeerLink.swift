@@ -62,6 +62,7 @@ final class PeerLink {
     @exclusivity(unchecked) private var channel: SocketChannel?
     @exclusivity(unchecked) private var isEstablished = false
     private var isKnownToBeGone = false
+    private var pendingRetry: Scheduled<Void>?
     private var attempts = 0
     @exclusivity(unchecked) private var unsent = ByteBuffer()
     private var isClosed = false
@@ -285,6 +286,17 @@ final class PeerLink {
         let delay = Self.retryDelays[min(attempts, Self.retryDelays.count - 1)]
         attempts += 1
         let guarded = NIOLoopBound(self, eventLoop: loop)
-        loop.scheduleTask(in: delay) { guarded.value.connect() }
+        pendingRetry = loop.scheduleTask(in: delay) {
+            guarded.value.pendingRetry = nil
+            guarded.value.connect()
+        }
+    }
+
+    /// Ends the backoff, if the link is in one. A peer that has just connected is reachable again,
+    /// and cannot catch up before this link is.
+    func retryNow() {
+        guard let retry = pendingRetry.take() else { return }
+        retry.cancel()
+        connect()
     }
 }

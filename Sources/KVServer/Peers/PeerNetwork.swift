@@ -94,7 +94,10 @@ final class PeerNetwork {
             callbacks: PeerListener.Callbacks(
                 rejectionReason: { [weak self] hello in self?.rejectionReason(of: hello) },
                 record: { [weak self] member in self?.directoryRecord(member) },
-                helloAccepted: { [weak self] hello in self?.recordAnnouncedURL(of: hello) },
+                helloAccepted: { [weak self] hello in
+                    self?.recordAnnouncedURL(of: hello)
+                    self?.link(to: hello.sender)?.retryNow()
+                },
                 isRemoved: { [weak self] member in self?.removedIDs.contains(member) ?? false },
                 join: { [weak self] urls in self?.joinResponse(for: urls) },
                 restore: { [weak self] inquiry in self?.restore?.respond(to: inquiry) },
