@@ -39,8 +39,9 @@ public struct DurableLogSettings: Equatable, Sendable {
     /// it cannot know that they are empty.
     public var maxReadySegments = 4
 
-    /// The average batch size above which new segments are allocated without writing zeroes.
-    var bulkBatchBytes: Int { maxBatchPayloadBytes / 4 }
+    /// The average entry size above which new segments are allocated without writing zeroes. Large
+    /// batches of small entries do not count: they lose 5 % of their throughput without the zeroes.
+    var bulkEntryBytes: Int { maxBatchPayloadBytes / 8 }
 
     /// Creates the default settings.
     public init() {}
@@ -155,10 +156,11 @@ public struct DurableLog: ~Copyable {
     /// The first segment that this process started. It and all later ones have the configured size.
     private var firstOwnSegment: UInt64
     private var nextBatchNumber: UInt64
-    /// The number of batches that this process has written to the active segment.
-    private var segmentBatchCount: Int = 0
-    /// Whether the last full segment took so few syncs that zero-filling a new one would cost more
-    /// than it saves.
+    /// The number of entries that this process has written to the active segment, at least one for
+    /// each batch.
+    private var segmentEntryCount: Int = 0
+    /// Whether the last full segment had such large entries that zero-filling a new one would cost
+    /// more than it saves.
     private var isWritingInBulk: Bool = false
     private var locations: BatchIndex
 
@@ -563,8 +565,8 @@ public struct DurableLog: ~Copyable {
             Bound.segmentBytes.reached()
             let written: Int = offset - LogFormat.sectorByteCount
             isWritingInBulk =
-                segment >= firstOwnSegment && written > segmentBatchCount * settings.bulkBatchBytes
-            segmentBatchCount = 0
+                segment >= firstOwnSegment && written > segmentEntryCount * settings.bulkEntryBytes
+            segmentEntryCount = 0
             segment = ready.removeFirst()
             offset = LogFormat.sectorByteCount
             queue[0].frame.prependState(vote: writtenVote, base: writtenBase)
@@ -595,7 +597,7 @@ public struct DurableLog: ~Copyable {
         if batch.resets { locations.noteWrittenReset() }
         locations.noteWrite(segment: segment, highestEntry: batch.highestEntry)
         nextBatchNumber += 1
-        segmentBatchCount += 1
+        segmentEntryCount += batch.entries?.count ?? 1
         expectedBatchByteCount = min(frame.count, Self.maxExpectedBatchByteCount)
         offset = start + frame.count
         syncWatermark = (segment, offset)

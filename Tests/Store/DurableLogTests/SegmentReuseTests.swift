@@ -47,7 +47,7 @@ struct SegmentReuseTests {
         #expect(recovered.tornTail == nil)
     }
 
-    @Test("new segments are zero-filled unless the log is written in large batches")
+    @Test("new segments are zero-filled unless the log's entries are large")
     func bulk() throws {
         var disk = try freshDisk()
         var driver = LogDriver(
@@ -57,9 +57,12 @@ struct SegmentReuseTests {
         for size in [40, 3_000, 40] {
             var newest: DiskStep?
             for _ in 0..<100 {
-                last += 1
-                driver.log.append(
-                    .init(entries: [entry(last, size: size)]), token: last, commitIndex: 0)
+                // The batches are equally large either way.
+                let entries = (1...UInt64(max(1, 2_000 / size))).map {
+                    entry(last + $0, size: size)
+                }
+                last += UInt64(entries.count)
+                driver.log.append(.init(entries: entries), token: last, commitIndex: 0)
                 driver.collect()
                 while let step = driver.pending.first?.steps.first {
                     if step.isAllocation { newest = step }
