@@ -76,8 +76,11 @@ final class MemoryBudget {
     /// share they wait only for unsent output, which is freed when clients read or are evicted. Any
     /// other memory may be waiting for these responses.
     func allowsOutput(on connection: UInt64) -> Bool {
-        !isFull || unsentBytes < limitBytes / 2
-            || accounts[connection]?.throttle.pausesOutput != true
+        guard isFull, unsentBytes >= limitBytes / 2, let account = accounts[connection] else {
+            return true
+        }
+        // Not `pausesOutput`, which lags until the next review when other connections shrink a share.
+        return account.outputBytes <= share(of: account)
     }
 
     func unsentChanged(by bytes: Int) { unsentBytes += bytes }

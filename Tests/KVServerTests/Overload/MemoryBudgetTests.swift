@@ -135,6 +135,19 @@ final class MemoryBudgetTests {
         #expect(budget.isFull && budget.allowsOutput(on: account.id.connection))
     }
 
+    @Test("a range that began before a burst of others waits for memory without a review")
+    func outputAfterBurst() {
+        let readers = (0..<48).map { _ in connect() }
+        for (_, account) in readers { account.reserve(RangeStreams.chunkBytes) }
+        var served = 0
+        for (connection, account) in readers where budget.allowsOutput(on: account.id.connection) {
+            connection.bufferedBytes.unsent = Self.mebibyte
+            account.measure()
+            served += 1
+        }
+        #expect(served == 8)
+    }
+
     @Test("a user's share does not shrink with another's connections")
     func groups() {
         for _ in 0..<100 { _ = connect(unsent: Self.mebibyte / 4) }
