@@ -97,7 +97,7 @@ done
 [ -n "$goals" ] || exit 0
 
 mkdir -p .build/stamps
-[ -e .build/release/kvserver ] || echo "first build: 7 to 10 minutes on two cores, or twice that if they are slow (log: $log)"
+[ -e .build/release/kvserver ] || echo "first build: 4 to 8 minutes on two cores, or twice that if they are slow (log: $log)"
 # One invocation of SwiftPM builds one goal, and this target lets it build two programs in parallel.
 if ! for goal in ${goals/--product=kvserver --product=kvctl/--target=MartletClusterPrograms}; do
     Scripts/swiftpm.sh build release "$goal" 2>&1 || exit
