@@ -119,10 +119,30 @@ struct EndpointCommand: AsyncParsableCommand {
         @OptionGroup var globals: GlobalOptions
 
         func run() async throws {
+            var responders: Set<UInt64> = []
             try await targets.query(
                 globals, failure: "returned no hash",
-                request: { try await $0.hashKV(at: $1, revision: rev) },
+                request: { client, index in
+                    let response = try await client.hashKV(at: index, revision: rev)
+                    responders.insert(response.header.memberID)
+                    return response
+                },
                 format: { globals.printer.hashes($0) })
+            if targets.cluster { try await requireAllMembers(in: responders) }
+        }
+
+        /// Members that advertise one address would otherwise seem to agree, because one responds for all.
+        private func requireAllMembers(in responders: Set<UInt64>) async throws {
+            let members = try await globals.makeClient().memberList().members
+            guard let missing = members.first(where: { !responders.contains($0.id) }) else {
+                return
+            }
+            throw CommandFailure(
+                """
+                member \(String(missing.id, radix: 16)) returned no hash, because it has never \
+                started or its client URL leads to another member; omit --cluster, and list each \
+                member's own address in --endpoints
+                """)
         }
     }
 }

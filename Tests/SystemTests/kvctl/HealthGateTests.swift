@@ -38,6 +38,21 @@ struct HealthGateTests {
         #expect(doctor.code == 1 && doctor.output.contains("has never started"), "\(doctor)")
     }
 
+    @Test("endpoint hashkv --cluster fails if one member responds for all")
+    func sharedAddress() async throws {
+        let cluster = try ProcessCluster(size: 2)
+        let shared = "--advertise-client-urls=http://127.0.0.1:\(cluster.clientPorts[0])"
+        for position in 0..<2 {
+            try cluster.start(position, cluster.arguments(position) + [shared])
+        }
+        try await eventually("both members have published the address") {
+            try cluster.control("endpoint", "hashkv", "--cluster").output.count { $0 == "\n" } == 2
+        }
+        let result = try cluster.control("endpoint", "hashkv", "--cluster")
+        #expect(result.code == 1 && result.errors.contains("leads to another member"), "\(result)")
+        #expect(try cluster.control("endpoint", "hashkv").code == 0)
+    }
+
     private func expectRunning(
         _ result: (output: String, errors: String, code: Int32), _ text: String
     ) {
