@@ -139,7 +139,7 @@ PARTS: list[Part] = [
     # Half an election timeout: a failover that needs one more timeout than it should is a miss.
     Part(
         "failover", "the time without writes in each drill", Margin("ms", added=500),
-        lambda: manual(DRILLS, "No writes: Martlet"), measure_failover),
+        lambda: manual(DRILLS, "No writes"), measure_failover),
     Part(
         "clients", "the time until clients have left a failed member", Margin("s", added=0.75),
         advertised_recovery, measure_recovery),
