@@ -25,6 +25,7 @@ extension SimulationRun {
                     durableLogs: durableLog(of:))
                 let bytes = try entryBytes(position)
                 let earlierVersion: UInt32 = clients.oracle.model.clusterVersion
+                noteQuotaRejection(of: bytes)
                 try clients.oracle.committed(bytes, at: position, now: now)
                 if !lockClients.isEmpty { try lockOracle.observe(clients.oracle.model) }
                 guard let envelope = try? Envelope(decoding: bytes) else { continue }

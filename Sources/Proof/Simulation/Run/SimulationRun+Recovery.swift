@@ -19,6 +19,8 @@ struct RecoveryMonitor {
     private let allowances: [(Exemption, Microseconds)]
     /// Each member's last index when the faults ended.
     var firstIndexes: [LogIndex] = []
+    /// The members whose probe has committed, but did not fit into the quota.
+    var retryingForQuota: Set<MemberID> = []
     private var probes: [RequestID: (member: Int, kind: Probe)] = [:]
     private var served: [Int: Set<Probe>] = [:]
     /// The send time of each member's latest pending probe.
@@ -323,6 +325,29 @@ extension SimulationRun {
             network.lastDelayedArrival.filter { !healed.contains($0.key) }.values.max() ?? 0
         if Exemption.timeForDelayedFrames.applies(if: isLate && last > recovery.start) {
             runUntil(last + (recovery.deadline - recovery.start))
+        }
+    }
+
+    /// Notes a committed probe that the quota is about to reject.
+    func noteQuotaRejection(of entry: [UInt8]) {
+        guard phase == .recovery,
+            !clients.oracle.model.fitsQuota(for: RecoveryMonitor.writeBytes),
+            let envelope = try? Envelope(decoding: entry), envelope.kind == .put,
+            envelope.body.elementsEqual(RecoveryMonitor.Probe.write.request(0).body)
+        else { return }
+        recovery?.retryingForQuota.insert(envelope.origin.member)
+    }
+
+    /// A write that the quota rejects is retried after each compaction, until it times out.
+    /// In a nearly full store, other writes can repeatedly take the freed space first.
+    func awaitQuotaRetries() {
+        guard let recovery else { return }
+        let isRetrying: Bool = healed.contains { position in
+            recovery.owed(by: position) == [.write]
+                && recovery.retryingForQuota.contains(members[position].id)
+        }
+        if Exemption.timeForQuotaRetries.applies(if: isRetrying) {
+            runUntil(max(now, recovery.start + scenario.settings.requestTimeoutMicroseconds))
         }
     }
 

@@ -136,6 +136,7 @@ public final class SimulationRun {
         heal()
         runUntil(recovery?.deadline ?? now)
         awaitDelayedFrames()
+        awaitQuotaRetries()
         checkRecovery()
         beginQuiescence()
         runUntilQuiet()
