@@ -65,6 +65,8 @@ extension Replica {
     }
     /// Returns the payload of an entry, if it is in memory.
     package func entry(at index: LogIndex) -> [UInt8]? { node.tail[index] }
+    /// Whether work is scheduled for lagging watches.
+    package var isCatchingUpWatches: Bool { watches.isCatchingUp }
     /// The number of pending requests.
     package var pendingRequestCount: Int {
         writes.pending.count + reads.pending.count + leases.pendingCount

@@ -46,7 +46,7 @@ public enum Exemption: Int, CaseIterable, Sendable {
     case restorationWithCorruption, splitOfDifferentSources, splitWithoutWaiting
     case splitWithJoiners, splitWithAssumedWrites, timeForLargeResponse
     case lockKeyInDoubt, lockKeyPossiblyGranted, readUnderEarlierConfiguration, timeForDelayedFrames
-    case timeForQuotaRetries
+    case timeForQuotaRetries, timeForLaggingWatch
 
     /// Returns the condition, and counts the exemption if it holds.
     @discardableResult

@@ -439,6 +439,16 @@ extension SimulationRun {
         // The leader may compact at any time, until the last change is older than the retention
         // period.
         for _ in 0..<20 where !hasEverybodyApplied { runUntil(now + pause) }
+        // With shrunken work limits, a lagging watch can get as little as one change per step.
+        for _ in 0..<20 where Exemption.timeForLaggingWatch.applies(if: isWatchCatchingUp) {
+            runUntil(now + pause)
+        }
+    }
+
+    /// Whether a healed member still has work scheduled for its lagging watches.
+    private var isWatchCatchingUp: Bool {
+        violation == nil
+            && healed.contains { members[$0].process?.replica.isCatchingUpWatches ?? false }
     }
 
     private var hasEverybodyApplied: Bool {

@@ -28,11 +28,14 @@ struct WatchManager: ~Copyable {
     func isEnding(_ stream: WatchStreamID) -> Bool { outbox.isEnding(stream) }
 
     func nextDeadline(_ node: borrowing NodeState) -> Microseconds {
-        if !outbox.isEmpty || mayCatchUp { return min(progressDeadline, node.nextTurn) }
+        if isCatchingUp { return min(progressDeadline, node.nextTurn) }
         return hub.needsSweep || hub.needsStep
             ? min(progressDeadline, node.now + Replica.backgroundStepMicroseconds)
             : progressDeadline
     }
+
+    /// Whether the next turn has responses to send, or events to collect.
+    var isCatchingUp: Bool { !outbox.isEmpty || mayCatchUp }
 
     /// Whether lagging watchers may catch up now. Waiting costs no memory, because their events
     /// stay in the history.
