@@ -16,7 +16,7 @@ set -euo pipefail
 # The newest cluster version that each release supports.
 declare -A versions=(
     [00d0c9c]=1 [71f2882]=4 [15df691]=6 [1967df7]=7 [40d0898]=7 [3b482b6]=7 [74afe57e]=8 [4d9cc6de]=8
-    [f781ecea]=8
+    [f781ecea]=8 [51ddaf73]=8
 )
 declare -A prebuilt=()
 releases=()

@@ -140,6 +140,7 @@ struct ReleasedDataTests {
 extension ReleasedDataTests {
     private static let recordedVersions = [
         "71f2882", "15df691", "1967df7", "40d0898", "3b482b6", "74afe57e", "4d9cc6de", "f781ecea",
+        "51ddaf73",
     ]
     /// The recorded change history must not age out.
     private static let flags = ["--kept-changes-days", "0"]
@@ -270,7 +271,9 @@ extension ReleasedDataTests {
 
     @Test(
         "an agent keeps its registrations, and the store its overrides", .needs(.curl, .xz),
-        arguments: ["15df691", "1967df7", "40d0898", "3b482b6", "74afe57e", "4d9cc6de", "f781ecea"])
+        arguments: [
+            "15df691", "1967df7", "40d0898", "3b482b6", "74afe57e", "4d9cc6de", "f781ecea",
+        ])
     func registrations(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         let (agent, port) = try startSecondAgent(version, for: cluster)
@@ -295,7 +298,9 @@ extension ReleasedDataTests {
 
     @Test(
         "a passing TTL check, an external node and a Consul lock survive", .needs(.curl, .xz),
-        arguments: ["1967df7", "40d0898", "3b482b6", "74afe57e", "4d9cc6de", "f781ecea"])
+        arguments: [
+            "1967df7", "40d0898", "3b482b6", "74afe57e", "4d9cc6de", "f781ecea",
+        ])
     func consulState(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try await startSingle(version, in: cluster)
@@ -320,7 +325,9 @@ extension ReleasedDataTests {
     @Test(
         "kvctl run starts from its cache, and then updates the cache and the directory",
         .needs(.curl, .xz),
-        arguments: ["1967df7", "40d0898", "3b482b6", "74afe57e", "4d9cc6de", "f781ecea"])
+        arguments: [
+            "1967df7", "40d0898", "3b482b6", "74afe57e", "4d9cc6de", "f781ecea",
+        ])
     func clientFiles(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try unpack("\(version)/client.tar.xz", to: cluster.directory)
@@ -345,7 +352,8 @@ extension ReleasedDataTests {
 
     @Test(
         "a stopped change stays stopped, and a new instance starts with the good values",
-        .needs(.curl, .xz), arguments: ["40d0898", "3b482b6", "74afe57e", "4d9cc6de", "f781ecea"])
+        .needs(.curl, .xz),
+        arguments: ["40d0898", "3b482b6", "74afe57e", "4d9cc6de", "f781ecea", "51ddaf73"])
     func stoppedChange(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try unpack("\(version)/client.tar.xz", to: cluster.directory)
@@ -368,7 +376,7 @@ extension ReleasedDataTests {
 
     @Test(
         "an instance without a cache starts with the proven version of each prefix",
-        .needs(.curl, .xz), arguments: ["3b482b6", "74afe57e", "4d9cc6de", "f781ecea"])
+        .needs(.curl, .xz), arguments: ["3b482b6", "74afe57e", "4d9cc6de", "f781ecea", "51ddaf73"])
     func provenVersion(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try await startSingle(version, in: cluster)
@@ -386,7 +394,7 @@ extension ReleasedDataTests {
 
     @Test(
         "an interrupted undo is completed, and a lock keeps its holder", .needs(.curl, .xz),
-        arguments: ["3b482b6", "74afe57e", "4d9cc6de", "f781ecea"])
+        arguments: ["3b482b6", "74afe57e", "4d9cc6de", "f781ecea", "51ddaf73"])
     func interruptedCommands(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try await startSingle(version, in: cluster)
@@ -453,6 +461,13 @@ extension ReleasedDataTests {
         "the recycled log, journal, statuses and tokens of 0.9.0 keep their meaning",
         .needs(.python3), arguments: ["recycled_log", "file_journal", "statuses", "restored_token"])
     func latestRecords(scenario: String) throws {
+        try PythonScript.check("cluster/released_records.py", [scenario, PythonScript.programs])
+    }
+
+    @Test(
+        "the statuses, agent state and CA of 0.10.0 keep their meaning", .needs(.python3),
+        arguments: ["omitted_keys", "loaded_file", "certificate_authority"])
+    func recordsOfLastRelease(scenario: String) throws {
         try PythonScript.check("cluster/released_records.py", [scenario, PythonScript.programs])
     }
 

@@ -1,4 +1,4 @@
-"""Continues with the records that releases 0.7.0 to 0.9.0 were the first to write. Arguments: SCENARIO PROGRAMS."""
+"""Continues with the records that releases 0.7.0 to 0.10.0 were the first to write. Arguments: SCENARIO PROGRAMS."""
 
 import base64
 import contextlib
@@ -18,6 +18,7 @@ from harness.processes import wait_for
 RELEASE_0_7 = Path(__file__).resolve().parents[2] / "Released/74afe57e"
 RELEASE_0_8 = RELEASE_0_7.with_name("4d9cc6de")
 RELEASE_0_9 = RELEASE_0_7.with_name("f781ecea")
+RELEASE_0_10 = RELEASE_0_7.with_name("51ddaf73")
 ROOT = "--user=root:sample-root"
 
 
@@ -194,6 +195,37 @@ def restored_token(martlet: Martlet) -> None:
         assert json.load(response)["count"] == "1"
 
 
+def omitted_keys(martlet: Martlet) -> None:
+    """Both recorded instances have omitted a key with a NUL byte, and a change of `forge/heat` has stopped."""
+    start_single(martlet, RELEASE_0_10)
+    status = martlet.kvctl(ROOT, *"rollout status --app forge".split(), check=False)
+    assert "STOPPED by vm:26009" in status.stdout and "undo --revision 786" in status.stdout, status
+    unpack(RELEASE_0_10, "client")
+    martlet.stop("store")
+    job = martlet.kvctl(ROOT, *"run forge/ --once --cache client/forge-1.cache -- printenv HEAT".split())
+    assert job.stdout == "1\n", job
+
+
+def loaded_file(martlet: Martlet) -> None:
+    start_single(martlet, RELEASE_0_10)
+    unpack(RELEASE_0_10, "agent")
+    martlet.start_agent("sixth", ROOT, "--config=sixth/config", address="192.0.2.6")
+    assert wait_for(lambda: b"up to date" in martlet.api("sixth").get("/status?text").body)
+    assert not list(Path().rglob("ran"))
+    martlet.kvctl(ROOT, "put", "forge/heat", "2")
+    assert wait_for(lambda: list(Path().rglob("ran")))
+    assert Path("sixth/config/templates/heat.conf").read_text() == "heat=2\n"
+
+
+def certificate_authority(martlet: Martlet) -> None:
+    unpack(RELEASE_0_10, "tls")
+    authority = Path("tls/ca.pem").read_bytes()
+    martlet.kvctl(*"tls member n1 127.0.0.1 --overwrite".split())
+    subprocess.run("openssl verify -CAfile tls/ca.pem tls/members/n1/member.pem".split(), check=True)
+    assert Path("tls/ca.pem").read_bytes() == authority
+
+
 run_scenario(
     identities, stopped_import, restores, interrupted_files, unfinished_changes, node_drain, file_records,
-    pending_fence, file_journal, recycled_log, statuses, restored_token, starts_store=False)
+    pending_fence, file_journal, recycled_log, statuses, restored_token, omitted_keys, loaded_file,
+    certificate_authority, starts_store=False)
