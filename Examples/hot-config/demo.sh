@@ -93,7 +93,7 @@ expect web-1 "Hello, limit 200"
 run kvctl rollout status hot-config
 
 step "Promote"
-run kvctl rollout promote hot-config
+run kvctl rollout promote hot-config --wait
 expect web-1 "Welcome, limit 200"
 expect web-2 "Welcome, limit 200"
 

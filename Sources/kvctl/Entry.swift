@@ -59,6 +59,7 @@ enum Entry {
         }
         let arguments: [String] = ArgumentRewriting.rewrite(arguments)
         do {
+            try UsageHints.checkWait(in: arguments)
             var command = try KVCtl.parseAsRoot(arguments)
             if var asynchronous = command as? any AsyncParsableCommand {
                 try await asynchronous.run()

@@ -7,7 +7,7 @@ struct KVCtl: AsyncParsableCommand {
         commandName: "kvctl",
         abstract: "Command-line client for Martlet and other etcd v3 servers.",
         discussion: """
-            Flags and output match etcdctl. Run `kvctl` for examples and `kvctl help COMMAND` for \
+            Flags and output follow etcdctl, but a write that looks like a mistake is refused. Run `kvctl` for examples and `kvctl help COMMAND` for \
             details. Select servers with --endpoints, MARTLET_ENDPOINTS or ETCDCTL_ENDPOINTS.
 
             With -w json, every command prints one JSON document on stdout, or one per line if it \

@@ -1,3 +1,4 @@
+import Foundation
 import KVClient
 import MartletClientCommand
 import MartletSettings
@@ -30,13 +31,35 @@ struct InputTests {
         #expect(ArgumentRewriting.rewrite(arguments) == arguments)
     }
 
-    @Test("deleting all keys requires an explicit empty prefix")
-    func missing() throws {
-        for arguments in [["--prefix"], ["--from-key"], []] {
-            let error = #expect(throws: (any Error).self) { try DeleteCommand.parse(arguments) }
-            #expect(error.map { DeleteCommand.message(for: $0) }?.contains("key") == true)
+    @Test("every boolean flag accepts =true")
+    func booleanFlags() throws {
+        var names: [String: Set<String>] = [:]
+        func collect(_ command: [String: Any]) {
+            for argument in command["arguments"] as? [[String: Any]] ?? []
+            where argument["shouldDisplay"] as? Bool == true {
+                for name in argument["names"] as? [[String: String]] ?? []
+                where name["kind"] == "long" {
+                    names[argument["kind"] as? String ?? "", default: []].insert(
+                        "--" + name["name"]!)
+                }
+            }
+            (command["subcommands"] as? [[String: Any]])?.forEach(collect)
         }
-        #expect(try DeleteCommand.parse(["", "--prefix"]).request.key == .init([0]))
+        let dump = try JSONSerialization.jsonObject(with: Data(KVCtl._dumpHelp().utf8))
+        collect(try #require((dump as? [String: Any])?["command"] as? [String: Any]))
+        let flags = try #require(names["flag"]).subtracting(names["option"] ?? [])
+        #expect(flags.subtracting(ArgumentRewriting.flags) == ["--help", "--version"])
+        #expect(ArgumentRewriting.rewrite(["undo", "--atomic=false"]) == ["undo", "--no-atomic"])
+    }
+
+    @Test("deleting all keys requires --all")
+    func missing() throws {
+        for arguments in [["--prefix"], ["", "--prefix"], ["--from-key"], []] {
+            let error = #expect(throws: (any Error).self) { try DeleteCommand.parse(arguments) }
+            #expect(error.map { DeleteCommand.message(for: $0) }?.contains("del --all") == true)
+        }
+        let request = try DeleteCommand.parse(["--all"]).request
+        #expect(request.key == .init([0]) && request.rangeEnd == .init([0]))
         // Reading all keys is harmless, so it needs no explicit prefix.
         #expect(try GetCommand.parse(["--prefix"]).request.key == .init([0]))
         #expect(throws: CommandFailure.self) { try TxnText.operation("del --prefix") }

@@ -66,6 +66,29 @@ import Testing
             try none.login.identity(settings(text)) == KVClientUser(name: "bob", password: "bobs"))
     }
 
+    @Test(
+        "a saved password goes only to the profile's endpoints, or over TLS that its CA verifies",
+        arguments: [
+            ("endpoints: http://a:1,http://b:1", "--endpoints b:1", true),
+            ("endpoints: http://localhost:1", "--endpoints 127.0.0.1:1", true),
+            ("endpoints: http://a:1", "--endpoints a:1,c:1", false),
+            ("endpoints: https://a:1", "--endpoints http://a:1", false),
+            ("endpoints: https://a:1", "--endpoints https://c:1", false),
+            ("endpoints: a:1\ncacert: ca", "--endpoints http://a:1", false),
+            ("endpoints: a:1\ncacert: ca", "--endpoints c:1", true),
+            ("endpoints: a:1\ncacert: ca", "--endpoints c:1 --cacert other", false),
+            ("endpoints: a:1\ncacert: ca", "--endpoints c:1 --insecure-skip-tls-verify", false),
+            ("cacert: ca", "--endpoints http://c:1", false), ("", "", true),
+            ("", "--endpoints c:1", false), ("", "--endpoints c:1 --profile p", true),
+        ])
+    func savedPassword(text: String, flags: String, isSent: Bool) throws {
+        let options = try ConnectionOptions.parse(flags.split(separator: " ").map(String.init))
+        for login in ["user: bob\npassword: bobs", "user: bob:bobs"] {
+            let user = try options.user(settings(text + "\n" + login))
+            #expect(user == (isSent ? KVClientUser(name: "bob", password: "bobs") : nil))
+        }
+    }
+
     @Test("a profile's password is never sent for another user")
     func foreignPassword() throws {
         let text = "user: bob\npassword: bobs"

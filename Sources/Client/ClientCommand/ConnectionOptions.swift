@@ -49,12 +49,12 @@ package struct ConnectionOptions: ParsableArguments, Sendable {
         help: ArgumentHelp(
             """
             Connection profile: a file, or the name of one in ~/.config/martlet (default: \
-            $MARTLET_PROFILE, or default).
+            $MARTLET_PROFILE, or default). Its endpoints override those of variables.
             """,
             valueName: "name"))
     package var profile: String?
 
-    /// Creates a client for the configured endpoints, or for a subset of them.
+    /// Creates a client for the configured endpoints, or for members of their cluster.
     ///
     /// - Parameters:
     ///   - program: the user agent.
@@ -65,18 +65,28 @@ package struct ConnectionOptions: ParsableArguments, Sendable {
         endpoints: [Endpoint]? = nil, program: String, reason: String? = nil,
         noCredentialsReason: String? = nil, warn: @escaping @Sendable (String) -> Void = { _ in }
     ) throws(KVClientError) -> KVClient {
-        let servers = if let endpoints { endpoints } else { try endpointList() }
-        var configuration = KVClientConfiguration(
-            endpoints: servers, dialTimeout: dialTimeout.duration,
-            commandTimeout: commandTimeout.duration, userAgent: program, tls: try tls(),
-            user: try user(), reason: reason)
-        let listed: [Endpoint] = endpoints == nil ? servers : (try? endpointList()) ?? []
+        var configuration = try configuration(program: program)
+        let listed: [Endpoint] = configuration.endpoints
         let reloader = ProfileReloader(
             self, endpoints: listed, noCredentialsReason: noCredentialsReason, warn: warn)
+        configuration.endpoints = endpoints ?? listed
+        configuration.reason = reason
         configuration.reloadCredentials = { try reloader.reload() }
-        configuration.profileEndpoints = listed
         configuration.warn = warn
         return KVClient(configuration, eventLoops: Self.eventLoops)
+    }
+
+    /// The settings of a client for the configured endpoints. A caller may replace those with
+    /// addresses that the cluster advertises.
+    package func configuration(program: String) throws(KVClientError) -> KVClientConfiguration {
+        let defaults: EnvironmentDefaults = try environmentDefaults()
+        var configuration = KVClientConfiguration(
+            endpoints: try endpointList(defaults), dialTimeout: dialTimeout.duration,
+            commandTimeout: commandTimeout.duration, userAgent: program, tls: try tls(defaults),
+            user: try user(defaults))
+        configuration.profileEndpoints = configuration.endpoints
+        configuration.loginRemedy = try withheldLoginRemedy(defaults)
+        return configuration
     }
 
     /// Shared, because a command that retries makes a client for each attempt.
@@ -84,24 +94,8 @@ package struct ConnectionOptions: ParsableArguments, Sendable {
 
     // MARK: - Flags and their defaults
 
-    package func environmentDefaults(
-        mayBlock: Bool = true,
-        environment: @escaping (String) -> String? = EnvironmentDefaults.environment
-    ) throws(KVClientError) -> EnvironmentDefaults {
-        let name = profile ?? environment("MARTLET_PROFILE").flatMap { $0.isEmpty ? nil : $0 }
-        return EnvironmentDefaults(
-            environment: environment,
-            profile: try Profile.load(name, mayBlock: mayBlock, environment: environment))
-    }
-
     package func endpointList() throws(KVClientError) -> [Endpoint] {
         try endpointList(environmentDefaults())
-    }
-
-    package func tls() throws(KVClientError) -> KVClientTLS { try tls(environmentDefaults()) }
-
-    package func user() throws(KVClientError) -> KVClientUser? {
-        try login.identity(environmentDefaults())
     }
 
     /// The TLS settings. Each one falls back to its own default independently.
@@ -131,14 +125,17 @@ package struct ConnectionOptions: ParsableArguments, Sendable {
         if !endpoints.isEmpty {
             return try Self.list(endpoints.joined(separator: ","), from: "--endpoints")
         }
-        if let given = defaults["endpoints"] {
-            return try Self.list(given.text, from: given.source)
-        }
-        return try Endpoint.list(Self.defaultEndpoints)
+        return try Self.defaultList(defaults)
+    }
+
+    /// The endpoints that apply without `--endpoints`.
+    static func defaultList(_ defaults: EnvironmentDefaults) throws(KVClientError) -> [Endpoint] {
+        guard let given = defaults["endpoints"] else { return try Endpoint.list(defaultEndpoints) }
+        return try list(given.text, from: given.source)
     }
 
     /// Parses a list of endpoints. An error names the flag or variable that it came from.
-    private static func list(_ text: String, from source: String) throws(KVClientError)
+    static func list(_ text: String, from source: String) throws(KVClientError)
         -> [Endpoint]
     {
         do {

@@ -14,7 +14,7 @@ package struct EnvironmentDefaults {
     private static let prefixes = ["MARTLET_", "ETCDCTL_"]
 
     private let environment: (String) -> String?
-    private let profile: Profile?
+    let profile: Profile?
 
     package init(environment: @escaping (String) -> String?, profile: Profile? = nil) {
         self.environment = environment
@@ -22,13 +22,19 @@ package struct EnvironmentDefaults {
     }
 
     /// A flag's default, or nil. An empty variable is treated as unset, as in etcdctl.
-    package subscript(flag: String) -> Setting? {
-        for variable in Self.variables(for: flag) {
-            if let text = environment(variable), !text.isEmpty {
-                return Setting(source: variable, text: text)
-            }
+    package subscript(flag: String) -> Setting? { variables(setting: flag).first ?? profile?[flag] }
+
+    /// The variables that set a flag, in the order of their precedence.
+    func variables(setting flag: String) -> [Setting] {
+        Self.variables(for: flag).compactMap { name in
+            environment(name).flatMap { $0.isEmpty ? nil : Setting(source: name, text: $0) }
         }
-        return profile?[flag]
+    }
+
+    /// These defaults without some variables.
+    func ignoring(_ isIgnored: @escaping (_ variable: String) -> Bool) -> EnvironmentDefaults {
+        EnvironmentDefaults(
+            environment: { isIgnored($0) ? nil : environment($0) }, profile: profile)
     }
 
     package static func variables(for flag: String) -> [String] {

@@ -58,6 +58,13 @@ package struct LoginOptions: ParsableArguments, Sendable {
         }
     }
 
+    /// Whether `identity` takes the password from the profile.
+    func usesSavedPassword(_ defaults: EnvironmentDefaults) -> Bool {
+        user == nil && password == nil && defaults["user"]?.isInProfile == true
+            && defaults.variables(setting: "password").isEmpty
+            && defaults.profile?.holdsPassword == true
+    }
+
     /// The `--user` flag for suggested commands, without the password.
     package var nameFlag: String? {
         guard let user else { return nil }

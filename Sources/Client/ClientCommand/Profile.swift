@@ -15,7 +15,7 @@ package struct Profile {
     private static let defaultName = "default"
     private static let fileExtension = ".conf"
 
-    private let path: String
+    let path: String
     private var lines: [String: (number: Int, text: String)] = [:]
     /// Every line as it was read, including comments.
     private var source: [String] = []

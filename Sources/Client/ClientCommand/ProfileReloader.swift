@@ -51,7 +51,7 @@ final class ProfileReloader: Sendable {
     /// Nil if the endpoints are missing, as while the profile is being replaced.
     private func read() throws(KVClientError) -> KVClientCredentials? {
         let defaults: EnvironmentDefaults = try options.environmentDefaults(mayBlock: false)
-        let user: KVClientUser? = try options.login.identity(defaults) {
+        let user: KVClientUser? = try options.user(defaults) {
             (_) throws(CommandFailure) in
             throw CommandFailure("the connection profile's password is missing")
         }

@@ -287,7 +287,7 @@ final class ConnectionPool: Sendable {
     private func currentTLS(_ index: Int) throws(KVClientError) -> ClientTLSFiles.Version? {
         let endpoint: Endpoint = endpoints[index]
         let settings: KVClientTLS = credentials.reload(for: index).tls
-        guard endpoint.isSecure ?? settings.isConfigured else { return nil }
+        guard endpoint.usesTLS(with: settings) else { return nil }
         do throws(TLSFileError) {
             return try tlsFiles.withLock { (files) throws(TLSFileError) in try files.read(settings)
             }
@@ -379,9 +379,13 @@ final class ConnectionPool: Sendable {
             remedy += ". If it is still starting, /readyz gives the reason"
         default: cause = Self.text(error)
         }
+        let isUpgradeRefused: Bool = endpoint.isUpgraded && !(error is NIOConnectionError)
         var failure = KVClientError(
-            .unreachable, endpoint: endpoint.description, cause: "cannot connect: \(cause)",
-            remedy: remedy)
+            .unreachable, endpoint: endpoint.description,
+            cause: "cannot connect\(endpoint.isUpgraded ? " with TLS" : ""): \(cause)",
+            remedy: isUpgradeRefused
+                ? "a client that uses TLS sends no plaintext to an advertised URL; give that member "
+                    + "a certificate, or list its http:// URL in the endpoints" : remedy)
         if case ChannelError.connectTimeout = error { failure.isDialTimeout = true }
         return failure
     }

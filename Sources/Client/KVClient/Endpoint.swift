@@ -11,7 +11,9 @@ public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
     /// The TCP port.
     public let port: Int
     /// True for `https://`, false for `http://`, and nil if the endpoint has no scheme.
-    public let isSecure: Bool?
+    public private(set) var isSecure: Bool?
+    /// Whether the client uses TLS although the member advertises `http://`.
+    private(set) var isUpgraded: Bool = false
     /// The original text, without surrounding quotes and spaces.
     public let description: String
 
@@ -46,6 +48,27 @@ public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
 
     /// The value of the `:authority` header.
     package var authority: String { Authority.text(host: host, port: port) }
+
+    package func usesTLS(with tls: KVClientTLS) -> Bool { isSecure ?? tls.isConfigured }
+
+    /// Whether both have the same host and port, whatever their schemes.
+    package func hasAddress(of other: Endpoint) -> Bool {
+        func name(_ host: String) -> String { host == "localhost" ? "127.0.0.1" : host }
+        return port == other.port && name(host.lowercased()) == name(other.host.lowercased())
+    }
+
+    /// This address as a client that was given other endpoints uses it. If one of those has TLS, the
+    /// client's password and requests never go in plaintext to an address that a member advertises.
+    /// A member with a certificate also accepts TLS at an `http://` URL.
+    func secured(like given: [Endpoint], tls: KVClientTLS) -> Endpoint {
+        guard !usesTLS(with: tls), given.contains(where: { $0.usesTLS(with: tls) }),
+            !given.contains(where: { $0.hasAddress(of: self) && !$0.usesTLS(with: tls) })
+        else { return self }
+        var secured = self
+        secured.isSecure = true
+        secured.isUpgraded = true
+        return secured
+    }
 
     private static func invalid(_ text: String, _ reason: String) -> KVClientError {
         KVClientError(

@@ -18,7 +18,9 @@ struct EndpointRoster {
     private let unusedEndpoints: [Endpoint]?
 
     init(_ configuration: KVClientConfiguration) {
-        all = configuration.endpoints
+        all = configuration.endpoints.map {
+            $0.secured(like: configuration.profileEndpoints ?? [], tls: configuration.tls)
+        }
         credentials = (configuration.user, configuration.tls)
         listed = Array(all.indices)
         confirmed = listed

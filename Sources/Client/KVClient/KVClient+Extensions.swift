@@ -116,6 +116,14 @@ extension KVClient {
         try await call(.wills, Martletpb_WillsRequest(), effect: .reads)
     }
 
+    /// One pending last will or confirmed commit, with all of its effects.
+    package func lastWill(of lease: Int64) async throws(KVClientError) -> Etcd.PendingWill? {
+        var request = Martletpb_WillsRequest()
+        request.lease = lease
+        let response: Etcd.WillsResponse = try await call(.wills, request, effect: .reads)
+        return response.pending.first
+    }
+
     /// Checks values against the cluster's validation rules without writing them, and returns the
     /// failures.
     public func validate(

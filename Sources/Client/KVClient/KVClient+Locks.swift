@@ -76,15 +76,17 @@ extension KVClient {
     /// Runs `body` while holding a distributed lock.
     ///
     /// Waiters acquire the lock in FIFO order, without a timeout; cancel the task to give up. The
-    /// lock is released when `body` returns, or within `ttlSeconds` if the process dies. If the
-    /// lock is lost, this cancels `body` and throws `LockLostError`.
+    /// lock is released when `body` returns. If it is lost, or cannot be renewed for `ttlSeconds`,
+    /// this cancels `body` and throws `LockLostError`. Its lease lasts five seconds longer, so a
+    /// `body` that returns within that time has ended before the next holder starts.
     ///
     /// Cancelling the task cancels `body`, which keeps the lock until it has returned.
     ///
     /// - Parameters:
     ///   - name: the lock's name, which is the prefix of its keys.
     ///   - value: the value of the lock's key, which other clients can read.
-    ///   - ttlSeconds: how long the lock outlives a holder that has crashed.
+    ///   - ttlSeconds: how long the holder tolerates an outage. After its crash, the next one
+    ///     follows up to five seconds later than that.
     ///   - body: the work that the lock protects.
     nonisolated(nonsending) public func withLock<Value: Sendable>(
         _ name: [UInt8], value: [UInt8] = [], ttlSeconds: Int64 = 10,
@@ -110,15 +112,18 @@ extension KVClient {
     }
 
     /// `onInterruption` receives the errors after which the campaign is retried. `onRenewal`
-    /// receives each renewal's error, or nil for a success.
+    /// receives each renewal's error, or nil for a success. `graceSeconds` is the time that `body`
+    /// needs to return once it is cancelled.
     package func withLock<Value: Sendable>(
-        _ name: [UInt8], value: [UInt8], ttlSeconds: Int64, timeout: Duration?,
+        _ name: [UInt8], value: [UInt8], ttlSeconds: Int64, graceSeconds: Int64 = 5,
+        timeout: Duration?,
         onRenewal: @escaping @Sendable (KVClientError?) -> Void = { _ in },
         onInterruption: @escaping @Sendable (KVClientError) -> Void,
         _ body: @escaping @Sendable (LockHandle) async throws -> Value
     ) async throws -> Value {
         let keeper = try await LockKeeper(
-            self, name: name, ttlSeconds: ttlSeconds, onRenewal: onRenewal)
+            self, name: name, ttlSeconds: ttlSeconds, graceSeconds: graceSeconds,
+            onRenewal: onRenewal)
         return try await keeper.hold(
             acquire: { lease in
                 try await self.acquire(name, lease: lease, timeout: timeout) {

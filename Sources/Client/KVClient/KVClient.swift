@@ -125,8 +125,11 @@ public struct KVClientConfiguration: Sendable {
     public var logger: Logger?
     /// Receives the choice between two clusters instead of the logger.
     package var warn: (@Sendable (String) -> Void)?
-    /// The profile's endpoints at the start. A client that has just these follows their changes.
+    /// The endpoints that the user gave, at the start. A client that has just these follows their
+    /// changes. Any other endpoint counts as discovered, and gets TLS if one of these has it.
     package var profileEndpoints: [Endpoint]?
+    /// What to do if the cluster requires a login, and the client has none.
+    package var loginRemedy: String?
 
     /// Creates a configuration with etcd's default timeouts.
     public init(

@@ -8,8 +8,8 @@ import Synchronization
 /// returned or thrown, the service resigns and, after a pause, campaigns again.
 ///
 /// Candidates queue as for `KVClient.withLock`, each with its own lease, and the oldest one leads.
-/// A leader that cannot renew its lease within the TTL cancels its job, because the cluster may
-/// then elect the next one. A paused process notices that too late, so the job should guard its
+/// A leader that cannot renew its lease within the TTL cancels its job, five seconds before
+/// the cluster may elect the next one. A paused process notices that too late, so the job should guard its
 /// writes with `LockHandle.isHeld` or the fencing token.
 public final class Leadership: Service {
     private struct State {
@@ -31,7 +31,8 @@ public final class Leadership: Service {
     ///   - election: the election's name, which is the prefix of its keys.
     ///   - client: the client for all requests. Its logger, if it has one, receives the log.
     ///   - value: what the election's observers see while this candidate leads.
-    ///   - ttlSeconds: how long the leadership outlives a leader that has crashed.
+    ///   - ttlSeconds: how long the leader tolerates an outage. After its crash, the next one
+    ///     follows up to five seconds later than that.
     ///   - job: the leader's work, which should run until it is cancelled.
     public init(
         of election: String, _ client: KVClient, value: String, ttlSeconds: Int64 = 10,

@@ -36,6 +36,8 @@ package struct LeaseRenewal: Sendable {
     var isWanted: @Sendable () -> Bool = { true }
     /// When the lease's current TTL began.
     var grantedAt: ContinuousClock.Instant = .now
+    /// The last part of the TTL, in which a renewal would come too late.
+    var graceSeconds: Int64 = 0
 
     /// Without a TTL, the first renewal is sent at once.
     package init(_ client: KVClient, lease id: Int64, ttlSeconds: Int64?) {
@@ -50,7 +52,7 @@ package struct LeaseRenewal: Sendable {
     }
 
     private func renew(_ observe: @Sendable (Attempt) -> Void) async -> RunResult {
-        var interval = ttlSeconds.map(Self.interval) ?? client.configuration.commandTimeout
+        var interval = ttlSeconds.map(self.interval) ?? client.configuration.commandTimeout
         var due = ttlSeconds == nil ? .now : grantedAt + interval
         var backoff = Backoff()
         while true {
@@ -61,7 +63,7 @@ package struct LeaseRenewal: Sendable {
                 let response = try await client.leaseKeepAlive(id, timeout: timeout(interval))
                 observe(.answered(response, requestedAt: requestedAt))
                 guard response.ttl > 0 else { return .leaseEnded }
-                interval = Self.interval(ttlSeconds: response.ttl)
+                interval = self.interval(ttlSeconds: response.ttl)
                 due = requestedAt + interval
                 backoff = Backoff()
             } catch {
@@ -74,7 +76,7 @@ package struct LeaseRenewal: Sendable {
         }
     }
 
-    private static func interval(ttlSeconds: Int64) -> Duration {
-        .seconds(max(ttlSeconds, 1)) / renewalsPerTTL
+    private func interval(ttlSeconds: Int64) -> Duration {
+        .seconds(max(ttlSeconds - graceSeconds, 1)) / Self.renewalsPerTTL
     }
 }

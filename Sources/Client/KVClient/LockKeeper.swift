@@ -7,8 +7,9 @@ import Synchronization
 /// holds the lock. If the holder crashes, its lease expires and the next contender follows. A
 /// holder that is only cut off must stop by itself. The keeper therefore counts the TTL from the
 /// time at which it sent the last successful renewal, which is before the server received it, and
-/// cancels the work when that time is up. It also watches the key, because renewals still succeed
-/// after another client has deleted it.
+/// cancels the work when that time is up. The lease lasts a grace period longer, in which the work
+/// can end. The keeper also watches the key, because renewals still succeed after another client
+/// has deleted it.
 ///
 /// The lease is revoked only after the work has returned, so that a successor does not overlap with
 /// its cleanup. Renewals and the deadline run on dedicated threads, so that work that blocks the
@@ -16,8 +17,7 @@ import Synchronization
 /// whole; the protected resource must check `LockHandle.fencingToken` for that.
 final class LockKeeper: Sendable {
     private struct State {
-        /// The client's TTL starts before the server's, so the work is cancelled before the server
-        /// grants the lock to the next waiter.
+        /// The earliest time at which the server may grant the lock to the next waiter.
         var expiry: ContinuousClock.Instant
         var renewalFailure: KVClientError?
         var lock: LockHandle?
@@ -26,9 +26,13 @@ final class LockKeeper: Sendable {
     /// How long a lock is held before its key is watched. Most locks are released sooner.
     private static let watchDelay: Duration = .milliseconds(100)
 
+    /// The time for the cancellation to arrive, and for a process to die of KILL.
+    private static let stopDelay: Duration = .milliseconds(200)
+
     private let client: KVClient
     private let name: [UInt8]
     private let lease: Etcd.LeaseGrantResponse
+    private let graceSeconds: Int64
     private let requestedAt: ContinuousClock.Instant
     private let onRenewal: @Sendable (KVClientError?) -> Void
     private let acquired: Latch = .init()
@@ -36,14 +40,17 @@ final class LockKeeper: Sendable {
 
     /// Grants the lease. `onRenewal` receives each renewal's error, or nil for a success.
     init(
-        _ client: KVClient, name: [UInt8], ttlSeconds: Int64,
+        _ client: KVClient, name: [UInt8], ttlSeconds: Int64, graceSeconds: Int64,
         onRenewal: @escaping @Sendable (KVClientError?) -> Void
     ) async throws(KVClientError) {
         let requestedAt = ContinuousClock.now
-        let lease = try await client.leaseGrant(ttlSeconds: ttlSeconds)
+        // The server rejects a TTL that is too large.
+        let lease = try await client.leaseGrant(
+            ttlSeconds: min(max(ttlSeconds, 1), .max - graceSeconds) + graceSeconds)
         self.client = client
         self.name = name
         self.lease = lease
+        self.graceSeconds = graceSeconds
         self.requestedAt = requestedAt
         self.onRenewal = onRenewal
         state = Mutex(State(expiry: requestedAt + .seconds(lease.ttl)))
@@ -80,7 +87,10 @@ final class LockKeeper: Sendable {
         return try result.get()
     }
 
-    private var remaining: Duration { state.withLock { $0.expiry } - .now }
+    /// The time until the work must be cancelled.
+    private var remaining: Duration {
+        state.withLock { $0.expiry } - .now - .seconds(graceSeconds) - Self.stopDelay
+    }
 
     private var overdue: LockLostError {
         let silence = KVClientError(
@@ -114,6 +124,7 @@ final class LockKeeper: Sendable {
     private func renewUntilLost() async -> LockLostError? {
         var renewal = LeaseRenewal(client, lease: lease.id, ttlSeconds: lease.ttl)
         renewal.grantedAt = requestedAt
+        renewal.graceSeconds = graceSeconds
         // With several endpoints, a request fails over within its timeout, so it gets all the
         // remaining time. With one, such as a load balancer, only a new attempt can reach another
         // member, so each attempt is limited to one interval.

@@ -103,6 +103,11 @@ enum RequiredPermissions {
 extension KVClient {
     /// Adds the required permissions to a permission error. Returns any other error unchanged.
     func explain(_ error: KVClientError, needs: @autoclosure () -> String?) -> KVClientError {
+        if error.isDenial, let remedy = configuration.loginRemedy {
+            return KVClientError(
+                error.kind, endpoint: error.endpoint, cause: error.cause, detail: error.detail,
+                remedy: remedy)
+        }
         guard error.matches(.permissionDenied), let needs = needs() else {
             return error
         }

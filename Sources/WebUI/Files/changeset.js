@@ -28,7 +28,7 @@ export function pendingSaving() {
 }
 
 /** @param {Step} step */
-const hasEffect = ({ now, then, lease }) => !isSame(now, then) || Boolean(lease && now?.lease);
+const hasEffect = ({ now, then, lease, isUnconfirmed }) => !isSame(now, then) || isUnconfirmed || Boolean(lease && now?.lease);
 
 function changed() {
   if (steps.size === 0) saving = null;

@@ -22,11 +22,14 @@ const nothing = new Uint8Array();
  */
 const pickOf = ({ name, then }) => `${then ? 'copy' : 'delete'} ${keyText(name)}`;
 
-/** @param {{key: Uint8Array, value: Uint8Array, lease?: string} | null} pair */
-function valueOf(pair) {
+/**
+ * @param {{key: Uint8Array, value: Uint8Array, lease?: string} | null} pair
+ * @param {boolean} isUnconfirmed
+ */
+function valueOf(pair, isUnconfirmed = false) {
   if (!pair) return el('i', {}, 'missing');
   return [pair.value.length > 0 ? preview(pair.key, pair.value) : el('i', {}, 'empty'),
-    pair.lease && el('i', {}, ' (a copy removes its lease)')];
+    pair.lease && el('i', {}, ' (a copy removes its lease)'), isUnconfirmed && el('i', {}, ' (awaits confirmation)')];
 }
 
 export const open = (place, address, page) => new CompareView(place, address, page);
@@ -195,7 +198,7 @@ class CompareView {
         el('th', { scope: 'row' }, el('label', {}, box, el('span', { class: 'name' }, keyText(name) || keyText(key)), ' ',
           el('span', { class: verb }, pendingStep(key) ? 'in the pending change' : isPickable && verb))),
         el('td', { class: 'preview', 'data-label': keyText(this.source) }, valueOf(then)),
-        el('td', { class: 'preview', 'data-label': keyText(this.destination) }, valueOf(now)),
+        el('td', { class: 'preview', 'data-label': keyText(this.destination) }, valueOf(now, difference.isUnconfirmed)),
         el('td', {}, toggle)),
       el('tr', { class: 'expansion' }, expansion));
   }

@@ -131,8 +131,9 @@ export async function attempt(place, action) {
  */
 export function ask(title, content, action = null, look = 'danger', alternative = null) {
   return new Promise((resolve) => {
-    const close = (result) => () => dialog.close(result);
-    const submit = action && button(action, close('yes'), { class: look });
+    const submit = action && button(action, () => {
+      if ([...dialog.querySelectorAll('[type=checkbox]')].every((box) => box.reportValidity())) dialog.close('yes');
+    }, { class: look });
     function keydown(event) {
       if (event.key !== 'Enter' || event.isComposing || !event.target.matches('input')) return;
       // Otherwise the same key would press the button that gets the focus back.
@@ -142,7 +143,7 @@ export function ask(title, content, action = null, look = 'danger', alternative 
     const dialog = el('dialog', { 'aria-labelledby': 'dialog-title', keydown },
       el('h2', { id: 'dialog-title' }, title), content,
       el('div', { class: 'actions' }, submit, alternative,
-        button(action ? 'Cancel' : 'Close', close(''), { autofocus: true })));
+        button(action ? 'Cancel' : 'Close', () => dialog.close(''), { autofocus: true })));
     dialog.addEventListener('close', () => {
       dialog.remove();
       resolve(dialog.returnValue === 'yes');

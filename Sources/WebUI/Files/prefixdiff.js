@@ -1,11 +1,12 @@
 // Compares two prefixes at one revision, by the rules of `kvctl import --from-prefix` (ImportSource+Prefix.swift).
 
-import { concat, isEqual, keyText, startsWith, utf8 } from './bytes.js';
+import { concat, isEqual, keyText, startsWith, toBase64, utf8 } from './bytes.js';
 import { shellWord } from './commands.js';
 import { mayRead, readPermitted } from './permissions.js';
 import { reservedPrefix, rolloutsPrefix } from './reserved.js';
 import { compare, keySpan, prefixSpan } from './spans.js';
 import { after, ValueScan } from './valuescan.js';
+import { willsOf } from './wills.js';
 
 /** Of both prefixes together, because the page holds all values. */
 const maxBytes = 100000000;
@@ -100,18 +101,20 @@ export async function comparePrefixes(source, destination, signal) {
     differences: [], sameCount: 0, leasedCount: 0, isSourceEmpty, partlyRead, revision: scan.revision,
     sides: [{ prefix: source, count: wanted.length }, { prefix: destination, count: present.length }],
   };
+  // A value that would expire or be reverted is copied again, so that it stays.
+  const unconfirmed = new Set((await willsOf(present.map(({ key }) => key), signal)).flatMap(({ reverted }) => reverted));
   const isKnown = (name) => partlyRead.every((prefix) => mayRead(keySpan(concat(prefix, name))));
   for (const [then, now] of byName(wanted, present)) {
     const { name, lease } = then ?? now;
     if (lease) {
       result.leasedCount += 1;
-    } else if (then && now && !now.lease && isEqual(then.value, now.value)) {
+    } else if (then && now && !now.lease && isEqual(then.value, now.value) && !unconfirmed.has(toBase64(now.key))) {
       result.sameCount += 1;
     } else if (isKnown(name)) {
       const key = concat(destination, name);
       const isAllowed = Boolean(then) || (mayDelete && !startsWith(key, reservedPrefix));
       // A copy does not expire.
-      result.differences.push({ name, key, now, then, lease: '0', isAllowed });
+      result.differences.push({ name, key, now, then, lease: '0', isAllowed, isUnconfirmed: unconfirmed.has(toBase64(key)) });
     }
   }
   return result;

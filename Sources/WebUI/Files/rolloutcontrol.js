@@ -24,23 +24,28 @@ export const rolloutState = ({ revision, reportedAt, refusals, stagedCount, valu
   [revision, reportedAt, refusals, stagedCount, values.map((staged) => staged.mod_revision)];
 
 /**
- * Why the subscribers may not have tested a rollout, as in RolloutProgress.swift.
+ * Whether the subscribers have tested a rollout, and what they may have missed, as in RolloutProgress.swift.
  * @param {Rollout & {revision: string, values: object[]}} rollout
  * @param {import('./subscribers.js').Report[]} reports
- * @returns {string[]}
+ * @returns {{isTested: boolean, doubts: string[]}}
  */
-function doubtsAbout(rollout, reports) {
+function evidenceOf(rollout, reports) {
   const applied = reports.filter((report) => hasApplied(report, rollout));
-  if (applied.length === 0) return ['No subscriber that you can see has applied the staged values, so they may be untested.'];
+  if (applied.length === 0) {
+    return { isTested: false, doubts: ['No subscriber that you can see has applied the staged values, so they may be untested.'] };
+  }
   const keys = rollout.values.map(({ key }) => key);
   const target = parseTarget(rollout.record.to);
   const isSelected = (report) => selects(target, report, rollout.record.salt) && keys.some((key) => reads(report, key));
   const pending = reports.filter((report) => (hasApplied(report, rollout) ? report.unready : isSelected(report)));
   const untested = keys.filter((key) => !applied.some((report) => uses(report, key, rollout)));
-  return [
-    pending.length > 0 && `Not ready with the staged values: ${nameList(pending.map(({ name }) => name), namesShown)}.`,
-    untested.length > 0 && `No effect on any canary so far: ${nameList(untested.map((key) => keyText(key)), namesShown)}.`,
-  ].filter(Boolean);
+  return {
+    isTested: pending.length === 0 && untested.length < keys.length && rollout.refusals.length === 0,
+    doubts: [
+      pending.length > 0 && `Not ready with the staged values: ${nameList(pending.map(({ name }) => name), namesShown)}.`,
+      untested.length > 0 && `No effect on any canary so far: ${nameList(untested.map((key) => keyText(key)), namesShown)}.`,
+    ].filter(Boolean),
+  };
 }
 
 export class RolloutControl {
@@ -91,11 +96,13 @@ export class RolloutControl {
     return this.decide('Promote', 'The rollout is promoted.', async () => {
       const whole = await withAllValues(rollout);
       const steps = await stepsToAll(whole);
-      const doubts = doubtsAbout(whole, await readReports());
+      const { isTested, doubts } = evidenceOf(whole, await readReports());
       return {
         title: `Promote the rollout of ${rolloutName(rollout)}?`,
         content: [el('p', {}, 'The staged values become the stable values for all clients, and the rollout ends.'),
           doubts.map((text) => el('p', { class: 'warning' }, text)),
+          !isTested && el('label', {}, el('input', { id: 'untested', type: 'checkbox', required: true }),
+            'Promote these values although no canary has proven them'),
           effectsView(effectsOf(steps))],
         act: (reason) => promote(rollout, steps, reason || String(rollout.record.reason ?? '')),
       };

@@ -6,7 +6,10 @@ import { pairOf } from './memory.js';
 
 const keysPerRead = 50;
 
-/** @typedef {{key: Uint8Array, now: object | null, then: {value: Uint8Array} | null, lease?: string}} Step */
+/**
+ * With `isUnconfirmed`, the present value awaits confirmation, so writing it again keeps it from being reverted.
+ * @typedef {{key: Uint8Array, now: object | null, then: {value: Uint8Array} | null, lease?: string, isUnconfirmed?: boolean}} Step
+ */
 
 /** @param {Step} step */
 export const isUnchanged = ({ key, now }) =>
@@ -60,7 +63,7 @@ export async function conflictsOf(steps, signal = null) {
  * @param {Step[]} steps
  * @param {object} options
  * @param {string} options.reason
- * @param {string} options.command The kvctl command that does the same in batches.
+ * @param {string} options.command The kvctl command that does the same.
  * @param {number} [options.reverts] For an undo, a revision of the change that it reverts.
  * @param {object[]} [options.compare] More conditions.
  * @param {object[]} [options.success] More operations.
@@ -71,7 +74,8 @@ export async function commitSteps(steps, { reason, command, reverts = 0, compare
   const identity = { id: newChangeID(), reverts, finished: Number(reverts > 0) };
   const { succeeded } = await call('kv/txn', txn, null, { reason, identity }).catch((error) => {
     if (error.isOverLimit) {
-      throw new Error(`Nothing was changed, because this is too large for one transaction (${error.message}). Run: ${command}`);
+      throw new Error(`Nothing was changed, because this is too large for one transaction (${error.message}). ` +
+        `To write batches, between which readers see old and new values together, run: ${command} --no-atomic`);
     }
     if (error.leavesDoubt) error.message += ` The outcome is unknown: all keys were written, or none. Try again, or run: ${command}`;
     throw error;

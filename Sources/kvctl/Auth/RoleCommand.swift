@@ -92,7 +92,13 @@ struct RoleCommand: AsyncParsableCommand {
 
         @OptionGroup var keys: RangeArguments
 
+        @OptionGroup var everything: AllKeysOption
+
         @OptionGroup var globals: GlobalOptions
+
+        func validate() throws {
+            try everything.check(keys.key, usage: "role grant-permission ROLE TYPE --all")
+        }
 
         func run() async throws {
             try await globals.change(
@@ -113,7 +119,13 @@ struct RoleCommand: AsyncParsableCommand {
 
         @OptionGroup var keys: RangeArguments
 
+        @OptionGroup var everything: AllKeysOption
+
         @OptionGroup var globals: GlobalOptions
+
+        func validate() throws {
+            try everything.check(keys.key, usage: "role revoke-permission ROLE --all")
+        }
 
         func run() async throws {
             try await globals.change(

@@ -56,6 +56,12 @@ struct UserCommand: AsyncParsableCommand {
                 name = String(name[..<colon])
             }
             guard !name.isEmpty else { throw CommandFailure.usage("the user name is empty") }
+            guard noPassword || password != "" else {
+                throw CommandFailure.usage(
+                    "the password is empty; check for an unset variable. For a user who logs in only "
+                        + "with a certificate, run: kvctl user add \(name.shellQuoted) --no-password"
+                )
+            }
             if !noPassword, password == nil { password = try UserCommand.newPassword(of: name) }
             try await globals.change(
                 "User \(name) created", check: UserCommand.check(NameText(name))

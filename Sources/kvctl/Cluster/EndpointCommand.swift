@@ -24,11 +24,10 @@ struct EndpointCommand: AsyncParsableCommand {
 
         /// Sends a request to each server and prints the responses. Fails if any is missing.
         func query<Response>(
-            _ globals: GlobalOptions, failure: String,
+            _ client: KVClient, failure: String,
             request: (KVClient, Int) async throws -> Response,
             format: ([(Endpoint, Response)]) -> [UInt8]
         ) async throws {
-            let client = try await client(globals)
             var responses: [(Endpoint, Response)] = []
             var failureCount = 0
             for (index, endpoint) in client.endpoints.enumerated() {
@@ -98,7 +97,8 @@ struct EndpointCommand: AsyncParsableCommand {
 
         func run() async throws {
             try await targets.query(
-                globals, failure: "did not respond", request: { try await $0.status(at: $1) },
+                targets.client(globals), failure: "did not respond",
+                request: { try await $0.status(at: $1) },
                 format: { globals.printer.status($0) })
         }
     }
@@ -108,11 +108,11 @@ struct EndpointCommand: AsyncParsableCommand {
             commandName: "hashkv", abstract: "Print a hash of each server's keys and revisions.",
             discussion: """
                 Members with the same data have the same hash for the same revision and compaction. \
-                Pass --rev to compare them during writes. Exits with 1 if a server returns no hash, \
-                but not if the hashes differ.
+                With --cluster, all members hash the same revision. Exits with 1 if a server returns \
+                no hash, but not if the hashes differ.
                 """)
 
-        @Option(help: "Hash up to this revision, or with 0 up to each server's latest.")
+        @Option(help: "Hash up to this revision, or with 0 up to the latest.")
         var rev: Int64 = 0
 
         @OptionGroup var targets: Targets
@@ -120,15 +120,28 @@ struct EndpointCommand: AsyncParsableCommand {
 
         func run() async throws {
             var responders: Set<UInt64> = []
+            let client = try await targets.client(globals)
+            let revision = targets.cluster && rev == 0 ? await Self.commonRevision(client) : rev
             try await targets.query(
-                globals, failure: "returned no hash",
+                client, failure: "returned no hash",
                 request: { client, index in
-                    let response = try await client.hashKV(at: index, revision: rev)
+                    let response = try await client.hashKV(at: index, revision: revision)
                     responders.insert(response.header.memberID)
                     return response
                 },
                 format: { globals.printer.hashes($0) })
             if targets.cluster { try await requireAllMembers(in: responders) }
+        }
+
+        /// The latest revision that all responding members have.
+        private static func commonRevision(_ client: KVClient) async -> Int64 {
+            var revisions: [Int64] = []
+            for index in client.endpoints.indices {
+                // The request for the hash reports a failure.
+                guard let status = try? await client.status(at: index) else { continue }
+                revisions.append(status.header.revision)
+            }
+            return revisions.min() ?? 0
         }
 
         /// Members that advertise one address would otherwise seem to agree, because one responds for all.

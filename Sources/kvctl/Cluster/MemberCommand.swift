@@ -19,6 +19,10 @@ struct MemberCommand: AsyncParsableCommand {
         @Flag(help: "Query every member, and show zones, leader priorities, lag and round trips.")
         var zones: Bool = false
 
+        @Option(
+            help: "l for a linearizable read; s for a serializable read, which needs no quorum.")
+        var consistency: Consistency = .linearizable
+
         @OptionGroup var globals: GlobalOptions
 
         func run() async throws {
@@ -28,7 +32,8 @@ struct MemberCommand: AsyncParsableCommand {
                 let cluster: ClusterState = await (try ClusterExaminer(globals)).examine()
                 return Output.write(globals.printer.zones(Topology(cluster: cluster)))
             }
-            let response = try await globals.makeClient().memberList()
+            let response = try await globals.makeClient().memberList(
+                linearizable: consistency == .linearizable)
             Output.write(globals.printer.members(response))
         }
     }

@@ -225,9 +225,10 @@ extension MemberCommand {
             -> Bool
         {
             if case .refused = error.kind { return true }
+            let client: KVClient = try globals.makeClient(endpoints: [endpoint])
             let probe = PortProbe(
-                endpoint, tls: try globals.connection.tls(),
-                limit: globals.connection.dialTimeout.duration)
+                client.endpoints[0], tls: client.configuration.tls,
+                limit: client.configuration.dialTimeout)
             return switch await probe.run() {
             // A member that has lost its directory stays in its startup until it is replaced.
             case .noConnection, .silent, .starting: false

@@ -31,8 +31,7 @@ struct PortProbe: Sendable {
     private let eventLoops: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton
 
     init(_ endpoint: Endpoint, tls: KVClientTLS, limit: Duration) {
-        var options: TLSOptions? =
-            endpoint.isSecure ?? (tls != KVClientTLS()) ? try? tls.options() : nil
+        var options: TLSOptions? = endpoint.usesTLS(with: tls) ? try? tls.options() : nil
         options?.protocols = ["http/1.1"]
         material = options.flatMap { try? TLSSource($0, isServer: false).current }
         self.endpoint = endpoint

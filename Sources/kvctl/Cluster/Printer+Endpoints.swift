@@ -164,13 +164,13 @@ extension Printer {
         return .object([("Endpoint", .string(endpoint.description)), ("Status", content.json)])
     }
 
-    /// The table and JSON include the hashed revision, as those of etcdctl 3.6 do.
     func hashes(_ responses: [(Endpoint, Etcd.HashKVResponse)]) -> [UInt8] {
         if showsFields {
             return responses.flatMap { endpoint, response in
                 Fields.of(response.header) {
                     $0.add([
                         "Endpoint": Fields.quoted(endpoint.description.utf8), "Hash": response.hash,
+                        "HashRevision": response.hashRevision,
                     ])
                     $0.endItem()
                 }
@@ -180,7 +180,9 @@ extension Printer {
         case .json: return jsonLine(.array(responses.map { Self.json($0.0, $0.1) }))
         case .simple:
             var text = TextBuilder()
-            for (endpoint, response) in responses { text.line("\(endpoint), \(response.hash)") }
+            for (endpoint, response) in responses {
+                text.line("\(endpoint), \(response.hash), \(response.hashRevision)")
+            }
             return text.bytes
         case .table:
             var table = Table(["ENDPOINT", "HASH", "HASH REVISION"])

@@ -57,7 +57,7 @@ enum NameCompletion {
         var globals: GlobalOptions = try .parse(flags)
         globals.connection.commandTimeout = DurationArgument(requestTimeout)
         // This fails where making the client would prompt.
-        _ = try globals.connection.login.identity(globals.connection.environmentDefaults()) {
+        _ = try globals.connection.user(globals.connection.environmentDefaults()) {
             _ throws(CommandFailure) in throw CommandFailure("the password is missing")
         }
         return try globals.makeClient()

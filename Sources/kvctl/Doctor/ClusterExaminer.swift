@@ -27,19 +27,15 @@ struct ClusterExaminer: Sendable {
         var clusterID: UInt64 { response.status.header.clusterID }
     }
 
-    let endpoints: [Endpoint]
-    private let dialTimeout: Duration
-    private let callTimeout: Duration
-    private let tls: KVClientTLS
-    private let user: KVClientUser?
+    private var configuration: KVClientConfiguration
     private let eventLoops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
 
+    var endpoints: [Endpoint] { configuration.endpoints }
+
     init(_ globals: GlobalOptions) throws(KVClientError) {
-        endpoints = try globals.connection.endpointList()
-        dialTimeout = min(globals.connection.dialTimeout.duration, Self.longestWait)
-        tls = try globals.connection.tls()
-        callTimeout = min(globals.connection.commandTimeout.duration, Self.longestWait)
-        user = try globals.connection.user()
+        configuration = try globals.connection.configuration(program: "kvctl")
+        configuration.dialTimeout = min(configuration.dialTimeout, Self.longestWait)
+        configuration.commandTimeout = min(configuration.commandTimeout, Self.longestWait)
     }
 
     func examine() async -> ClusterState {
@@ -119,12 +115,9 @@ struct ClusterExaminer: Sendable {
     }
 
     private func client(_ endpoint: Endpoint, loginAt others: [Endpoint] = []) -> KVClient {
-        KVClient(
-            KVClientConfiguration(
-                endpoints: [endpoint] + others, dialTimeout: dialTimeout,
-                commandTimeout: callTimeout,
-                userAgent: "kvctl", tls: tls, user: user),
-            eventLoops: eventLoops)
+        var own: KVClientConfiguration = configuration
+        own.endpoints = [endpoint] + others
+        return KVClient(own, eventLoops: eventLoops)
     }
 
     private func query(
@@ -138,7 +131,7 @@ struct ClusterExaminer: Sendable {
             if error.isMemberBehind, others.isEmpty {
                 result = await query(endpoint, loginAt: endpoints)
             } else {
-                let port: ClosedPort = await explain(error, at: endpoint)
+                let port: ClosedPort = await explain(error, at: client.endpoints[0])
                 // Behind a balancer, the probe may have reached another member.
                 result =
                     port.obstacle == .delay && error.kind == .unreachable && redials > 0
@@ -156,7 +149,7 @@ struct ClusterExaminer: Sendable {
         func port(_ obstacle: ClosedPort.Obstacle, _ cause: String = error.cause) -> ClosedPort {
             ClosedPort(url: endpoint.description, cause: cause, obstacle: obstacle)
         }
-        let probe = PortProbe(endpoint, tls: tls, limit: Self.probeWait)
+        let probe = PortProbe(endpoint, tls: configuration.tls, limit: Self.probeWait)
         // Of the requests that can end a query, only the login needs a current member.
         if error.isMemberBehind { return port(.quorum, "it is behind its cluster") }
         // These states need no login to be seen, and other advice would be wrong for them.
@@ -247,7 +240,7 @@ struct ClusterExaminer: Sendable {
         guard let address = try? ServerAddress(url), let port = address.port else { return nil }
         do {
             let channel = try await ClientBootstrap(group: eventLoops)
-                .connectTimeout(.nanoseconds(TimeParts.nanoseconds(dialTimeout)))
+                .connectTimeout(.nanoseconds(TimeParts.nanoseconds(configuration.dialTimeout)))
                 .connect(host: address.host, port: port).get()
             try? await channel.close().get()
             return nil

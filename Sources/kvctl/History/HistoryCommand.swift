@@ -72,12 +72,14 @@ struct HistoryCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Also retain the changes that applications make under a prefix.",
             discussion: """
-                Without PREFIX, lists the configured prefixes. The change history uses at most a \
+                Without PREFIX or --all, lists the configured prefixes. The change history uses at most a \
                 tenth of the quota, in addition to the quota. The oldest changes are evicted first.
                 """)
 
-        @Argument(help: "The key prefix; \"\" for all keys.")
+        @Argument(help: "The key prefix.")
         var prefix: String?
+
+        @OptionGroup var everything: AllKeysOption
 
         @Option(help: "Number of versions to retain per key.")
         var versions = 50
@@ -90,6 +92,7 @@ struct HistoryCommand: AsyncParsableCommand {
         @OptionGroup var globals: GlobalOptions
 
         func validate() throws {
+            if prefix != nil || stop { try everything.check(prefix, usage: "history keep --all") }
             guard RetainedVersions.allowed.contains(versions) else {
                 throw ValidationError(
                     "--versions must be from \(RetainedVersions.allowed.lowerBound) to "
@@ -99,7 +102,7 @@ struct HistoryCommand: AsyncParsableCommand {
 
         func run() async throws {
             let client = try globals.makeClient(reason: reason)
-            guard let prefix else { return try await list(client) }
+            guard let prefix = everything.all ? "" : prefix else { return try await list(client) }
             let key = ReservedKeys.history + prefix.rawBytes
             let check = "kvctl history keep"
             await SlashHint.note(for: prefix.rawBytes, client)

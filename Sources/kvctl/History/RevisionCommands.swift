@@ -77,7 +77,9 @@ struct RollbackCommand: AsyncParsableCommand {
             """)
 
     @Argument(help: "The key or key prefix.")
-    var key: String
+    var key: String = ""
+
+    @OptionGroup var everything: AllKeysOption
 
     @Option(help: PointInTime.help)
     var to: PointInTime
@@ -90,6 +92,8 @@ struct RollbackCommand: AsyncParsableCommand {
     @OptionGroup var change: ChangeOptions
 
     @OptionGroup var globals: GlobalOptions
+
+    func validate() throws { try everything.check(key, usage: "rollback --all --to TIME") }
 
     func run() async throws {
         let client = try globals.makeClient(reason: change.reason)
@@ -107,7 +111,10 @@ struct RollbackCommand: AsyncParsableCommand {
             let names = leased.sorted { $0.lexicographicallyPrecedes($1) }.map(globals.printer.cell)
             Output.note("kvctl: skipped keys that are attached to a lease: \(Words.list(names))")
         }
-        await UnconfirmedChanges.warn(in: Subtree(text: key).ranges, except: nil, globals, client)
+        let differing = Set(whole.items.map(\.key))
+        try await UnconfirmedChanges(in: Subtree(text: key).ranges, client).checkNone(globals) {
+            key, _ in !differing.contains(key)
+        }
         guard !difference.items.isEmpty else {
             if present.pairs.isEmpty {
                 await SlashHint.note(forHistoryOf: Subtree(text: key), client)

@@ -41,18 +41,24 @@ struct RollbackPlan {
     /// The identity of an undo. Other commands get a new one.
     var undo: Etcd.ChangeIdentity?
 
-    /// - Parameter items: the differences from the current state to the target.
-    init(_ items: [StateDifference.Item], _ atomicity: AtomicOption) {
+    /// - Parameters:
+    ///   - items: the differences from the current state to the target.
+    ///   - followsBatches: whether it reverts or finishes a change that was written in batches.
+    init(_ items: [StateDifference.Item], _ atomicity: AtomicOption, followsBatches: Bool = false) {
         // A transaction fails if one of its keys has changed since the diff was printed.
         let writes: [KeyWrite] = items.map {
             KeyWrite(
                 key: $0.key, value: $0.new?.value, expectedRevision: $0.old?.modRevision ?? 0,
                 lease: $0.new?.lease ?? 0)
         }
-        changeset = Changeset(writes, atomicity) { $0.key.count + ($0.value?.count ?? 0) }
+        let isAllowed = atomicity.allowsBatches(
+            byDefault: followsBatches || items.allSatisfy { $0.old == nil })
+        changeset = Changeset(writes, allowsBatches: isAllowed) {
+            $0.key.count + ($0.value?.count ?? 0)
+        }
     }
 
-    /// Warns, or fails with `--atomic`, if the change needs batches. Writes nothing.
+    /// Fails if the change needs batches, and they are not allowed. Writes nothing.
     mutating func rehearse(_ client: KVClient) async throws {
         guard changeset.items.count > 1 else { return }
         do {

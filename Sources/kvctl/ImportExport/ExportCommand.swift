@@ -13,7 +13,8 @@ struct ExportCommand: AsyncParsableCommand {
         discussion: """
             The inverse of import: each file's relative path is its key without the prefix. All \
             keys are read at one revision. Other files are kept, and symbolic links are followed. \
-            Keys that would be written into version-control metadata, such as .git, are skipped.
+            Keys attached to a lease are skipped, and so are keys that would be written into \
+            version-control metadata, such as .git.
 
             Key segments that cannot be file names are escaped, and import decodes them:
 
@@ -56,7 +57,10 @@ struct ExportCommand: AsyncParsableCommand {
         var count = 0
         var failureCount = 0
         var skipped: [Data] = []
+        var leased: [Data] = []
         func write(_ kv: Etcd.KeyValue, _ path: [[UInt8]]) {
+            // An import would make a lock or a registration permanent.
+            guard kv.lease == 0 else { return leased.append(kv.key) }
             do {
                 guard try writer.write([UInt8](kv.value), to: path) else {
                     return skipped.append(kv.key)
@@ -88,13 +92,19 @@ struct ExportCommand: AsyncParsableCommand {
                 --include-vcs includes it
                 """)
         }
+        if !leased.isEmpty {
+            Output.note(
+                "kvctl: skipped keys that are attached to a lease: "
+                    + Words.list(leased.map(globals.printer.cell)))
+        }
+        let skippedCount = skipped.count + leased.count
         Output.note("kvctl: exported \(count) keys to \(folder)")
-        if count + failureCount + skipped.count == 0 {
+        if count + failureCount + skippedCount == 0 {
             await SlashHint.note(for: prefix.rawBytes, client)
         }
         globals.writeIfJSON([
             ("exported", .integer(Int64(count))), ("failed", .integer(Int64(failureCount))),
-            ("skipped", .integer(Int64(skipped.count))),
+            ("skipped", .integer(Int64(skippedCount))),
         ])
         if failureCount > 0 {
             throw CommandFailure("could not export \(Words.count(failureCount, "key"))")

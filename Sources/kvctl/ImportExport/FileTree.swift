@@ -169,11 +169,6 @@ struct FileTreeOptions: ParsableArguments {
     func read(_ directory: String) throws(CommandFailure) -> FileTree {
         let tree = try FileTree(directory, includesVersionControl: includeVcs, excluding: exclude)
         if let note = tree.exclusionNote { Output.note("kvctl: \(note)") }
-        for pattern in tree.unmatched {
-            Output.note(
-                "kvctl: note: --exclude \(pattern.argument.shellQuoted) matches no file; "
-                    + "patterns are relative to \(directory.shellQuoted)")
-        }
         for failure in tree.failures { Output.printError(failure) }
         return tree
     }

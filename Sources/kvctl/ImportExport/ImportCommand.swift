@@ -13,13 +13,13 @@ struct ImportCommand: AsyncParsableCommand {
         discussion: """
             Each key is the prefix plus the file's relative path, and its value is the file's \
             exact content. Prints the diff ("+" added, "~" modified, "-" deleted), then writes the \
-            keys that differ: in one transaction if they fit, and otherwise in batches, after a \
-            warning. Other keys are kept, unless --prune deletes them. Symbolic links are \
+            keys that differ in one transaction. If they do not fit, nothing is written, unless all \
+            keys are new or --no-atomic is given. Other keys are kept, unless --prune deletes them. Symbolic links are \
             followed. A prefix that ends in a letter or digit gets a trailing slash: "config" \
             means "config/". If any value fails validation, nothing is written.
 
               kvctl import ./config --prefix config/ --dry-run --diff
-              kvctl import ./config --prefix config/ --prune --atomic --exclude '*.md'
+              kvctl import ./config --prefix config/ --prune --exclude '*.md'
 
             File names that export has escaped are decoded. Version-control metadata, such as \
             .git, is skipped.
@@ -41,7 +41,9 @@ struct ImportCommand: AsyncParsableCommand {
     var fromPrefix: String?
 
     @Option(help: "Prefix to prepend to every key.")
-    var prefix: String
+    var prefix: String = ""
+
+    @OptionGroup var everything: AllKeysOption
 
     @Flag(help: "Print the diff and what the server would reject, without writing.")
     var dryRun = false
@@ -88,6 +90,7 @@ struct ImportCommand: AsyncParsableCommand {
 
     func validate() throws {
         _ = try origin()
+        try everything.check(prefix, usage: "import DIRECTORY --all")
         guard prune || !force else { throw ValidationError("--force requires --prune") }
         guard dryRun || !exitCode else { throw ValidationError("--exit-code requires --dry-run") }
         guard dryRun || deployedBy == nil else {
@@ -129,10 +132,6 @@ struct ImportCommand: AsyncParsableCommand {
         if !dryRun, !written.isEmpty {
             changes.printConfirmationHint(globals)
             await StagedOverrides.warn(of: written.map { Data($0.key) }, client)
-        }
-        if plan.unchangedCount > 0 {
-            await UnconfirmedChanges.warn(
-                in: [.prefix(plan.prefix.bytes)], except: changes.lease, globals, client)
         }
         if let error = findings.unknownOutcome {
             throw CommandFailure.outcomeUnknown(error, check: "the same command with --dry-run")
@@ -197,11 +196,11 @@ struct ImportCommand: AsyncParsableCommand {
     ) {
         var plan: ImportPlan = try await ImportPlan(source, client)
         for failure in plan.failures { Output.printError(failure) }
-        // An unreadable directory would look like deleted files.
-        if prune || atomicity.atomic, source.failureCount > 0 || !plan.failures.isEmpty {
+        // With --prune, an unreadable directory would look like deleted files.
+        if prune || atomicity.atomic != false, source.failureCount > 0 || !plan.failures.isEmpty {
             throw CommandFailure(
-                "some files could not be read, so nothing was written; fix or remove them, or omit "
-                    + (prune ? "--prune" : "--atomic"))
+                "some files could not be read, so nothing was written; fix or remove them, or "
+                    + "import the others with --no-atomic" + (prune ? " and without --prune" : ""))
         }
         let pruning: PrunePlan? = prune ? try await PrunePlan(source, client) : nil
         plan.delete(pruning?.stale ?? [])
@@ -211,12 +210,23 @@ struct ImportCommand: AsyncParsableCommand {
         } else {
             Self.show(plan.changes, globals.printer)
         }
-        UnmatchedExclusions.warn(ofUnprotectedKeysIn: plan, source)
+        try checkUnconfirmed(plan, source)
         await OverwriteNotes.print(for: plan, by: deployedBy, client, globals.printer)
         if plan.unchangedCount == 0 { await SlashHint.note(for: plan.prefix.bytes, client) }
         pruning?.noteExemptions(globals.printer)
         if !force { try pruning?.checkPlausible() }
         return (plan, difference)
+    }
+
+    /// A write cancels the revert of an earlier confirmed commit. But the server rejects a second
+    /// confirmed commit of a key, and a deletion of an absent key writes nothing.
+    private func checkUnconfirmed(_ plan: ImportPlan, _ source: ImportSource) throws {
+        let written = Set(plan.changes.map { Data($0.key) })
+        try plan.unconfirmed.checkNone(globals) { key, pending in
+            written.contains(key)
+                ? change.confirmWithin != nil
+                : prune && pending.isDeletion && PrunePlan.covers(key, source)
+        }
     }
 
     /// The new and the changed keys.
@@ -246,7 +256,9 @@ struct ImportCommand: AsyncParsableCommand {
         _ plan: ImportPlan, _ writer: ImportWriter
     ) async throws -> [ImportPlan.Change] {
         guard let first = plan.changes.first else { return [] }
-        var changeset = Changeset(plan.changes, atomicity) {
+        let isAllowed = atomicity.allowsBatches(
+            byDefault: plan.changes.allSatisfy { $0.kind == .new })
+        var changeset = Changeset(plan.changes, allowsBatches: isAllowed) {
             $0.key.count + $0.byteCount
         }
         do {

@@ -26,6 +26,7 @@ struct ImportPlan {
     }
 
     let prefix: DirectoryPrefix
+    let unconfirmed: UnconfirmedChanges
     private(set) var changes: [Change] = []
     private(set) var unchangedCount = 0
     private(set) var failures: [String] = []
@@ -33,9 +34,11 @@ struct ImportPlan {
     /// Compares a source with the store, reading only the keys that the source has.
     init(_ source: ImportSource, _ client: KVClient) async throws {
         prefix = source.destination
+        let own = prefix.directoryKey.map { [KeyRange.key($0)] } ?? []
+        unconfirmed = try await UnconfirmedChanges(in: own + [.prefix(prefix.bytes)], client)
         let batches: [[ImportSource.Entry]] = Batches.of(source.entries, byteCount: \.byteCount)
-        try await Batches.forEach(batches) { batch in
-            try await Self.compare(batch, with: client)
+        try await Batches.forEach(batches) { [unconfirmed] batch in
+            try await Self.compare(batch, with: client, unconfirmed)
         } take: { result in
             changes += result.changes
             failures += result.failures
@@ -50,7 +53,7 @@ struct ImportPlan {
     }
 
     private static func compare(
-        _ sources: [ImportSource.Entry], with client: KVClient
+        _ sources: [ImportSource.Entry], with client: KVClient, _ unconfirmed: UnconfirmedChanges
     ) async throws -> Comparison {
         var result = Comparison()
         let stored = try await client.pairs(of: sources.map { Data($0.key) })
@@ -58,8 +61,10 @@ struct ImportPlan {
             do throws(CommandFailure) {
                 let value: Data = try source.content.read()
                 let present = stored[Data(source.key)]
-                // A key with a lease is written again, so that it does not expire.
-                if let present, present.lease == 0, present.value == value {
+                // A value that would expire or be reverted is written again, so that it stays.
+                if let present, present.lease == 0, present.value == value,
+                    unconfirmed.byKey[present.key] == nil
+                {
                     result.unchangedCount += 1
                 } else {
                     result.changes.append(

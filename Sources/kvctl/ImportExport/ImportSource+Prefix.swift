@@ -36,8 +36,8 @@ extension ImportSource {
                 "\(name) has no key to copy, so nothing was written; check --from-prefix. Excluded "
                     + "keys and keys attached to a lease are not copied")
         }
-        try await UnmatchedExclusions(source: prefix.bytes, destination: destination.bytes)
-            .check(exclusions, sourceKeys: keys, client)
+        try await UnmatchedExclusions(prefix: prefix.bytes, destination: destination.bytes).check(
+            exclusions.filter { !keys.contains(where: $0.covers) }, sourceKeys: keys, client)
         self.init(
             wording: Wording(
                 name: name, argument: "--from-prefix", item: "key", counterpart: "counterpart",

@@ -50,8 +50,6 @@ struct ImportSource {
     var skippedCount: Int = 0
     /// The number of items that could not be read. Their errors have been printed.
     var failureCount: Int = 0
-    /// The `--exclude` patterns that match no file of a directory.
-    var unmatchedExclusions: [PathPattern] = []
     /// Whether the source would leave out a key, which is given without the destination prefix.
     let skips: ([UInt8]) -> Bool
 
@@ -62,9 +60,19 @@ struct ImportSource {
     ) async throws -> ImportSource {
         switch origin {
         case .directory(let directory):
-            ImportSource(try options.read(directory), in: directory, for: destination)
+            let tree = try options.read(directory)
+            let source = ImportSource(tree, in: directory, for: destination)
+            try await UnmatchedExclusions(directory: directory, destination: destination.bytes)
+                .check(
+                    tree.unmatched,
+                    sourceKeys: source.entries.map {
+                        Array($0.key.dropFirst(destination.bytes.count))
+                    },
+                    client)
+            return source
         case .prefix(let prefix):
-            try await ImportSource(prefix, for: destination, excluding: options.exclude, client)
+            return try await ImportSource(
+                prefix, for: destination, excluding: options.exclude, client)
         }
     }
 }
@@ -76,7 +84,7 @@ extension ImportSource {
                 name: directory, argument: "the directory", item: "file", counterpart: "file",
                 skipReason: "not a regular file"),
             destination: destination, skippedCount: tree.skipped.count,
-            failureCount: tree.failures.count, unmatchedExclusions: tree.unmatched,
+            failureCount: tree.failures.count,
             skips: { tree.skips(KeyPathMapping.path(ofKey: $0)) })
         let root: [UInt8] = directory.rawBytes
         for file in tree.files {

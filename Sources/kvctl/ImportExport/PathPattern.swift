@@ -42,10 +42,15 @@ struct PathPattern: ExpressibleByArgument {
         return counts.last == names.count
     }
 
+    /// Whether it begins at the root, instead of matching at any depth.
+    var isAnchored: Bool { components.first != Self.anyDirectories }
+
     /// Whether it matches the path that a relative key is exported to, or one of its directories.
-    func covers(key: [UInt8]) -> Bool {
+    func covers(key: [UInt8]) -> Bool { covers(path: KeyPathMapping.path(ofKey: key)) }
+
+    func covers(path names: [[UInt8]]) -> Bool {
         var path: [UInt8] = []
-        return KeyPathMapping.path(ofKey: key).contains { name in
+        return names.contains { name in
             path = FileTree.join(path, name)
             return matches(path)
         }

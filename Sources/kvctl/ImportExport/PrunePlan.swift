@@ -35,7 +35,7 @@ struct PrunePlan {
             for pair in page {
                 if wanted.contains([UInt8](pair.key)) {
                     matchedCount += 1
-                } else if let reason = exemption(of: pair, source) {
+                } else if let reason = Self.exemption(of: pair, source) {
                     exempt[reason, default: (0, pair.key)].count += 1
                 } else {
                     stale.append(pair)
@@ -44,10 +44,17 @@ struct PrunePlan {
         }
     }
 
-    private func exemption(of pair: Etcd.KeyValue, _ source: ImportSource) -> Exemption? {
+    /// Whether a key that exists would be deleted, unless it has a lease or the source has it.
+    static func covers(_ key: Data, _ source: ImportSource) -> Bool {
+        var pair = Etcd.KeyValue()
+        pair.key = key
+        return key.starts(with: source.destination.bytes) && exemption(of: pair, source) == nil
+    }
+
+    private static func exemption(of pair: Etcd.KeyValue, _ source: ImportSource) -> Exemption? {
         if pair.key.starts(with: ReservedKeys.start) { return .reserved }
         if pair.lease != 0 { return .leased }
-        let relative: [UInt8] = Array(pair.key.dropFirst(prefix.bytes.count))
+        let relative: [UInt8] = Array(pair.key.dropFirst(source.destination.bytes.count))
         return source.skips(relative) ? .skipped : nil
     }
 

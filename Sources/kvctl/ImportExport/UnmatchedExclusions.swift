@@ -1,75 +1,78 @@
 import EtcdWire
 import FoundationEssentials
+import Glibc
 import KVClient
 import MartletClientCommand
 import MartletSettings
 
-/// Reports the `--exclude` patterns that match nothing, because they were written for full keys.
+/// Examines the `--exclude` patterns that match nothing in an import's source.
+///
+/// A pattern that was written for full keys or paths protects nothing, so the import would overwrite
+/// or delete the very keys that it names. Any other is harmless, such as `*.md` without such files.
 struct UnmatchedExclusions {
     private static let pageKeys: Int64 = 5_000
 
-    let source: [UInt8]
-    let destination: [UInt8]
+    private let destination: [UInt8]
+    /// What the patterns are relative to, and what it contains.
+    private let source: (name: String, item: String)
+    /// What a mistaken pattern may begin with, as a whole or from one of its slashes on.
+    private let roots: [(text: [UInt8], isPath: Bool)]
 
-    /// Fails for a copy's pattern that was written for full keys, because it would overwrite or
-    /// delete the very keys that it is meant to protect.
+    init(prefix: [UInt8], destination: [UInt8]) {
+        self.destination = destination
+        source = (String(rawBytes: prefix).shellQuoted, "key")
+        roots = [(prefix, false), (destination, false)]
+    }
+
+    init(directory: String, destination: [UInt8]) {
+        self.destination = destination
+        source = (directory.shellQuoted, "file")
+        let resolved = FileIO.withPath(directory.rawBytes) { realpath($0, nil) }
+        defer { free(resolved) }
+        let paths = [directory, resolved.map { String(rawCString: $0) }].compactMap(\.self)
+        roots = [(destination, false)] + paths.map { ($0.rawBytes + [KeyPathMapping.slash], true) }
+    }
+
+    /// Fails for a mistaken pattern, and notes one that matches no stored key either.
+    ///
     /// - Parameter sourceKeys: without their prefix.
-    func check(_ patterns: [PathPattern], sourceKeys: [[UInt8]], _ client: KVClient) async throws {
-        let unmatched: [PathPattern] = patterns.filter { !sourceKeys.contains(where: $0.covers) }
+    func check(_ unmatched: [PathPattern], sourceKeys: [[UInt8]], _ client: KVClient) async throws {
         guard !unmatched.isEmpty else { return }
         let destinationKeys: [[UInt8]] = try await destinationKeys(client)
-        let name: String = String(rawBytes: source).shellQuoted
         for pattern in unmatched where !destinationKeys.contains(where: pattern.covers) {
             let flag: String = "--exclude \(pattern.argument.shellQuoted)"
-            guard !matchesWithPrefix(pattern, sourceKeys + destinationKeys) else {
+            guard !matchesWithRoot(pattern, sourceKeys + destinationKeys) else {
                 throw CommandFailure(
-                    "\(flag) matches keys only with their prefix, so nothing was written; write "
-                        + "the pattern relative to \(name), or remove it")
+                    "\(flag) matches keys only with their prefix or directory, so nothing was "
+                        + "written; write the pattern relative to \(source.name), or remove it")
             }
-            Output.note("kvctl: note: \(flag) matches no key; patterns are relative to \(name)")
+            Output.note(
+                "kvctl: note: \(flag) matches no \(source.item); patterns are relative to "
+                    + source.name)
         }
     }
 
-    /// Names the stored keys that the import of a directory changes, although a pattern was meant to
-    /// protect them. Released pipelines may have such a pattern, so this is not an error.
-    static func warn(ofUnprotectedKeysIn plan: ImportPlan, _ source: ImportSource) {
-        let prefix: [UInt8] = plan.prefix.bytes
-        for pattern in source.unmatchedExclusions {
-            let unprotected: [ImportPlan.Change] = plan.changes.filter {
-                $0.kind != .new
-                    && matches(pattern, Array($0.key.dropFirst(prefix.count)), after: prefix)
+    private func matchesWithRoot(_ pattern: PathPattern, _ keys: [[UInt8]]) -> Bool {
+        let slash: UInt8 = KeyPathMapping.slash
+        return roots.contains { root, isPath in
+            // A prefix such as `app.` ends within the first name of its keys.
+            let partialName = Array(
+                root.suffix(from: root.lastIndex(of: slash).map { $0 + 1 } ?? 0))
+            let directories = root.dropLast(partialName.count).split(separator: slash)
+                .filter { !$0.elementsEqual(".".utf8) }.map(Array.init)
+            // A name such as `tmp` means any directory of that name, and not one above the source.
+            if isPath, !pattern.isAnchored, pattern.covers(path: directories + [[0]]) {
+                return false
             }
-            for (kind, verb) in [
-                (ImportPlan.Change.Kind.deleted, "deletes"), (.changed, "overwrites"),
-            ] {
-                let keys: [String] = unprotected.filter { $0.kind == kind }.map {
-                    String(rawBytes: $0.key).shellQuoted
+            return (0...directories.count).dropFirst(partialName.isEmpty ? 1 : 0).contains {
+                depth in
+                keys.contains {
+                    pattern.covers(
+                        path: directories.suffix(depth)
+                            + KeyPathMapping.path(ofKey: partialName + $0))
                 }
-                guard !keys.isEmpty else { continue }
-                Output.printError(
-                    "warning: this import \(verb) \(Words.list(keys)), although --exclude "
-                        + "\(pattern.argument.shellQuoted) would match the full key. Patterns are "
-                        + "relative; to protect a key, leave \(String(rawBytes: prefix).shellQuoted) "
-                        + "out of the pattern")
             }
         }
-    }
-
-    private func matchesWithPrefix(_ pattern: PathPattern, _ keys: [[UInt8]]) -> Bool {
-        [source, destination].contains { prefix in
-            keys.contains { Self.matches(pattern, $0, after: prefix) }
-        }
-    }
-
-    private static func matches(_ pattern: PathPattern, _ key: [UInt8], after prefix: [UInt8])
-        -> Bool
-    {
-        trailingParts(of: prefix).contains { pattern.covers(key: $0 + key) }
-    }
-
-    /// `shop/prod/` and `prod/` for `/shop/prod/`. A pattern's leading slash only anchors it.
-    private static func trailingParts(of prefix: [UInt8]) -> [[UInt8]] {
-        prefix.split(separator: KeyPathMapping.slash).map { Array(prefix[$0.startIndex...]) }
     }
 
     /// Without their prefix. Empty if some are unreadable: only `--prune` needs to read all.

@@ -1,5 +1,5 @@
 /// Converts arguments into the form that the parser accepts. As in etcdctl, global flags can
-/// precede the command, and boolean flags can be written `--prefix=true`.
+/// precede the command or the subcommand, and boolean flags can be written `--prefix=true`.
 enum ArgumentRewriting {
     static let globalsWithValue: Set<String> = [
         "--endpoints", "--dial-timeout", "--command-timeout", "--write-out", "-w",
@@ -7,40 +7,55 @@ enum ArgumentRewriting {
         "--user", "--password", "--profile",
     ]
     private static let globalFlags: Set<String> = ["--hex", "--insecure-skip-tls-verify"]
-    /// The boolean flags. Only these are rewritten, because `--put=ready=true` has a real value.
-    private static let flags: Set<String> = [
-        "--hex", "--prefix", "--from-key", "--keys-only", "--count-only", "--print-value-only",
-        "--raw", "--prev-kv", "--ignore-value", "--ignore-lease", "--interactive", "--dry-run",
-        "--progress-notify", "--initial", "--physical", "--keys", "--once", "--cluster",
-        "--skip-hash-check", "--mark-compacted", "--without-users", "--summary", "--watch",
-        "--insecure-skip-tls-verify",
-        "--no-password", "--detail", "--atomic", "--prune", "--wait", "--require-applied",
-        "--diff", "--exit-code", "--print-id-only",
+    /// The flags that `endpoint` takes for all of its subcommands.
+    private static let groupFlags: Set<String> = ["--cluster"]
+    /// The boolean flags. Only these are rewritten, because `--put=ready=true` has a real value. A
+    /// test compares the list with the parser's.
+    static let flags: Set<String> = [
+        "--all", "--allow-empty", "--allow-fenced", "--atomic", "--cluster",
+        "--continue-on-failure", "--count-only", "--detail", "--diff", "--dry-run", "--exact",
+        "--exit-code", "--expand", "--explain", "--fence", "--force", "--from-key", "--hex",
+        "--ignore-alarms", "--ignore-lease", "--ignore-value", "--include-vcs", "--initial",
+        "--insecure-skip-tls-verify", "--interactive", "--keys", "--keys-only", "--learner",
+        "--listen", "--mark-compacted", "--no-atomic", "--no-initial", "--no-password",
+        "--no-require-applied", "--no-variables", "--once", "--overwrite", "--physical", "--prefix",
+        "--prev-kv",
+        "--print-id-only", "--print-value-only", "--progress-notify", "--prune", "--range", "--raw",
+        "--require-applied", "--require-quorum", "--reset", "--resume", "--revert", "--show-values",
+        "--skip-hash-check", "--skip-unready", "--stop", "--summary", "--wait",
+        "--wait-for-majority", "--watch", "--with-password", "--without-users", "--yes", "--zones",
+    ]
+    /// The flags whose absence does not mean false, and which therefore have an opposite.
+    private static let invertibleFlags: Set<String> = [
+        "--atomic", "--initial", "--require-applied",
     ]
 
     static func rewrite(_ arguments: [String]) -> [String] {
         let end = arguments.firstIndex(of: "--") ?? arguments.endIndex
-        let own = plainFlags(Array(arguments[..<end]))
-        var moved: [String] = []
-        var position = 0
-        while position < own.count {
-            let argument = own[position]
-            let name = String(argument.prefix { $0 != "=" })
-            let hasAttachedValue: Bool = globalsWithValue.contains(name) && name != argument
-            if globalFlags.contains(argument) || hasAttachedValue {
-                moved.append(argument)
-                position += 1
-            } else if globalsWithValue.contains(argument), position + 1 < own.count {
-                moved += own[position...position + 1]
-                position += 2
-            } else {
-                break
-            }
-        }
+        var rest = plainFlags(Array(arguments[..<end]))[...]
+        var moved = takeLeadingFlags(from: &rest)
+        let command = rest.popFirst()
+        moved += takeLeadingFlags(from: &rest)
         // The parser allows only one list of operands, and drops the first `--`. `run` has two
         // lists, so it gets a second one as their boundary.
-        if own.dropFirst(position).first == "run", end < arguments.endIndex { moved.append("--") }
-        return Array(own[position...]) + moved + Array(arguments[end...])
+        if command == "run", end < arguments.endIndex { moved.append("--") }
+        return [command].compactMap(\.self) + rest + moved + arguments[end...]
+    }
+
+    /// Removes the flags that may precede a command or a subcommand, with their values.
+    private static func takeLeadingFlags(from rest: inout ArraySlice<String>) -> [String] {
+        var taken: [String] = []
+        while let argument = rest.first {
+            let name = String(argument.prefix { $0 != "=" })
+            let count = globalsWithValue.contains(argument) ? 2 : 1
+            guard
+                globalsWithValue.contains(name) || globalFlags.union(groupFlags).contains(argument),
+                count <= rest.count
+            else { break }
+            taken += rest.prefix(count)
+            rest.removeFirst(count)
+        }
+        return taken
     }
 
     /// The global flags among the arguments, with their values.
@@ -58,7 +73,7 @@ enum ArgumentRewriting {
         return found
     }
 
-    /// `--flag=true` becomes `--flag`, `--flag=false` is dropped, and `-w=json` and `-wjson` become
+    /// `--flag=true` becomes `--flag`, `--flag=false` is dropped or inverted, and `-w=json` and `-wjson` become
     /// `-w json`.
     private static func plainFlags(_ arguments: [String]) -> [String] {
         var plain: [String] = []
@@ -68,7 +83,9 @@ enum ArgumentRewriting {
             if isFlag, ["true", "1"].contains(parts[1].lowercased()) {
                 plain.append(String(parts[0]))
             } else if isFlag, ["false", "0"].contains(parts[1].lowercased()) {
-                continue
+                if invertibleFlags.contains(String(parts[0])) {
+                    plain.append("--no-" + parts[0].dropFirst(2))
+                }
             } else if argument.hasPrefix("-w"), argument.count > 2 {
                 let value = argument.dropFirst(2)
                 plain += ["-w", String(value.hasPrefix("=") ? value.dropFirst() : value)]

@@ -27,6 +27,21 @@ enum UsageHints {
         ("ls", ["-l", "-la"], "for revisions, times and authors, use kvctl blame"),
     ]
 
+    /// Rejects `--wait 1m`, as `endpoint health` takes it. Elsewhere the flag has no value, so the
+    /// parser would take the duration for a key or a value.
+    static func checkWait(in arguments: [String]) throws(CommandFailure) {
+        guard arguments.first != "endpoint" else { return }
+        let words = arguments.prefix { $0 != "--" }.flatMap {
+            $0.hasPrefix("--wait=") ? ["--wait", String($0.trimmingPrefix("--wait="))] : [$0]
+        }
+        guard let next = words.drop(while: { $0 != "--wait" }).dropFirst().first,
+            DurationArgument(argument: next) != nil
+        else { return }
+        throw .usage(
+            "--wait takes no duration; to limit the wait, write --wait --timeout \(next). If "
+                + "\(next) is the key or the value, put it before --wait")
+    }
+
     /// The lines of a usage error, of which the last one names the help.
     static func lines(of failure: CommandFailure, _ arguments: [String]) -> [String] {
         let help: [String] = failure.lines.suffix(1)

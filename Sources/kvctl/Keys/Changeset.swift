@@ -5,12 +5,21 @@ import MartletClientCommand
 
 /// The flag of commands that write a `Changeset`.
 struct AtomicOption: ParsableArguments {
-    @Flag(help: "Write nothing unless the whole change fits into one transaction.")
-    var atomic: Bool = false
+    /// Nil if neither flag is given.
+    @Flag(
+        inversion: .prefixedNo,
+        help: """
+            Write one transaction or nothing, or allow batches. By default, batches are allowed \
+            only if all keys are new.
+            """)
+    var atomic: Bool?
+
+    /// - Parameter byDefault: whether batches are harmless, or were chosen earlier.
+    func allowsBatches(byDefault: Bool) -> Bool { atomic.map { !$0 } ?? byDefault }
 }
 
 /// The keys that one command changes. They are written in one transaction if the server accepts
-/// it, and otherwise in batches, after a warning.
+/// it, and otherwise in batches or not at all.
 ///
 /// A member's limits are settings that the API does not reveal, so the server decides: it rejects
 /// an oversized transaction before it proposes any of it.
@@ -21,20 +30,20 @@ struct Changeset<Item> {
 
     let items: [Item]
     private let byteCount: (Item) -> Int
-    private let mustBeAtomic: Bool
-    /// Whether the change is known to need batches, and the user has been told.
+    private let allowsBatches: Bool
+    /// Whether the change is known to need batches.
     private var needsBatches: Bool = false
 
-    init(_ items: [Item], _ option: AtomicOption, byteCount: @escaping (Item) -> Int) {
+    init(_ items: [Item], allowsBatches: Bool, byteCount: @escaping (Item) -> Int) {
         self.items = items
-        mustBeAtomic = option.atomic
+        self.allowsBatches = allowsBatches
         self.byteCount = byteCount
     }
 
     /// Offers all items to the server as one transaction.
     ///
     /// - Parameter send: sends the transaction, or a rehearsal of it.
-    /// - Returns: nil if it is too large, after warning of that. With `--atomic`, throws instead.
+    /// - Returns: nil if it is too large. Throws instead if batches are not allowed.
     mutating func sendWhole<Response>(
         _ send: ([Item]) async throws -> Response
     ) async throws -> Response? {
@@ -50,17 +59,14 @@ struct Changeset<Item> {
                 limit = exceeded
             }
         }
-        let cause: String =
-            "\(Words.count(items.count, "key")) with \(Printer.size(Int64(bytes))) exceed the "
-            + "server's \(limit.rawValue)"
-        guard !mustBeAtomic else {
+        guard allowsBatches else {
             throw CommandFailure(
-                "the change cannot be atomic, so nothing was written: \(cause). Change fewer keys "
-                    + "at a time, raise that limit, or omit --atomic")
+                "the change cannot be atomic, so nothing was written: "
+                    + "\(Words.count(items.count, "key")) with \(Printer.size(Int64(bytes))) exceed "
+                    + "the server's \(limit.rawValue). Change fewer keys at a time, or raise that "
+                    + "limit. With --no-atomic, kvctl writes batches, between which readers see old "
+                    + "and new values together")
         }
-        Output.note(
-            "kvctl: warning: this change is not atomic: \(cause). Readers can see old and new "
-                + "values together between its batches; --atomic refuses such a change")
         needsBatches = true
         return nil
     }

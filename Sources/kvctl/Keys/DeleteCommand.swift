@@ -8,11 +8,19 @@ struct DeleteCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "del", abstract: "Delete a key or a range of keys.",
         discussion: """
-            Prints the number of deleted keys; zero is not an error. Deleting all keys requires \
-            an explicit empty prefix: kvctl del --prefix ""
+            Prints the number of deleted keys; zero is not an error.
+
+              kvctl del KEY
+              kvctl del config/ --prefix
+              kvctl del FIRST END --range
             """)
 
     @OptionGroup var range: RangeArguments
+
+    @Flag(name: .customLong("range"), help: "Delete all keys from KEY up to the end of the range.")
+    var isRange: Bool = false
+
+    @OptionGroup var everything: AllKeysOption
 
     @Flag(help: "Print the deleted key-value pairs.")
     var prevKv = false
@@ -25,10 +33,16 @@ struct DeleteCommand: AsyncParsableCommand {
     @OptionGroup var globals: GlobalOptions
 
     func validate() throws {
-        guard range.hasKey else {
+        try everything.check(range.key, usage: "del --all")
+        if isRange, range.rangeEnd?.isEmpty ?? true {
             throw ValidationError(
-                "the key is missing; check for an unset variable. To delete every key, run "
-                    + "kvctl del --prefix \"\"")
+                "--range needs the start and the end of the range; check for an unset variable")
+        }
+        if let end = range.rangeEnd, !isRange {
+            throw ValidationError(
+                "del takes one key, so run it once for each. To delete all keys from the first up to "
+                    + "the second, run: kvctl del \(range.key.shellQuoted) \(end.shellQuoted) --range"
+            )
         }
     }
 
@@ -42,6 +56,7 @@ struct DeleteCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try globals.makeClient(reason: change.reason)
+        try await UnconfirmedChanges(in: [range.range], client).checkNone(globals) { $1.isDeletion }
         if dryRun { return try await show(client) }
         let writer = try await ChangeWriter(client, change)
         let response = try await writing(check: checkCommand) { () throws(KVClientError) in
@@ -49,9 +64,6 @@ struct DeleteCommand: AsyncParsableCommand {
         }
         guard response.deleted > 0 else {
             Output.write(globals.printer.delete(response))
-            if let lease = writer.lease {
-                await UnconfirmedChanges.warn(in: [range.range], except: lease, globals, client)
-            }
             return await range.noteNoMatch(client)
         }
         Output.write(globals.printer.awaitingConfirmation(of: writer).delete(response))
@@ -74,7 +86,7 @@ struct DeleteCommand: AsyncParsableCommand {
 
     private var checkCommand: String {
         let flags =
-            if range.prefix {
+            if range.prefix || everything.all {
                 " --prefix"
             } else if range.fromKey {
                 " --from-key"

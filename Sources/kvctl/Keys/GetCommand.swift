@@ -4,58 +4,6 @@ import KVClient
 import MartletClientCommand
 import MartletSettings
 
-/// The arguments that select a key or a range.
-struct RangeArguments: ParsableArguments {
-    @Argument(
-        help: ArgumentHelp("The key, prefix or start of the range.", valueName: "key"))
-    private var first: String?
-
-    @Argument(help: "The end of the range (exclusive).")
-    var rangeEnd: String?
-
-    @Flag(help: "Select all keys with the prefix KEY.")
-    var prefix = false
-
-    @Flag(help: "Select all keys greater than or equal to KEY.")
-    var fromKey = false
-
-    func validate() throws {
-        if prefix && fromKey {
-            throw ValidationError("--prefix and --from-key are mutually exclusive")
-        }
-        if rangeEnd != nil, prefix || fromKey {
-            throw ValidationError("a range end cannot be combined with --prefix or --from-key")
-        }
-        if key.isEmpty, !prefix, !fromKey {
-            throw ValidationError(
-                "the key is missing; an empty key requires --prefix or --from-key")
-        }
-    }
-
-    var key: String { first ?? "" }
-
-    /// False if the argument is missing, as with an unset shell variable. A read then covers all
-    /// keys.
-    var hasKey: Bool { first != nil }
-
-    var range: KeyRange {
-        let start = key.rawBytes
-        if prefix { return .prefix(start) }
-        if fromKey { return .from(start) }
-        if let rangeEnd { return .range(start, rangeEnd.rawBytes) }
-        return .key(start)
-    }
-
-    var isSingleKey: Bool {
-        if case .key = range { return true }
-        return false
-    }
-
-    /// Prints a hint if the arguments match nothing because of a leading slash or a forgotten
-    /// `--prefix`.
-    func noteNoMatch(_ client: KVClient) async { await SlashHint.note(forRange: range, client) }
-}
-
 /// `kvctl get`.
 struct GetCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -75,6 +23,18 @@ struct GetCommand: AsyncParsableCommand {
 
     @Option(help: "Read at this revision.")
     var rev: Int64 = 0
+
+    @Option(help: "Omit keys that were last modified before this revision.")
+    var minModRev: Int64 = 0
+
+    @Option(help: "Omit keys that were last modified after this revision.")
+    var maxModRev: Int64 = 0
+
+    @Option(help: "Omit keys that were created before this revision.")
+    var minCreateRev: Int64 = 0
+
+    @Option(help: "Omit keys that were created after this revision.")
+    var maxCreateRev: Int64 = 0
 
     @Option(help: "Sort by create, key, modify, value or version.")
     var sortBy: SortKey?
@@ -101,10 +61,18 @@ struct GetCommand: AsyncParsableCommand {
 
     @OptionGroup var globals: GlobalOptions
 
+    /// Whether the server is to send the latest keys in their order, and none is filtered out.
+    private var isPlainRead: Bool {
+        sortBy == nil && order == nil && consistency == .linearizable
+            && [minModRev, maxModRev, minCreateRev, maxCreateRev].allSatisfy { $0 == 0 }
+    }
+
     func validate() throws {
-        if subscriber.text != nil, sortBy != nil || order != nil || consistency == .serializable {
+        try range.checkForRead()
+        if subscriber.text != nil, !isPlainRead {
             throw ValidationError(
-                "--as cannot be combined with --sort-by, --order or --consistency s")
+                "--as cannot be combined with --sort-by, --order, --consistency s or a filter by "
+                    + "revision")
         }
         if [keysOnly, printValueOnly, raw].filter({ $0 }).count > 1 {
             throw ValidationError(
@@ -119,6 +87,10 @@ struct GetCommand: AsyncParsableCommand {
         var request = Etcd.RangeRequest.keys(range.range)
         request.limit = limit
         request.revision = rev
+        request.minModRevision = minModRev
+        request.maxModRevision = maxModRev
+        request.minCreateRevision = minCreateRev
+        request.maxCreateRevision = maxCreateRev
         request.keysOnly = keysOnly
         request.countOnly = countOnly
         request.serializable = consistency == .serializable
@@ -139,7 +111,7 @@ struct GetCommand: AsyncParsableCommand {
         if response.count == 0 { await range.noteNoMatch(client) }
         if raw, let pair = response.kvs.first { return Output.write([UInt8](pair.value)) }
         Output.write(globals.printer.get(response, content: content, isCountOnly: countOnly))
-        if range.isSingleKey, response.count == 0, !countOnly {
+        if range.isSingleKey, response.kvs.isEmpty, !countOnly {
             throw CommandFailure("key \"\(range.key)\" not found")
         }
     }
@@ -152,9 +124,7 @@ struct GetCommand: AsyncParsableCommand {
     /// Whether the output is the whole range in key order, without a header or a count.
     private var isStreamable: Bool {
         !range.isSingleKey && globals.writeOut == .simple && !globals.printer.showsFields
-            && !countOnly && limit == 0
-            && sortBy == nil && order == nil && consistency == .linearizable
-            && subscriber.text == nil
+            && !countOnly && limit == 0 && isPlainRead && subscriber.text == nil
     }
 
     /// Prints a range of any size with bounded memory.

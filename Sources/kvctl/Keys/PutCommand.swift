@@ -12,8 +12,8 @@ struct PutCommand: AsyncParsableCommand {
         commandName: "put", abstract: "Write a key.",
         discussion: """
             The value comes from the second argument, from --file, or from stdin if the argument \
-            is "-" or omitted. Put "--" before a value that starts with "-". An empty value \
-            requires an explicit "" or "-"; otherwise empty stdin is an error.
+            is "-" or omitted. Put "--" before a value that starts with "-". Empty stdin is an \
+            error; write an empty value as "".
 
               kvctl put KEY VALUE
               kvctl put KEY --file photo.png
@@ -41,7 +41,7 @@ struct PutCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Attach the key to a new lease, so that it expires after this duration.",
+            "Delete the key after this duration. An existing key must already have a lease.",
             valueName: "time"))
     var ttl: LeaseTTL?
 
@@ -91,22 +91,7 @@ struct PutCommand: AsyncParsableCommand {
     private func readValue(_ client: KVClient) async throws -> [UInt8] {
         if ignoreValue { return [] }
         if let fromRev { return try await pastValue(fromRev, client) }
-        return try ValueInput.read(value, file: file) ?? unnamedInput()
-    }
-
-    /// Reads stdin when no source is specified. Empty input is an error, because in a script it
-    /// usually means an unset variable, which must not erase the value.
-    private func unnamedInput() throws -> [UInt8] {
-        if Output.isTerminal(STDIN_FILENO) {
-            Output.note("kvctl: type the value; press Ctrl-D on an empty line to finish")
-        }
-        let value = try FileIO.readStandardInput()
-        guard !value.isEmpty else {
-            throw CommandFailure.usage(
-                "the value is missing and stdin is empty; check for an unset variable. To store an "
-                    + "empty value, run kvctl put \(key.shellQuoted) \"\"")
-        }
-        return value
+        return try ValueInput.read(value, file: file) ?? ValueInput.standardInput()
     }
 
     private func pastValue(_ revision: Int64, _ client: KVClient) async throws -> [UInt8] {
@@ -139,17 +124,16 @@ struct PutCommand: AsyncParsableCommand {
     func run() async throws {
         let client = try globals.makeClient(reason: change.reason)
         var request = request(value: try await readValue(client))
+        // With --ignore-value, the user has asked for nothing but the expiry of the stored value.
+        if ttl != nil, !ignoreValue {
+            try await PermanentKeys.checkNone(among: [key.rawBytes], flag: "--ttl", client, globals)
+        }
         var wait: WriteWait? = try await WriteWait(
             for: .put(key: key.rawBytes, value: request.value), waiting, waiting.options.begin(),
             client, globals)
         let writer = try await ChangeWriter(client, change)
         var granted: Etcd.LeaseGrantResponse?
-        var replaced: Etcd.KeyValue?
-        if let ttl {
-            granted = try await client.leaseGrant(ttlSeconds: ttl.seconds)
-            // Asking the put for the previous pair would make it need read permission.
-            replaced = try? await client.get(key.rawBytes)
-        }
+        if let ttl { granted = try await client.leaseGrant(ttlSeconds: ttl.seconds) }
         request.lease = granted?.id ?? request.lease
         let response: Etcd.PutResponse
         do {
@@ -169,13 +153,6 @@ struct PutCommand: AsyncParsableCommand {
             Output.note(
                 "kvctl: the key expires in \(granted.ttl)s unless you run: "
                     + globals.connection.suggestion(command))
-        }
-        if let replaced, replaced.lease == 0 {
-            Output.printError(
-                "warning: \(key.shellQuoted) was permanent, and its previous value does not return "
-                    + "when it expires; to restore that, run: "
-                    + globals.connection.suggestion(
-                        "kvctl put \(key.shellQuoted) --from-rev \(replaced.modRevision)"))
         }
         writer.printConfirmationHint(globals)
         noteFileReference()

@@ -121,12 +121,23 @@ struct TxnText {
                         "in \"\(line)\": a transaction cannot wait; afterwards, run kvctl rollout "
                             + "status --app NAME --wait")
                 }
+                guard put.ttl == nil else {
+                    throw CommandFailure.usage(
+                        "in \"\(line)\": a transaction cannot grant a lease; use --lease with the ID "
+                            + "from kvctl lease grant")
+                }
+                try checkPermanent(put.change, in: line)
                 operation.requestPut = put.request(value: (put.value ?? "").rawBytes)
             case "get":
                 operation.requestRange = try GetCommand.parse(Array(words.dropFirst())).request
             case "del":
-                operation.requestDeleteRange =
-                    try DeleteCommand.parse(Array(words.dropFirst())).request
+                let deletion = try DeleteCommand.parse(Array(words.dropFirst()))
+                guard !deletion.dryRun else {
+                    throw CommandFailure.usage(
+                        "in \"\(line)\": a transaction has no dry run; use get with --count-only")
+                }
+                try checkPermanent(deletion.change, in: line)
+                operation.requestDeleteRange = deletion.request
             default:
                 throw CommandFailure.usage("unknown operation \"\(words[0])\"; use get, put or del")
             }
@@ -136,6 +147,15 @@ struct TxnText {
             throw .usage("in \"\(line)\": \(KVCtl.message(for: error))")
         }
         return operation
+    }
+
+    private static func checkPermanent(_ change: ChangeOptions, in line: String)
+        throws(CommandFailure)
+    {
+        guard change.confirmWithin != nil else { return }
+        throw .usage(
+            "in \"\(line)\": --confirm-within applies to the whole transaction; pass it to kvctl txn"
+        )
     }
 }
 

@@ -10,11 +10,17 @@ struct RegistrationOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "A key and value to attach to the lease. Repeatable.", valueName: "key=value"))
+            "A key and value to attach to the lease. The key must not be permanent. Repeatable.",
+            valueName: "key=value"))
     var put: [KeyValueText] = []
 
     func validate() throws {
         if ttl.seconds <= 0 { throw ValidationError("--ttl must be positive") }
+    }
+
+    /// Fails if one of the keys is permanent.
+    func checkKeys(_ client: KVClient, _ globals: GlobalOptions) async throws {
+        try await PermanentKeys.checkNone(among: put.map(\.key), flag: "--put", client, globals)
     }
 }
 
@@ -107,7 +113,8 @@ actor KeyRegistration {
         guard isWanted != isDeclared else { return }
         isDeclared = isWanted
         guard isWanted else { return keys.release() }
-        keys.declare(options.put.map { ($0.key, KeyDeclaration($0.value)) })
+        keys.declare(
+            options.put.map { ($0.key, KeyDeclaration($0.value, sparesPermanentKey: true)) })
     }
 
     private func watchAndReport() async {

@@ -32,9 +32,11 @@ struct LeaseRunCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let keys = KeyRegistration(try globals.makeClient(), registration)
+        let client = try globals.makeClient()
+        let keys = KeyRegistration(client, registration)
         try await Supervisor.supervise { supervisor in
             do {
+                try await registration.checkKeys(client, globals)
                 try await keys.start()
                 let exit = try await supervisor.start { () throws(CommandFailure) in
                     try ChildProcess.startGuarded(command, as: .leaseHolder, grace: Self.grace)

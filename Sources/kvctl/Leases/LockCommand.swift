@@ -7,9 +7,9 @@ struct LockCommand: AsyncParsableCommand {
         commandName: "lock", abstract: "Hold a lock while a command runs.",
         discussion: """
             Acquires the lock in FIFO order and starts the command. The lock is released when the \
-            command exits, or within --ttl if kvctl is killed. If the lock is lost, the command \
-            receives TERM, and after --grace it is killed with all its child processes. Exits \
-            with the command's exit code, or with 1 after a loss.
+            command exits, or within --ttl plus --grace if kvctl is killed. If the lock is lost, \
+            the command receives TERM, and after --grace it is killed with all its child \
+            processes. Exits with the command's exit code, or with 1 after a loss.
 
             Without a command, prints the lock's key and holds the lock until a signal arrives.
 

@@ -7,7 +7,10 @@ import Synchronization
 
 /// The options that `kvctl lock` and `kvctl elect` share.
 struct LockOptions: ParsableArguments {
-    @Option(help: "Lease TTL, such as 30s: the time until the next holder follows a killed kvctl.")
+    @Option(
+        help:
+            "Give up the lock if it cannot be renewed for this long. The lease lasts --grace longer."
+    )
     var ttl: LeaseTTL = .standard
 
     @Option(
@@ -28,8 +31,8 @@ struct LockOptions: ParsableArguments {
 /// `KVClient.withLock` queues for the lock and renews its lease. The command starts once the lock
 /// is held, and the lock is released after the command has exited. If the lock is lost, the command
 /// gets TERM, and KILL after the grace period. It runs under a guard process, which also stops it
-/// if kvctl is killed. The next holder may start during that grace period, so the command receives
-/// the fencing token in `ETCD_LOCK_REV`.
+/// if kvctl is killed. The lease outlasts that grace period. A paused command or a revoked lease can
+/// still cause an overlap, so the command receives the fencing token in `ETCD_LOCK_REV`.
 struct LockHolder {
     let globals: GlobalOptions
     let options: LockOptions
@@ -40,6 +43,9 @@ struct LockHolder {
 
     /// Runs the command, and exits with its exit code.
     func run() async throws {
+        guard !name.isEmpty else {
+            throw CommandFailure.usage("the name is empty; check for an unset variable")
+        }
         let client: KVClient = try globals.makeClient()
         let value: [UInt8] = proposal ?? Array(ApplicationKeys.encoded(ProcessIdentity.current))
         let hint = Task {
@@ -53,6 +59,7 @@ struct LockHolder {
             do {
                 return try await client.withLock(
                     name.rawBytes, value: value, ttlSeconds: options.ttl.seconds,
+                    graceSeconds: options.grace.wholeSeconds,
                     timeout: options.timeout?.duration, onInterruption: Self.report
                 ) { lock in
                     isHolder.store(true, ordering: .relaxed)

@@ -17,7 +17,7 @@ struct RolloutCommand: AsyncParsableCommand {
               kvctl rollout start config --from ./new --to 10%
               kvctl rollout status config --wait
               kvctl rollout widen config --to 50%
-              kvctl rollout promote config
+              kvctl rollout promote config --wait
 
             If a subscriber fails to apply the new values, all subscribers revert to the stable \
             ones.
@@ -188,7 +188,7 @@ struct RolloutCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Make the staged values the stable values for all clients.",
             discussion: """
-                Warns unless all selected subscribers, and at least one, have applied the staged \
+                Fails unless all selected subscribers, and at least one, have applied the staged \
                 values. Without -m, the change history records the reason of `rollout start`.
                 """)
 
@@ -197,8 +197,9 @@ struct RolloutCommand: AsyncParsableCommand {
 
         @OptionGroup var waiting: WaitOptions
 
-        @Flag(help: "Fail unless all selected subscribers have applied the staged values.")
-        var requireApplied: Bool = false
+        @Flag(
+            inversion: .prefixedNo, help: "Promote only values that the subscribers have applied.")
+        var requireApplied: Bool = true
 
         @OptionGroup var atomicity: AtomicOption
 
@@ -214,15 +215,13 @@ struct RolloutCommand: AsyncParsableCommand {
                 if let gap = wait.progress.gap { Output.printError("warning: \(gap)") }
                 return
             }
-            let problem: String = failure ?? wait.progress.summary
-            guard !requireApplied else {
-                throw CommandFailure(
-                    "cannot promote: \(problem). See kvctl rollout status "
-                        + "\(prefix.shellQuoted) --wait")
-            }
-            Output.note(
-                "kvctl: warning: \(problem). Promoting anyway; --wait or --require-applied "
-                    + "prevents this")
+            guard requireApplied else { return }
+            let command: String = globals.connection.suggestion(
+                "kvctl rollout promote \(prefix.shellQuoted)")
+            throw CommandFailure(
+                "cannot promote: \(failure ?? wait.progress.summary). To wait for the subscribers, "
+                    + "run: \(command) --wait. To promote untested values, run: \(command) "
+                    + "--no-require-applied")
         }
 
         func run() async throws {
@@ -242,7 +241,7 @@ struct RolloutCommand: AsyncParsableCommand {
                 reason.text = inherited
                 rollouts = Rollouts(try globals.makeClient(reason: reason))
             }
-            let count = try await rollouts.promote(entry, atomicity) { try approve(wait) }
+            let count = try await rollouts.promote(entry, atomicity, globals) { try approve(wait) }
             Output.write(
                 globals.printer.result(
                     "promoted \(Words.count(count, "value"))",

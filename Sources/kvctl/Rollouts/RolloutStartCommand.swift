@@ -27,7 +27,9 @@ extension RolloutCommand {
                 The key, or with --from or --from-prefix the key prefix; "config" then means \
                 "config/".
                 """)
-        var prefix: String
+        var prefix: String = ""
+
+        @OptionGroup var everything: AllKeysOption
 
         @Argument(help: "The key's new value, or \"-\" for stdin.")
         var value: String?
@@ -70,6 +72,7 @@ extension RolloutCommand {
                 throw ValidationError(
                     "give exactly one of a value, --file, --from and --from-prefix")
             }
+            try everything.check(prefix, usage: "rollout start --all --from DIRECTORY --to TARGET")
             guard origin != nil || files.exclude.isEmpty else {
                 throw ValidationError("--exclude requires --from or --from-prefix")
             }
@@ -147,12 +150,7 @@ extension RolloutCommand {
             }
             ImportCommand.show(plan.changes, globals.printer)
             await OverwriteNotes.print(for: plan, client, globals.printer)
-            if plan.unchangedCount > 0 {
-                await UnconfirmedChanges.warn(
-                    in: [.prefix(rollout.prefix)], except: nil, globals, client)
-            } else {
-                await SlashHint.note(for: rollout.prefix, client)
-            }
+            if plan.unchangedCount == 0 { await SlashHint.note(for: rollout.prefix, client) }
             // Only the file with a directory's own value has a key outside the prefix.
             if let other = plan.changes.first(where: { !$0.key.starts(with: rollout.prefix) }),
                 case .file(_, let path)? = other.content

@@ -33,16 +33,23 @@ extension Rollouts {
     ///
     /// - Parameter approve: called before the first write, if nothing else prevents the promotion.
     func promote(
-        _ entry: Entry, _ atomicity: AtomicOption, approve: () throws -> Void
+        _ entry: Entry, _ atomicity: AtomicOption, _ globals: GlobalOptions,
+        approve: () throws -> Void
     ) async throws -> Int {
         try Self.checkComplete(entry)
         try Self.checkAccepted(entry)
-        try await checkStable(entry)
+        // The revert of an unconfirmed change would undo the promotion.
+        let keys = Set(entry.values.map(Self.stableKey))
+        try await UnconfirmedChanges(in: [.prefix(entry.rollout.prefix)], client).checkNone(globals)
+        {
+            key, _ in keys.contains(key)
+        }
         let promotions = try await missing(entry)
         try await StoredRules.check(
             promotions.lazy.map { ([UInt8]($0.key), [UInt8]($0.value)) }, client)
         try approve()
-        var changeset = Changeset(promotions, atomicity) {
+        let isAllowed = atomicity.allowsBatches(byDefault: promotions.allSatisfy { $0.old == nil })
+        var changeset = Changeset(promotions, allowsBatches: isAllowed) {
             $0.key.count + $0.value.count
         }
         if try await changeset.sendWhole({ try await commit($0, entry, isLast: true) }) == nil {
@@ -83,7 +90,8 @@ extension Rollouts {
             throw CommandFailure(
                 lines: error.lines + [
                     "  At least \(count) of \(changeset.items.count) values are already promoted, "
-                        + "and all subscribers get the staged ones. To resume: kvctl rollout promote \(prefix). To revert: kvctl rollout "
+                        + "and all subscribers get the staged ones. To resume: kvctl rollout promote "
+                        + "\(prefix) --no-atomic --no-require-applied. To revert: kvctl rollout "
                         + "abort \(prefix), which names the undo of those values"
                 ], status: error.status)
         }
@@ -138,18 +146,6 @@ extension Rollouts {
         guard entry.rollout.stopsOnFailure else { return [] }
         let range = KeyRange.prefix(Rollout.failureKey(entry.rollout.prefix))
         return [.noPuts(in: range, after: entry.readAt)]
-    }
-
-    /// Fails if one of the keys has an unconfirmed change, whose revert would undo the promotion.
-    private func checkStable(_ entry: Entry) async throws {
-        let keys = Set(entry.values.map(Self.stableKey))
-        for will in await UnconfirmedChanges.all(client) {
-            guard let key = will.keys.first(where: keys.contains) else { continue }
-            let id = LeaseText.hex(will.lease)
-            throw CommandFailure(
-                "cannot promote: \(String(rawBytes: [UInt8](key))) has an unconfirmed change; first run "
-                    + "kvctl confirm \(id), or kvctl confirm \(id) --revert")
-        }
     }
 
     /// The staged values that are not stable yet. Fails if a stable value was changed or deleted

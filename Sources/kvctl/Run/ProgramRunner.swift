@@ -134,6 +134,11 @@ struct ProgramRunner {
     private mutating func initialState(given state: ConfigurationState) async throws -> State {
         await source.noteEmptyPrefixes(of: state)
         try await application?.checkPermissions()
+        do {
+            try await options.registration.checkKeys(client, options.globals)
+        } catch let error as KVClientError where error.isRetryable {
+            // An outage must not prevent the start. The registration spares such a key anyway.
+        }
         recorder.record(comparison: delivery.comparison(of: state))
         var newest: State.Version?
         var readFailure: CommandFailure?

@@ -33,11 +33,7 @@ actor LoadSampler {
     private var clusterID: UInt64?
 
     init(_ globals: GlobalOptions) throws(KVClientError) {
-        configuration = KVClientConfiguration(
-            endpoints: try globals.connection.endpointList(),
-            dialTimeout: globals.connection.dialTimeout.duration,
-            commandTimeout: globals.connection.commandTimeout.duration, userAgent: "kvctl",
-            tls: try globals.connection.tls(), user: try globals.connection.user())
+        configuration = try globals.connection.configuration(program: "kvctl")
     }
 
     /// One sample for each member, and one for each given endpoint that leads to none of them.

@@ -47,10 +47,17 @@ struct UndoCommand: AsyncParsableCommand {
         var laterChanges: Reversal.LaterChanges {
             if case .resumed = self { .keep } else { .refuse }
         }
+
+        var followsBatches: Bool {
+            if case .resumed = self { true } else { change.revisions.count > 1 }
+        }
     }
 
-    @Argument(help: "Consider only this key and the keys under PREFIX/ (default: all keys).")
-    var prefix = ""
+    @Argument(
+        help: ArgumentHelp(
+            "Consider only this key and the keys under PREFIX/ (default: all keys).",
+            valueName: "prefix"))
+    private var argument: String?
 
     @Option(
         help: ArgumentHelp(
@@ -74,6 +81,8 @@ struct UndoCommand: AsyncParsableCommand {
 
     var printer: Printer { globals.printer }
 
+    var prefix: String { argument ?? "" }
+
     var subtree: Subtree { Subtree(text: prefix) }
 
     /// The command that reverts one change, for a message.
@@ -83,6 +92,11 @@ struct UndoCommand: AsyncParsableCommand {
     }
 
     func validate() throws {
+        if argument == "" {
+            throw ValidationError(
+                "the prefix is empty; check for an unset variable. For a change of any key, omit it"
+            )
+        }
         guard let revision else { return }
         if revision <= 0 { throw ValidationError("--revision must be positive") }
         if resume { throw ValidationError("omit --resume; --revision is safe to repeat") }
@@ -101,7 +115,12 @@ struct UndoCommand: AsyncParsableCommand {
         try await warnOfBusyKeys(target.change, reader)
         try await StoredRules.check(difference.newValues, client, isDryRun: dryRun)
         try change.check(keyCount: difference.items.count)
-        var plan = RollbackPlan(difference.items, atomicity)
+        let skipped = Set(target.change.records.map(\.kv.key)).subtracting(
+            difference.items.map(\.key))
+        try await UnconfirmedChanges(in: subtree.ranges, client).checkNone(globals) { key, _ in
+            skipped.contains(key)
+        }
+        var plan = RollbackPlan(difference.items, atomicity, followsBatches: target.followsBatches)
         if dryRun || asks { try await plan.rehearse(client) }
         let result: String =
             difference.items.isEmpty
@@ -128,7 +147,6 @@ struct UndoCommand: AsyncParsableCommand {
                     ("changed", .integer(Int64(difference.items.count))),
                 ]))
         writer.printConfirmationHint(globals)
-        await UnconfirmedChanges.warn(in: subtree.ranges, except: writer.lease, globals, client)
         await marker.clear()
     }
 

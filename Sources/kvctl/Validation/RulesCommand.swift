@@ -43,12 +43,16 @@ struct RulesCommand: AsyncParsableCommand {
             discussion:
                 "Existing invalid values are kept, but the next write to each key must be valid.")
 
-        @Argument(help: "The key prefix; \"\" for all keys.")
-        var prefix: String
+        @Argument(help: ArgumentHelp("The key prefix; omit it with --all.", valueName: "prefix"))
+        private var first: String
 
         // Parsed this way because a bound can start with a minus sign.
-        @Argument(parsing: .allUnrecognized, help: "The rule, such as json or integer 1..10.")
-        var rule: [String]
+        @Argument(
+            parsing: .allUnrecognized,
+            help: ArgumentHelp("The rule, such as json or integer 1..10.", valueName: "rule"))
+        private var rest: [String] = []
+
+        @OptionGroup var everything: AllKeysOption
 
         @Option(
             help: "Read the rule's argument, such as a schema, from this file.", completion: .file()
@@ -67,6 +71,16 @@ struct RulesCommand: AsyncParsableCommand {
         @OptionGroup var reason: ReasonOption
 
         @OptionGroup var globals: GlobalOptions
+
+        var prefix: String { everything.all ? "" : first }
+        var rule: [String] { everything.all && !first.isEmpty ? [first] + rest : rest }
+
+        func validate() throws {
+            try everything.check(prefix, usage: "rules set --all RULE")
+            if rule.isEmpty {
+                throw ValidationError("the rule is missing; give it after the prefix")
+            }
+        }
 
         func run() async throws {
             // The rule collects all unrecognized arguments, so mistyped flags must be rejected
@@ -161,7 +175,7 @@ struct RulesCommand: AsyncParsableCommand {
             if rule.isExact, dir { throw .usage("--exact and --dir are mutually exclusive") }
             if prefix.isEmpty, rule.isExact || dir {
                 throw .usage(
-                    "--exact and --dir require a non-empty prefix; omit them to cover all keys")
+                    "--exact and --dir need a key or a prefix; omit them with --all")
             }
             let bytes = prefix.rawBytes
             return dir && bytes.last != UInt8(ascii: "/") ? bytes + [UInt8(ascii: "/")] : bytes
@@ -258,11 +272,15 @@ struct RulesCommand: AsyncParsableCommand {
             commandName: "del", abstract: "Delete the validation rule of a prefix.")
 
         @Argument(help: "The prefix, as printed by `kvctl rules list`.")
-        var prefix: String
+        var prefix: String = ""
+
+        @OptionGroup var everything: AllKeysOption
 
         @OptionGroup var reason: ReasonOption
 
         @OptionGroup var globals: GlobalOptions
+
+        func validate() throws { try everything.check(prefix, usage: "rules del --all") }
 
         func run() async throws {
             let client = try globals.makeClient(reason: reason)

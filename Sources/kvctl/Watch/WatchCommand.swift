@@ -72,6 +72,7 @@ struct WatchCommand: AsyncParsableCommand {
     var command: [String] = []
 
     func validate() throws {
+        try range.checkForRead()
         if delivery.subscriber != nil, rev != 0 || prevKv || progressNotify {
             throw ValidationError(
                 "--as starts from the current state; omit --rev, --prev-kv and --progress-notify"

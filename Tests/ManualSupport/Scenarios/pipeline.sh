@@ -63,8 +63,8 @@ scenario() {
         has_value /shop/workers $'13\r'
     done
 
-    kvctl import config --prefix /shop/ --exclude config/README.md --dry-run >logs/exclude 2>&1
-    printed exclude 'matches no file'
+    kvctl import config --prefix /shop/ --exclude config/README.md --dry-run >logs/exclude 2>&1 || true
+    printed exclude 'nothing was written; write the pattern relative to config'
     commit 4
     job deploy deploy 0
 

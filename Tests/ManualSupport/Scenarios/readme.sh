@@ -10,12 +10,16 @@ normalized() {
     sed -n '/^shop-N/p' "$1" | sort
 }
 
-# replay N CODE: runs the transcript's Nth command, and compares its exit code and standard output.
+# replay N CODE: runs the transcript's Nth command at a terminal, and answers yes to a question. It compares the
+# exit code, the standard output and the question.
 replay() {
-    local code=0
+    local code=0 question
     block transcript | awk -v step="$1" '/^\$ / { count++ } count == step' >step
-    bash -c "$(sed -n '1s/^\$ //p' step)" >logs/replay || code=$?
-    diff <(sed 1d step | normalized expected) <(normalized actual <logs/replay) && [ "$code" = "$2" ]
+    command script -qec "$(sed -n '1s/^\$ //p' step) >logs/replay 2>logs/replay-errors" \
+        /dev/null <<<y >/dev/null || code=$?
+    question=$(sed -n 's/ y$//p' step)
+    [ "$question" = "$(grep -o '^.* \[y/N\]' logs/replay-errors)" ] &&
+        diff <(sed '1d; / y$/d' step | normalized expected) <(normalized actual <logs/replay) && [ "$code" = "$2" ]
 }
 
 has_instances() { [ "$(kvctl get --prefix --count-only martlet/apps/shop/instances/)" = "$1" ]; }

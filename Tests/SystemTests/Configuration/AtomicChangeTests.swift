@@ -41,7 +41,7 @@ struct AtomicChangeTests {
         try await run("rollback app --to \(start)", leaving: "a")
         try await run("undo app", leaving: "b")
         _ = try harness.script("$KVCTL rollout start app --from $DIR/a --to 10%")
-        try await run("rollout promote app", leaving: "a")
+        try await run("rollout promote app --no-require-applied", leaving: "a")
         #expect(try await harness.client.count(prefix: "martlet/rollouts/") == 0)
     }
 
@@ -76,7 +76,7 @@ struct AtomicChangeTests {
     }
 
     @Test(
-        "a larger change warns first, and --atomic refuses it",
+        "a larger change needs --no-atomic, unless it is the undo of batches",
         arguments: [
             (Case(keyCount: 129), "--max-txn-ops"),
             (Case(limits: ["--max-txn-ops", "40"], keyCount: 100), "--max-txn-ops"),
@@ -90,13 +90,14 @@ struct AtomicChangeTests {
             let before: Int64 = try await revision(harness)
             let refused = try messages("\(arguments) --atomic", harness)
             #expect(refused.hasSuffix("exit 1\n") && refused.contains(limit), "\(refused)")
-            if !arguments.hasPrefix("rollout") {
-                #expect(try messages("\(arguments) --dry-run", harness).contains("not atomic"))
+            let isUndo: Bool = arguments.hasPrefix("undo")
+            for flags in arguments.hasPrefix("rollout") ? [""] : ["", "--dry-run"] where !isUndo {
+                let text = try messages("\(arguments) \(flags)", harness)
+                #expect(text.hasSuffix("exit 1\n") && text.contains("--no-atomic"), "\(text)")
             }
             #expect(try await revision(harness) == before, "\(arguments)")
-            let text = try messages(arguments, harness)
+            let text = try messages(arguments + (isUndo ? "" : " --no-atomic"), harness)
             #expect(text.hasSuffix("exit 0\n"), "\(text)")
-            #expect(text.ranges(of: "not atomic").count == 1, "\(text)")
         }
     }
 

@@ -150,13 +150,13 @@ struct ChangeHistoryTests {
         #expect(late.code == 1 && late.errors.contains("too late: confirmed"))
         #expect(try harness.kvctl("get", "a", "--raw").output == "1")
 
-        // An import that finds the same value does not confirm the pending change.
+        // An import writes a pending value again, so that the deadline does not revert it.
         _ = try harness.script("mkdir $DIR/same; printf 1 > $DIR/same/b")
         let trial = try harness.kvctl(
             "import", harness.path("same"), "--prefix", "s/", "--confirm-within", "1h")
         #expect(trial.code == 0)
         let again = try harness.kvctl("import", harness.path("same"), "--prefix", "s/")
-        #expect(again.errors.contains("1 unchanged") && again.errors.contains("kvctl confirm "))
+        #expect(again.code == 0 && again.errors.contains("1 changed"), "\(again)")
 
         let other = try harness.kvctl("del", "a", "--confirm-within", "1h")
         let otherID = String(
@@ -222,9 +222,9 @@ struct ChangeHistoryTests {
         #expect(try harness.kvctl("put", "color", "\"gr\u{fc}n\"").code == 0)
         #expect(try harness.kvctl("put", "color", "\"rot\"").code == 1)
         // A rule for all keys does not prevent its own deletion.
-        #expect(try harness.kvctl("rules", "set", "", "integer").code == 0)
+        #expect(try harness.kvctl("rules", "set", "--all", "integer").code == 0)
         #expect(try harness.kvctl("put", "x", "y").code == 1)
-        #expect(try harness.kvctl("rules", "del", "").code == 0)
+        #expect(try harness.kvctl("rules", "del", "--all").code == 0)
         #expect(try harness.kvctl("put", "x", "y").code == 0)
         let broken = try harness.kvctl("rules", "set", "x", "schema", "{\"$ref\": \"#/a\"}")
         #expect(broken.code == 2 && !broken.errors.isEmpty)

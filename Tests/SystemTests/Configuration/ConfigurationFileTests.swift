@@ -107,7 +107,7 @@ struct ConfigurationFileTests {
         #expect(
             seen == "new\nadded\nstable\n" + "new\nadded\n" + "old\nstable\n" + "newaddedstable")
 
-        #expect(try harness.kvctl("rollout", "promote", "c").code == 0)
+        #expect(try harness.kvctl("rollout", "promote", "c", "--no-require-applied").code == 0)
         #expect(try harness.kvctl("history", "c/a").output.contains("try it"))
     }
 }

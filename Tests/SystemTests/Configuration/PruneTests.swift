@@ -64,7 +64,7 @@ struct PruneTests {
             "import", harness.path("broken"), "--prefix", "new", "--atomic")
         #expect(partial.code == 1 && partial.errors.contains("nothing was written"))
         #expect(try await harness.client.status().header.revision == revision)
-        _ = try harness.script(#"$KVCTL import "$DIR/other" --prefix "" --prune --force"#)
+        _ = try harness.script(#"$KVCTL import "$DIR/other" --all --prune --force"#)
         #expect(
             try harness.kvctl("get", "", "--prefix", "--keys-only").output
                 == "martlet/rules/port\n\nx\n\n")

@@ -47,7 +47,7 @@ struct RolloutCommandTests {
         _ = try harness.kvctl("rollout", "abort", "config")
         _ = try harness.kvctl(
             "rollout", "start", "config", "--from", harness.path("new"), "--to", "tier=canary")
-        #expect(try harness.kvctl("rollout", "promote", "config").code == 0)
+        #expect(try harness.kvctl("rollout", "promote", "config", "--wait").code == 0)
         try await eventually("both have it") { try last("web-1").contains("better") }
 
         _ = try harness.script("printf bad > $DIR/new/a")
@@ -141,7 +141,7 @@ struct RolloutCommandTests {
         try start("m/a", "bad")
         try await eventually("the bad one is stopped") { try status("m/a").contains("STOPPED") }
         #expect(try !status("m/b").contains("STOPPED"))
-        _ = try harness.kvctl("rollout", "promote", "m/b")
+        _ = try harness.kvctl("rollout", "promote", "m/b", "--no-require-applied")
         #expect(try harness.kvctl("get", "m/b/x", "--raw").output == "2")
     }
 

@@ -91,7 +91,7 @@ struct RolloutReaderTests {
         try await eventually("it is stopped again: \(harness.log)") {
             try kvctl("rollout", "status", "config").contains("failed on n1")
         }
-        #expect(try kvctl("rollout", "promote", "config").isEmpty)
+        #expect(try kvctl("rollout", "promote", "config", "--no-require-applied").isEmpty)
         #expect(try await harness.stored("config/")["config/limit"] == "10")
         _ = try kvctl("rollout", "abort", "config")
         try await eventually("the failure is cleared: \(harness.log)") {

@@ -91,13 +91,15 @@ struct RolloutWaitTests {
     }
 
     @Test(
-        "without subscribers, a wait lasts until the rollout ends, and promote warns",
+        "without subscribers, a wait lasts until the rollout ends",
         arguments: [("abort", 1, "aborted"), ("promote", 0, "promoted")])
     func ended(command: String, code: Int32, outcome: String) async throws {
         try start()
         let waiter: BackgroundCommand = try await wait("status", "-w", "json")
-        let ended = try harness.kvctl("rollout", command, "app/port")
-        #expect(ended.errors.contains("warning: no running subscriber") == (command == "promote"))
+        let refused = try harness.kvctl("rollout", "promote", "app/port")
+        #expect(refused.code == 1 && refused.errors.contains("no running subscriber"))
+        let flag = command == "promote" ? " --no-require-applied" : ""
+        _ = try harness.script("$KVCTL rollout \(command) app/port\(flag)")
         #expect(try await waiter.exitCode() == code)
         #expect(waiter.output.contains(#""outcome":"\#(outcome)""#))
     }

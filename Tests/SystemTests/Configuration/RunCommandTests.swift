@@ -95,7 +95,7 @@ struct RunCommandTests {
             $KVCTL rollout status app --wait
             """)
         #expect(lines("other") == seen(1, 2))
-        try succeed("$KVCTL rollout promote app")
+        try succeed("$KVCTL rollout promote app --no-require-applied")
         for name in ["canary", "other"] { try await cached(name, 4) }
 
         harness.cluster.kill9(0)

@@ -59,7 +59,7 @@ struct UndoTests {
             $KVCTL put app/limit 1 >/dev/null
             $KVCTL rollout start app --from new --to 100% >/dev/null
             $KVCTL undo 2>&1 | grep -o 'step of a rollout'
-            $KVCTL rollout promote app >/dev/null
+            $KVCTL rollout promote app --no-require-applied >/dev/null
             $KVCTL undo >/dev/null
             $KVCTL get app/limit --print-value-only
             $KVCTL get martlet/rollouts/ --prefix
@@ -74,7 +74,7 @@ struct UndoTests {
             """
             $KVCTL put db hunter2; $KVCTL put db harmless
             $KVCTL user add root:pw; $KVCTL user grant-role root root; $KVCTL user add alice:pw
-            $KVCTL role add all; $KVCTL role grant-permission all readwrite '' --prefix
+            $KVCTL role add all; $KVCTL role grant-permission all readwrite --all
             $KVCTL user grant-role alice all; $KVCTL auth enable
             """)
         let denied = try harness.kvctl("--user=alice:pw", "history", "purge", "db")

@@ -166,6 +166,10 @@ class Page:
             return point and self.evaluate(HAS_HIT)
         self.until(f"there is {label!r} to click", found)
 
+    def accept_untested(self):
+        """Ticks the box that the promotion of untested values requires."""
+        self.until("it asks", lambda: self.all("dialog #untested"))[0].click()
+
     def write(self, text):
         """Puts a text in place of the value that is edited."""
         field = self.until("there is an editor", lambda: self.all("textarea"))[0]

@@ -405,7 +405,10 @@ def gives_new_values_to_some_first(page):
     start("100%")
     page.shows("#notice", "The rollout has started")
     page.open("#/changes")
-    decide("Promote …", "Promote")
+    page.click("Promote …")
+    page.accept_untested()
+    page.all("dialog #reason")[0].send_keys("as agreed")
+    page.click("Promote", within="dialog")
     page.shows("#notice", "The rollout is promoted.")
     assert get("/some/limit") == b"50" and get("/some/other") == b"x" and get(record) is None
     page.shows(".change-log", "promoted\tRollout of /some/limit\tas agreed")

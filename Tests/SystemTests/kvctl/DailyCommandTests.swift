@@ -7,4 +7,19 @@ struct DailyCommandTests {
     func scenario(name: String) throws {
         try PythonScript.check("commands/daily.py", [name, PythonScript.programs])
     }
+
+    @Test(
+        "the obvious command is safe",
+        arguments: [
+            "empty_variables", "failed_pipes", "permanent_keys", "exclusions", "unconfirmed",
+            "etcdctl_flags",
+        ])
+    func safeDefaults(name: String) throws {
+        try PythonScript.check("commands/safe_defaults.py", [name, PythonScript.programs])
+    }
+
+    @Test(arguments: ["profiles", "advertised_plaintext", "cut_off_holder"])
+    func connections(name: String) throws {
+        try PythonScript.check("commands/connections.py", [name, PythonScript.programs])
+    }
 }

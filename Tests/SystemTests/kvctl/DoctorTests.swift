@@ -315,16 +315,16 @@ struct DoctorTests {
     func release() async throws {
         let cluster = try await ProcessCluster.started(size: 1, in: doctorDisk)
         let version = ClusterVersionRecord.newestVersion
-        let line = #/all members run release 0\.10\.0.*; the cluster version is (\d+)/#
+        let line = #/all members run release 0\.11\.0.*; the cluster version is (\d+)/#
         try await eventually("the cluster version is raised") {
             try cluster.control("doctor").output.firstMatch(of: line).map { UInt32($0.1) }
                 == version
         }
         let status = try cluster.control("endpoint", "status", "-w", "json").output
-        #expect(status.contains(#""martletVersion":"0.10.0""#), "\(status)")
+        #expect(status.contains(#""martletVersion":"0.11.0""#), "\(status)")
         #expect(status.contains(#""clusterVersion":\#(version)"#), "\(status)")
         let metrics = try ProcessCluster.probe(cluster.clientPorts[0], "/metrics").body
-        #expect(metrics.contains(#"martlet_build_info{version="0.10.0",commit=""#))
+        #expect(metrics.contains(#"martlet_build_info{version="0.11.0",commit=""#))
         #expect(metrics.contains("\nmartlet_cluster_version \(version)\n"))
     }
 

@@ -115,7 +115,7 @@ private final class Walk {
             "rollout start app --from $DIR/new --to 10%", "rollout status", "rollout list",
             "rollout abort app", "rollout start app/n 3 --to 10%", "rollout abort app/n",
             "rollout start app --from $DIR/new --to 10%", "rollout widen app --to 50%",
-            "rollout promote app", "put app/ttl 1 --ttl 1h",
+            "rollout promote app --no-require-applied", "put app/ttl 1 --ttl 1h",
             "put martlet/apps/shop/instances/1 unknown", "rollout status --app shop",
             "rollout retry --app shop", "run app --explain")
         for line in [

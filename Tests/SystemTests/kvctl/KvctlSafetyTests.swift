@@ -9,15 +9,13 @@ struct KvctlSafetyTests {
         let harness = try await KvctlHarness()
         _ = try harness.kvctl("put", "k", "precious")
         let refused = try harness.kvctl("put", "k")
-        #expect(refused.code == 2 && refused.errors.contains(#"kvctl put k """#))
+        #expect(refused.code == 2 && refused.errors.contains(#"give "" after the key"#))
+        #expect(try harness.kvctl("put", "k", "-").code == 2)
         #expect(try harness.kvctl("get", "k").output == "k\nprecious\n")
         #expect(try harness.kvctl("put", "k", input: "typed").output == "OK\n")
         #expect(try harness.kvctl("get", "k").output == "k\ntyped\n")
-        for value in ["", "-"] {
-            _ = try harness.kvctl("put", "k", "x")
-            #expect(try harness.kvctl("put", "k", value).output == "OK\n")
-            #expect(try harness.kvctl("get", "k").output == "k\n\n")
-        }
+        #expect(try harness.kvctl("put", "k", "").output == "OK\n")
+        #expect(try harness.kvctl("get", "k").output == "k\n\n")
     }
 
     @Test("a closed standard stream is an error, and no other file takes its descriptor")
@@ -51,7 +49,7 @@ struct KvctlSafetyTests {
         #expect(
             try harness.kvctl("del", "a/2", "--dry-run", "--prev-kv").output == "1\na/2\nx\n")
         #expect(try harness.kvctl("get", "", "--prefix", "--count-only").output == "3\n")
-        #expect(try harness.kvctl("del", "", "--prefix").output == "3\n")
+        #expect(try harness.kvctl("del", "--all").output == "3\n")
     }
 
     @Test("a key's history is shown, and an old value can be restored")
@@ -104,7 +102,7 @@ struct KvctlSafetyTests {
             "$KVCTL" get --prefix k | hex
             "$KVCTL" get "k$word" --raw | "$KVCTL" put copy -
             "$KVCTL" get copy --raw | hex
-            "$KVCTL" put "$word.file" --file /dev/null >/dev/null
+            : >"$DIR/$word.file"; "$KVCTL" put "$word.file" --file "$DIR/$word.file" >/dev/null
             mkdir "$DIR/$word"; printf 'a\n\n' >"$DIR/$word/$word"
             "$KVCTL" import "$DIR/$word" --prefix i/ >/dev/null 2>&1
             "$KVCTL" get "i/$word" --raw | hex

@@ -68,7 +68,7 @@ struct OtherUsersTextTests {
                 "rollout", "start", "app", "--from", harness.path("new"), "--to", "100%"
             ).code == 0)
         try #require(try harness.kvctl("put", key, "2").code == 0)
-        let result = try harness.kvctl("rollout", "promote", "app")
+        let result = try harness.kvctl("rollout", "promote", "app", "--no-require-applied")
         #expect(result.code == 1 && result.errors.contains(shown), "\(result)")
         #expect(result.errors.count { $0 == "\n" } == 1)
         #expect(try harness.kvctl("get", key).output == "\(key)\n2\n")

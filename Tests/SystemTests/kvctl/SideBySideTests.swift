@@ -74,13 +74,21 @@ struct SideBySideTests {
         try expectSame("txn", "-w", "fields", input: "\nget a\n\n\n")
     }
 
-    @Test("endpoint hashkv prints the same output, and adds the revision to JSON")
+    @Test(
+        "endpoint hashkv prints the same output, with the revision that later releases of etcdctl add"
+    )
     func hashes() throws {
         for value in ["1", "2"] { try call(.kvctl, ["put", "a", value]) }
         let command: [String] = ["endpoint", "hashkv", "--cluster"]
-        try expectSame("endpoint", "hashkv", "--cluster")
-        try expectSame("endpoint", "hashkv", "--cluster", "--rev", "2")
-        try expectSame("endpoint", "hashkv", "--cluster", "-w", "fields")
+        for (flags, addition) in [
+            ([], ", 3\n"), (["--rev", "2"], ", 2\n"),
+            (["-w", "fields"], "\n\"HashRevision\" : 3\n"),
+        ] {
+            let arguments = ["endpoint", "--cluster", "hashkv"] + flags
+            let (ours, theirs) = (try call(.kvctl, arguments), try call(.etcdctl, arguments))
+            #expect(ours.contains(addition))
+            #expect(ours.replacing(addition, with: "\n") == theirs.replacing(addition, with: "\n"))
+        }
         #expect(try call(.kvctl, command) != call(.kvctl, command + ["--rev", "2"]))
         let ours: String = try call(.kvctl, command + ["-w", "json"])
         let theirs: String = try call(.etcdctl, command + ["-w", "json"])

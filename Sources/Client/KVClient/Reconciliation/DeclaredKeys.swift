@@ -269,7 +269,8 @@ struct DeclaredKeys {
             !leases.contains($0.lease) && $0.modRevision > writtenAt
                 && !(describesOthers && $0.lease == 0)
         }
-        if wanted.claim == nil, writtenAt > 0, !rivals.isEmpty {
+        let isSpared: Bool = wanted.sparesPermanentKey && rivals.contains { $0.lease == 0 }
+        if wanted.claim == nil, writtenAt > 0 || isSpared, !rivals.isEmpty {
             if slot.standing != .yielded { events.append(.yielded(key)) }
             slots[key]?.standing = .yielded
             rejections[key] = nil

@@ -9,6 +9,7 @@ package struct KeyDeclaration: Sendable {
     let isLeased: Bool
     let replacedKey: [UInt8]?
     let isAuxiliary: Bool
+    let sparesPermanentKey: Bool
     let claim: Claim?
 
     /// - Parameters:
@@ -18,16 +19,19 @@ package struct KeyDeclaration: Sendable {
     ///   - isAuxiliary: true for a key that describes the others. It is written before them, and
     ///     on a lease it is deleted rather than left outdated. Many users may never write it, so a
     ///     denial is retried rarely until the store has accepted it once.
+    ///   - sparesPermanentKey: true if not even the first write may replace another client's key
+    ///     that has no lease.
     ///   - claim: by default, only the first write replaces another client's value. Of two running
     ///     copies, the newer one therefore owns the key until it exits.
     package init(
         _ value: [UInt8]?, isLeased: Bool = true, replacing replacedKey: [UInt8]? = nil,
-        isAuxiliary: Bool = false, claim: Claim? = nil
+        isAuxiliary: Bool = false, sparesPermanentKey: Bool = false, claim: Claim? = nil
     ) {
         self.value = value
         self.isLeased = isLeased
         self.replacedKey = replacedKey
         self.isAuxiliary = isAuxiliary
+        self.sparesPermanentKey = sparesPermanentKey
         self.claim = claim
     }
 }

@@ -98,7 +98,7 @@ def permissions(session: Session) -> None:
     assert "failed validation" in session.run(f"--user checker:x {line} --dry-run", 1)
     session.run(f"--user reader:x {line}", 1)
     files({f"k{number}": "1" for number in range(130)})
-    assert session.run(f"--user reader:x {line} --dry-run").count("could not check") == 2
+    assert session.run(f"--user reader:x {line} --dry-run --no-atomic").count("could not check") == 2
 
 
 def advice(session: Session) -> None:
@@ -189,7 +189,7 @@ def exclusions_of_a_copy(session: Session) -> None:
     copy = "import --from-prefix /staging/ --prefix /prod/ --prune --force --exclude"
     full_keys = "/staging/db/", "staging/db/", "'**/staging/db/'", "/prod/db/host", "prod/local"
     for pattern in *full_keys, "'/staging/*'", "'**/staging/**'", "'staging*'":
-        assert "only with their prefix, so nothing was written" in session.run(f"{copy} {pattern}", 1), pattern
+        assert "directory, so nothing was written" in session.run(f"{copy} {pattern}", 1), pattern
     assert session.read("/prod/") == before
     for pattern in "'*.md'", "/staging/typo":
         assert "matches no key" in session.run(f"{copy} {pattern} --dry-run"), pattern
@@ -212,8 +212,9 @@ def exclusions_of_a_directory(session: Session) -> None:
     prune = "import live --prefix /live/ --prune --exclude"
     assert "warning" not in session.run(f"{prune} db/ --exclude typo --dry-run")
     for flags in "--dry-run", "":
-        said = session.run(f"{prune} /live/db/ {flags}")
-        assert "deletes /live/db/host, although --exclude /live/db/" in said and "overwrites /live/db/port," in said
+        assert "nothing was written" in session.run(f"{prune} /live/db/ {flags}", 1)
+    assert len(session.read("/live/")) == 4
+    session.run(f"{prune} typo")
     assert session.read("/live/").keys() == {"a", "db/port"}
 
     session.run("put /next/a 3")

@@ -33,7 +33,7 @@ def wait(store, key):
 
 def await_refusal(store, key, text):
     def is_refused():
-        result = store.kvctl("rollout", "promote", key, "--require-applied", check=False)
+        result = store.kvctl("rollout", "promote", key, check=False)
         assert result.returncode == 1, result
         return re.search(text, result.stderr)
 

@@ -141,8 +141,8 @@ def files(martlet: Martlet) -> None:
         martlet.kvctl(*"run app/ --once --dir live -- true".split())
     assert [path.read_text() for path in Path("live").glob("..martlet-*/v")] == ["2"]
 
-    assert "was permanent" in martlet.kvctl("put", "app/v", "3", "--ttl", "1h").stderr
-    assert "was permanent" not in martlet.kvctl("put", "app/v", "3", "--ttl", "1h").stderr
+    martlet.kvctl("del", "app/v")
+    martlet.kvctl("put", "app/v", "3", "--ttl", "1h")
     Path("source").mkdir()
     Path("source/v").write_text("3")
     martlet.kvctl("import", "source", "--prefix", "app/")

@@ -181,7 +181,7 @@ def canaries(martlet: Martlet) -> None:
     martlet.kvctl(*"rollout start app/v 2 --to 100%".split())
     settle(martlet)
     start(martlet, "during", "2")
-    martlet.kvctl(*"rollout promote app/v".split())
+    martlet.kvctl(*"rollout promote app/v --no-require-applied".split())
     settle(martlet)
     start(martlet, "after", "2")
     martlet.kvctl(*"rollout start app/v crash --to 100%".split())

@@ -70,6 +70,11 @@ def instance(prefix):
     assert wait_for(lambda: store.read(f"martlet/apps/{prefix}"))
 
 
+def leased_crash(prefix):
+    lease = kvctl("lease grant 1h --print-id-only").strip()
+    kvctl(f"{CRASH.format(p=prefix)} --lease {lease}", check=True)
+
+
 def canary(prefix):
     background(prefix, "--as", prefix[:-1])
 
@@ -109,16 +114,18 @@ STOPPED, STATUS = WAIT + "--app {name}", "rollout status --app {name}"
 CRASH, ROTATE = "put {p}application-test.yml 'v: crash'", "put {p}application-prod.yml 'v: rotated'"
 ROTATED = OLD | PROFILES | {"application-prod.yml": "v: rotated"}
 K1 = OLD | {"k1": "new"}
-HALF_UNDONE = ["import new --prefix {p}", interrupted("undo {p}")]
+WITHOUT_K1 = {name: value for name, value in OLD.items() if name != "k1"}
+IMPORT, PROMOTE = "import new --prefix {p} --no-atomic", "rollout promote {p} --no-atomic --no-require-applied"
+HALF_UNDONE = [IMPORT, interrupted("undo {p}")]
 HALF = OLD | {"k8": "new", "k9": "new"}
 FOLLOWED = [*HALF_UNDONE, "put {p}later 1", "undo {p}"]
-PART_UNDONE = ["import new --prefix {p}", "undo {p}k1", "undo {p}"]
+PART_UNDONE = [IMPORT, "undo {p}k1", "undo {p}"]
 TABLE = {
     "applications": [
         Row("FailedChange", [instance, ROTATE, CRASH, STOPPED], UNDO, ROTATED),
         Row("FailedChange", [instance, CRASH, STOPPED, ROTATE, STATUS], UNDO, ROTATED),
         Row("FailedChange", [instance, "import both --prefix {p}", STOPPED], UNDO, OLD | PROFILES),
-        Row("FailedChange", [instance, CRASH + " --ttl 1h", STOPPED], UNDO, OLD | PROFILES),
+        Row("FailedChange", [instance, leased_crash, STOPPED], UNDO, OLD | PROFILES),
         Row("FailedChange", [instance, "put {p}application-test.yml 'v: ['", ROTATE, STOPPED], UNDO, ROTATED),
         Row("FailedChange", [instance, as_application("k1", "crash"), STOPPED, ROTATE, "put {p}k1 crash2", "del {p}k2",
                              STOPPED], UNDO, ROTATED),
@@ -127,7 +134,8 @@ TABLE = {
     "rollouts": [
         Row("FailedChange", [canary, START, WAIT + "{p}"], ABORT, OLD),
         Row("Rollouts", [canary, START, WAIT + "{p}", "rollout promote {p}"], r"rollout widen \S+ --to \d+%", OLD, 1),
-        Row("Rollouts", [START, START], r"rollout promote p\d+/", NEW),
+        Row("Rollouts", [START, START], ABORT, OLD),
+        Row("RolloutCommand", [START, "rollout promote {p}"], r"rollout promote \S+ --no-require-applied", NEW),
         Row("Rollouts", [START, "rollout widen {p} --to 1%"], ABORT, OLD),
         Row("Rollouts", [draft, "rollout promote {p}"], ABORT, OLD),
         Row("UndoCommand+Latest", ["put {p}k1 new", START, "undo {p}"], ABORT, K1),
@@ -135,21 +143,20 @@ TABLE = {
         Row("WriteWait", [START, "put {p}k2 other --wait"], ABORT, OLD | {"k2": "other"}),
         Row("StagedOverrides", [START, "put {p}k1 new"], ABORT, K1),
         Row("Rollouts+Promotion", [START, "put {p}k1 other", "rollout promote {p}"], ABORT, OLD | {"k1": "other"}),
-        Row("Rollouts+Promotion", [START, LATER, "rollout promote {p}"], CONFIRM + " --revert", OLD, 1),
-        Row("RolloutCommand", [START, interrupted("rollout promote {p}"), "rollout abort {p}"], UNDO, OLD),
+        Row("UnconfirmedChanges", [START, LATER, "rollout promote {p}"], CONFIRM + " --revert", OLD, 1),
+        Row("RolloutCommand", [START, interrupted(PROMOTE), "rollout abort {p}"], UNDO, OLD),
     ],
     "keys": [
         Row("ChangeOptions", [LATER], CONFIRM, K1),
-        Row("UnconfirmedChanges", [LATER, "import new --prefix {p}"], CONFIRM, NEW),
+        Row("UnconfirmedChanges", ["del {p}k1 --confirm-within 1h", "del {p}k1"], CONFIRM + " --revert", OLD),
         Row("the server", [LATER, LATER], CONFIRM + " --revert", OLD),
-        Row("PutCommand", ["put {p}k1 new --ttl 1h"], r"put \S+ --from-rev \d+", OLD),
-        Row("PutCommand", ["put {p}k1"], r'put \S+ ""', OLD | {"k1": ""}),
+        Row("PermanentKeys", ["put {p}k1 new --ttl 1h"], r"del p\d+/k1", WITHOUT_K1),
         Row("UndoCommand+Latest", FOLLOWED, r"undo \S+ --resume", OLD | {"later": "1"}),
         Row("UndoCommand+Latest", FOLLOWED, UNDO, HALF),
         Row("UndoCommand+Latest", FOLLOWED, "lease revoke [0-9a-f]+", HALF | {"later": "1"}),
         Row("UndoCommand", [*HALF_UNDONE, "undo {p}k1"], UNDO, HALF | {"k1": "new"}),
-        Row("UndoCommand", ["import new --prefix {p}", "undo {p}k1"], UNDO, OLD),
-        Row("ImportCommand", ["import new --prefix {p}"], UNDO, OLD),
+        Row("UndoCommand", [IMPORT, "undo {p}k1"], UNDO, OLD),
+        Row("ImportCommand", [IMPORT], UNDO, OLD),
         Row("PurgeCommand", ["put {p}k1 new", "history purge {p}k1"], r"compaction \d+", K1),
         Row("ServiceCommand", [registration, "service drain {name} one"], r"service resume \w+ one", OLD),
     ],

@@ -101,7 +101,7 @@ def prints(line, text):
     return lambda prefix: text in kvctl(line.format(p=prefix, name=prefix[:-1])).stdout
 
 
-DELETE, IMPORT = "del --prefix {p}", "import new --prefix {p} --prune"
+DELETE, IMPORT = "del --prefix {p}", "import new --prefix {p} --prune --no-atomic"
 START, ABORT = "rollout start {p} --from new --to 10%", "rollout abort {p}"
 LATER, CONFIRM = " --confirm-within 1h", "confirm [0-9a-f]{8,}"
 ROOT = " --user root:secret"
@@ -112,7 +112,7 @@ TABLE = {
         Row("undo", OLD, ["put {p}k1 new"], result="reverted revision"),
         Row("undo {p}", {}, [DELETE, "undo {p}"], result="reverted revision"),
         Row("undo {p} --revision {next}", OLD, [IMPORT]),
-        Row("rollback {p} --to {revision}", OLD, [IMPORT]),
+        Row("rollback {p} --to {revision} --no-atomic", OLD, [IMPORT]),
         Row("put {p}k1 --from-rev {revision}", OLD, ["del {p}k1"]),
         Row("history purge {p}k1", lambda p: encoded("secret") not in str(store.call("memory/history", **span(p))),
             ["put {p}k1 secret", "del {p}k1"]),
@@ -136,7 +136,7 @@ TABLE = {
         Row("rollout start {p}k1 new --to 10%", targets("10%", 1), advice=r"rollout abort p\S+",
             cleanup=[ABORT + "k1"]),
         Row("rollout widen {p} --to 50%", prints("rollout list", "50%"), [START], cleanup=[ABORT]),
-        Row("rollout promote {p}", OLD | NEW, [START]),
+        Row("rollout promote {p} --no-atomic --no-require-applied", OLD | NEW, [START]),
         Row(ABORT, OLD, [START]),
         Row("service drain {name} one --force", prints("service show {name}", "one")),
     ],

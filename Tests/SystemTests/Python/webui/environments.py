@@ -73,7 +73,7 @@ def copies_with_kvctl(page: Page) -> None:
 
     kvctl("rollout start /b --from-prefix /a --exclude db/ --to name=web-1")
     assert [kvctl(f"get /b/limit --raw --as {name}") for name in ("web-1", "web-2")] == ["20", "200"]
-    kvctl("rollout promote /b")
+    kvctl("rollout promote /b --no-require-applied")
     assert values("/b/", names) == ["20", "1", "1", "live", "secret"]
 
 
@@ -165,7 +165,7 @@ def stages_one_canary(page: Page) -> None:
     page.click("Save")
     page.shows("#view", "2 staged values for name=web-2")
     assert kvctl("get /shop/db/password --raw --as web-2") == "b" and values("/shop/db/", "host password") == ["a", "a"]
-    kvctl("rollout promote /shop/db")
+    kvctl("rollout promote /shop/db --no-require-applied")
     assert values("/shop/db/", "host password old") == ["b", "b", "a"]
 
 

@@ -191,6 +191,8 @@ def manages_a_rollout(page: Page) -> None:
     page.click("Promote …")
     page.shows("dialog .effects", "Creates 1 key\n/canary/new\nChanges 1 key\n/canary/limit")
     page.shows("dialog .warning", "No subscriber that you can see has applied")
+    page.click("Promote", within="dialog")
+    assert page.all("dialog #untested:invalid") and get("/canary/new") is None
     page.click("Cancel", within="dialog")
     revision = call("kv/range", {"key": b64("martlet/rollouts/to//canary/")})["kvs"][0]["mod_revision"]
     status = {"revision": int(revision), "inRollout": True, "rollouts": [int(revision)]}
@@ -208,7 +210,7 @@ def manages_a_rollout(page: Page) -> None:
     put("martlet/instances/web-1//canary/", json.dumps(status))
     page.click("Promote …")
     page.shows("dialog .effects", "Creates 1 key")
-    assert not page.all("dialog .warning")
+    assert not page.all("dialog .warning, dialog #untested")
     call("kv/deleterange", {"key": b64("martlet/instances/web-1//canary/")})
     page.click("Promote", within="dialog")
     page.shows(".current > .value", "50")

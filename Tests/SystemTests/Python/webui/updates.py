@@ -102,6 +102,7 @@ def follows_a_canary_under_the_focus(page: Page) -> None:
 
     # The focus stays in the view, and not on another rollout's button.
     page.click("Promote …")
+    page.accept_untested()
     page.click("Promote", within="dialog")
     page.until("its end", lambda: page.texts("#view h2") == ["Rollout of /b/"])
     assert focused(page).startswith("Rollout of /b/")

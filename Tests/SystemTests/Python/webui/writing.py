@@ -128,12 +128,14 @@ def reads_a_weight_with_a_line_end(page: Page) -> None:
 
 
 def promotes_all_keys_or_none(page: Page) -> None:
-    for prefix, count, error in ("/ruled/", 100, "the rule for /ruled/"), ("/a b/", 130, "rollout promote '/a b/'"):
+    for prefix, count, error in [("/ruled/", 100, "the rule for /ruled/"),
+                                 ("/a b/", 130, "rollout promote '/a b/' --no-atomic")]:
         import_keys("martlet/rollouts/values/" + prefix, ["2"] * (count - 1) + ["99"])
         put("martlet/rollouts/to/" + prefix, json.dumps({"to": "region=eu"}))
         put("martlet/rules//ruled/", "integer 1..10")
         page.open(f"#/keys?key={prefix}0000")
         page.click("Promote …")
+        page.accept_untested()
         assert_refused(page, error)
 
 
@@ -144,6 +146,7 @@ def keeps_an_error_through_refreshes(page: Page) -> None:
     page.click("Promote …")
     page.shows("dialog", "Creates 1 key")
     put("/error/a", "a colleague's")
+    page.accept_untested()
     assert_refused(page, "modified concurrently")
     put("martlet/rollouts/to//error/", json.dumps({"to": "20%"}))
     page.shows(".rollout", "20%")

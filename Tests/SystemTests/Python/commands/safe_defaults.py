@@ -1,0 +1,166 @@
+"""Slips that must write nothing, each beside the command for someone who meant it. Arguments: SCENARIO PROGRAMS."""
+
+import json
+import os
+import re
+import subprocess
+from pathlib import Path
+
+from harness import HANG_SECONDS
+from harness.gateway import Gateway
+from harness.martlet import KVCTL_TIMEOUTS, Martlet, run_scenario
+from harness.processes import wait_for
+
+
+class Shell(Martlet):
+    def run(self, line, code=0):
+        kvctl = f'kvctl() {{ {self.programs}/kvctl --endpoints {self.endpoint} {" ".join(KVCTL_TIMEOUTS)} "$@"; }}'
+        result = subprocess.run(["bash", "-c", f"{kvctl}\n{line}"], capture_output=True, text=True,
+                                stdin=subprocess.DEVNULL, timeout=HANG_SECONDS)
+        assert result.returncode == code, (line, result)
+        return result.stdout + result.stderr
+
+    def refuses(self, line, code, advice):
+        before = self.state()
+        output = self.run(line, code)
+        assert advice in output and self.state() == before, (line, output)
+        return output
+
+    def state(self):
+        return self.run("kvctl get --prefix -w fields; kvctl lease list; kvctl user list; kvctl role get team || true")
+
+    def read(self, prefix):
+        return Gateway(self.members["store"]).read(prefix)
+
+
+def files(directory, contents):
+    for name, text in contents.items():
+        Path(directory, name).parent.mkdir(parents=True, exist_ok=True)
+        Path(directory, name).write_text(text)
+
+
+def empty_variables(shell):
+    files("new", {"a": "2"})
+    shell.run("kvctl put a 1; kvctl put b 1; kvctl put c 1; kvctl role add team")
+    for line, everything in [
+        ("role grant-permission team read $UNSET --prefix", "role grant-permission team read --all"),
+        ("role revoke-permission team '' --from-key", "role revoke-permission team --all"),
+        ("rules set '' yaml", "rules set --all yaml"), ("rules del ''", "rules del --all"),
+        ("history keep ''", "history keep --all"), ("history keep $UNSET --stop", "history keep --all --stop"),
+        ("rollout start '' --from new --to 10%", "rollout start --all --from new --to 10% && kvctl rollout abort ''"),
+        ("import new --prefix ''", "import new --all"), ("del --prefix ''", "del --all"),
+        ("rollback '' --to 4", "rollback --all --to 4"),
+    ]:
+        shell.refuses(f"kvctl {line}", 2, " --all")
+        before = shell.state()
+        shell.run(f"kvctl {everything}")
+        assert shell.state() != before, everything
+    for line, advice in [
+        ("del a --all", "omit it"), ("undo ''", "omit it"), ("lock '' -- true", "name is empty"),
+        ("del a c", "kvctl del a c --range"), ("del a '' --range", "unset variable"), ("del '' c --range", "unset"),
+        ("txn <<<$'\\ndel a c'", "--range"), ("txn <<<$'\\ndel a --dry-run'", "no dry run"),
+        ("txn <<<$'\\nput a 2 --ttl 1m'", "--lease"), ("txn <<<$'\\ndel a --confirm-within 1m'", "kvctl txn"),
+        ("user add deploy:$UNSET", "--no-password"), ("user add deploy --new-user-password ''", "--no-password"),
+    ]:
+        shell.refuses(f"kvctl {line}", 2, advice)
+    assert shell.run("kvctl del a c --range") == "2\n" and shell.run("kvctl get --prefix") == "c\n1\n"
+
+
+def failed_pipes(shell):
+    shell.run("kvctl put k old; : >empty")
+    for line in "put k -", "put k", "put k --file /dev/stdin", "put k --file <(false)", "rollout start k - --to 10%":
+        shell.refuses(f"kvctl get typo --raw | kvctl {line}", 2, '""')
+    for line in "put k --wait 1m", "put --wait 30 k", "put k new --wait=1m", "import . --prefix k/ --wait 1m":
+        shell.refuses(f"echo new | kvctl {line}", 2, "--wait --timeout")
+    for line, value in ("k ''", ""), ("k 1m", "1m"), ("k --file empty", ""), ("k --file <(printf new)", "new"):
+        assert shell.run(f"kvctl put {line} && kvctl get k --raw") == "OK\n" + value
+
+
+def permanent_keys(shell):
+    shell.run("kvctl put app/workers 4; kvctl put static address")
+    for line in [
+        "put static other --ttl 1h", "lease run --put free=1 --put static=other -- touch ran",
+        "run app/ --put static=other -- touch ran", "run app/ --app app --put static=other -- touch ran",
+    ]:
+        shell.refuses(f"kvctl {line}", 1, "--confirm-within")
+    assert not Path("ran").exists()
+
+    # An instance that starts in an outage cannot refuse, so it leaves the key alone until that is deleted.
+    shell.run("kvctl run app/ --once --cache cache -- true")
+    shell.stop("store")
+    shell.start("late", [shell.programs / "kvctl", "--endpoints", shell.endpoint, "run", "app/", "--cache=cache",
+                         "--put=static=other", "--", "sh", "-c", "touch ran; exec sleep 1200"])
+    assert wait_for(Path("ran").exists)
+    shell.start_store()
+    assert wait_for(lambda: "when that value is deleted" in shell.log("late"))
+    assert shell.read("static") == {"": "address"}
+    shell.run("kvctl del static")
+    assert wait_for(lambda: shell.read("static") == {"": "other"})
+
+    shell.run("kvctl put app/flag on --ttl 1h && kvctl put app/flag on --ttl 2h")
+    assert "attached to a lease: app/flag" in shell.run("kvctl export app/ copy") and os.listdir("copy") == ["workers"]
+    shell.run("kvctl put app/workers --ignore-value --ttl 1h")
+
+
+def exclusions(shell):
+    files("repo/config", {"workers": "8"})
+    shell.run("kvctl put /shop/prod/workers 4; kvctl put /shop/prod/db/password precious")
+    for directory, pattern in [
+        ("repo/config", "/shop/prod/db/"), ("repo/config", "prod/db"), ("repo/config/", "config/db/"),
+        ("./repo/config", "./repo/config/db/*"), ("repo/config", "$PWD/repo/config/db"),
+        ("repo/config", "config/workers"), ("repo/config", "**/config/db/"), ("repo/config", "**/prod/**"),
+    ]:
+        shell.refuses(f'kvctl import {directory} --prefix /shop/prod/ --prune --exclude "{pattern}"', 1, "relative")
+    shell.refuses("cd repo/config && kvctl import . --prefix /shop/prod --prune --exclude config/db/", 1, "relative")
+    # These name no key, although directories above the source have such names.
+    harmless = "--exclude '*.md' --exclude repo --exclude '**/config/**'"
+    output = shell.run(f"kvctl import repo/config --prefix /shop/prod/ --prune --exclude db/ {harmless}")
+    assert output.count("matches no file") == 3, output
+    assert shell.read("/shop/prod/") == {"workers": "8", "db/password": "precious"}
+
+
+def unconfirmed(shell):
+    def confirmation(line):
+        return re.search(r"kvctl confirm \w+", shell.run(f"kvctl {line} --confirm-within 1h"))[0]
+
+    # The server's list of pending changes names only the first 20 keys of each.
+    old, new = ({f"k{number:02}": value for number in range(30)} for value in ("old", "new"))
+    files("old", old)
+    files("new", new)
+    shell.run("kvctl import old --prefix c/")
+    trial = confirmation("import new --prefix c/")
+    shell.refuses("kvctl import new --prefix c/ --confirm-within 1h", 1, trial)
+    assert "30 changed" in shell.run("kvctl import new --prefix c/")
+    assert "30 unchanged" in shell.run("kvctl import new --prefix c/")
+    shell.run(f"{trial} --revert")
+    assert shell.read("c/") == new
+
+    shell.run("kvctl put c/extra 1")
+    created = json.loads(shell.run("kvctl get c/extra -w json"))["header"]["revision"]
+    trial = confirmation("del c/extra")
+    for line in [
+        "del c/extra", "del c/ --prefix", "import new --prefix c/ --prune", f"rollback c/ --to {created - 1}",
+        f"undo --revision {created}",
+    ]:
+        shell.refuses(f"kvctl {line}", 1, trial)
+    shell.run("kvctl import new --prefix c/ --prune --exclude extra && kvctl del c/k00")
+    shell.run(f"{trial} && kvctl import new --prefix c/ --prune")
+    assert shell.read("c/") == new
+
+
+def etcdctl_flags(shell):
+    shell.run("kvctl put a 1; kvctl put b 1; kvctl put c 1; kvctl put a 2")
+    for flags, keys in [
+        ("--min-mod-rev 4", "a c"), ("--max-mod-rev 4", "b c"), ("--min-create-rev 3", "b c"),
+        ("--max-create-rev=3", "a b"),
+    ]:
+        assert shell.run(f"kvctl get --prefix --keys-only {flags}").split() == keys.split(), flags
+    shell.run("kvctl get b --raw --min-mod-rev 4", 1)
+    assert shell.run("kvctl member list --consistency s") == shell.run("kvctl member --hex list --consistency=l")
+    assert shell.run("kvctl endpoint --cluster hashkv").endswith(", 5\n")
+    shell.run("kvctl member add n2 --learner=true --peer-urls http://127.0.0.1:1")
+    assert "true" in shell.run("kvctl member list")
+
+
+if __name__ == "__main__":
+    run_scenario(empty_variables, failed_pipes, permanent_keys, exclusions, unconfirmed, etcdctl_flags, kind=Shell)
