@@ -18,7 +18,7 @@ extension FlagTable {
                 """)),
         Flag(
             "client-cert-auth", .security, .toggle, defaultValue: "false",
-            .supported("Require client certificates, as --trusted-ca-file does.")),
+            .supported("Require client certificates. Needs --trusted-ca-file.")),
         Flag(
             "client-cert-allowed-cn", .security, .list,
             .supported(
@@ -53,7 +53,7 @@ extension FlagTable {
         Flag(
             "peer-client-cert-auth", .security, .toggle, defaultValue: "false",
             .supported(
-                "Require certificates from connecting peers, as --peer-trusted-ca-file does.")
+                "Require certificates from connecting peers. Needs --peer-trusted-ca-file.")
         ),
         Flag(
             "peer-client-cert-file", .security, .text,

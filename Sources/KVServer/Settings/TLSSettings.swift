@@ -39,6 +39,14 @@ struct TLSSettings: Sendable {
             throw Self.withoutCertificate(url, "--cert-file and --key-file, or --auto-tls")
         }
         try readMembers(settings, peerURLs)
+        for (options, prefix) in [(clients, ""), (members, "peer-")] {
+            guard let options, options.verifiesPeer, options.caFile == nil else { continue }
+            throw .settings(
+                """
+                \(settings.source(prefix + "client-cert-auth")) without a CA file would accept \
+                certificates from every CA that this machine trusts
+                """, remedy: "set --\(prefix)trusted-ca-file to the CA that issues them")
+        }
     }
 
     private mutating func readMembers(
@@ -150,7 +158,7 @@ struct TLSSettings: Sendable {
     }
 
     /// Reads the requirements for the other side's certificate.
-    private mutating func readVerification(
+    private func readVerification(
         _ settings: RawSettings, _ flags: TLSFlags, _ options: inout TLSOptions
     ) throws(StartupError) {
         options.caFile = Self.file(settings, flags.caFile)
@@ -172,13 +180,6 @@ struct TLSSettings: Sendable {
             throw .settings(
                 "\(settings.source(needing)) has no effect: certificates are not verified",
                 remedy: "also set --\(flags.caFile)")
-        }
-        if options.verifiesPeer, options.caFile == nil, options.identity != .none {
-            warnings.append(
-                """
-                \(settings.source(flags.requireCertificate)) accepts certificates from every CA that this \
-                machine trusts; set --\(flags.caFile)
-                """)
         }
     }
 

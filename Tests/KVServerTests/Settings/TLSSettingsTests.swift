@@ -26,9 +26,8 @@ struct TLSSettingsTests {
     func demands() throws {
         #expect(try settings(Self.pair).clients?.verifiesPeer == false)
         #expect(try settings(Self.pair + ["--trusted-ca-file=a"]).clients?.verifiesPeer == true)
-        let open = try settings(Self.pair + ["--client-cert-auth"])
+        let open = try settings(Self.pair + ["--client-cert-auth", "--trusted-ca-file=a"])
         #expect(open.clients?.verifiesPeer == true)
-        #expect(open.warnings.first?.contains("every CA that this machine trusts") == true)
         #expect(open.warnings.last?.contains("also accepts plaintext connections") == true)
         let closed = try settings(
             Self.pair + ["--trusted-ca-file=a", "--listen-client-urls=https://a:1"])
@@ -45,6 +44,8 @@ struct TLSSettingsTests {
             (["--peer-key-file=k"], "--peer-key-file is set without --peer-cert-file"),
             (["--trusted-ca-file=a"], "--trusted-ca-file requires TLS to verify certificates"),
             (["--client-cert-auth"], "requires TLS to verify certificates"),
+            (pair + ["--client-cert-auth"], "--client-cert-auth without a CA file"),
+            (peerPair + ["--peer-client-cert-auth"], "--peer-client-cert-auth without a CA file"),
             (pair + ["--client-crl-file=r"], "--client-crl-file has no effect: certificates"),
             (
                 pair + ["--client-cert-allowed-hostname=a"],
