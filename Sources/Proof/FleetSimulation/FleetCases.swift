@@ -18,6 +18,18 @@ package enum FleetExcuse: String, CaseIterable, Sendable {
     case recentTurn = "an instance does not serve, but a turn was recent"
     case revertedValue = "a new instance gets a short grace, but a revert may be on trial"
     case advisedRetry = "a good change needs the retry that the status advises"
+    case stallAfterStop = "the retry of a stopped change reveals a stall, which needs another"
+    case unreadWrite = "new instances start with values that were written while none ran"
+
+    /// In how many of 1,000 cases it may apply: somewhat more than it does.
+    package var ceilingPermille: Int {
+        switch self {
+        case .provenVersionFailed, .revertedValue, .stallAfterStop, .unreadWrite: 1
+        case .goodValueFailed, .recentTurn: 3
+        case .advisedRetry: 70
+        case .unreadyTakesValue: 380
+        }
+    }
 }
 
 /// All cases of `kvsim fleet`, by number.

@@ -19,8 +19,8 @@ final class Promises {
         var hasFailed: Bool = false
         /// kvctl has interrupted it while it served, and it has neither recovered nor failed by itself.
         var isInTurn: Bool = false
-        /// The first promise let it take its value besides another instance.
-        var isExempt: Bool = false
+        /// Why the first promise let it take its value besides another instance.
+        var exemption: FleetExcuse?
         var recentWrites: Int = 0
     }
 
@@ -45,7 +45,8 @@ final class Promises {
     /// When kvctl has interrupted a serving program, since the last write.
     private var interruptions: [Int] = []
     private var stopped: Set<FleetValue> = []
-    /// The last write, if no instance was running. It is no rolling change.
+    /// The last write, if no instance was running. It is no rolling change, until an instance is
+    /// healthy with other values or the change has stopped.
     private var unreadWrite: FleetValue?
 
     init(_ model: FleetModel) {
@@ -150,11 +151,14 @@ final class Promises {
             model.violate("No way backwards", "\(instance.id) returns to its old cache")
         }
         guard !provenSomewhere.contains(value) else { return }
-        instance.observation.isExempt =
-            instance.observation.hasFailed || ready.isEmpty || (isFirst && value == unreadWrite)
+        instance.observation.exemption =
+            instance.observation.hasFailed || ready.isEmpty
+            ? .unreadyTakesValue : isFirst && value == unreadWrite ? .unreadWrite : nil
         for rival in model.living where rival !== instance && rival.program == value {
-            let isExempt: Bool = instance.observation.isExempt || rival.observation.isExempt
-            if isExcused(.unreadyTakesValue, if: isExempt) { continue }
+            if let excuse = instance.observation.exemption ?? rival.observation.exemption {
+                model.excuses.insert(excuse)
+                continue
+            }
             model.violate("One instance", "\(instance.id) takes \(value) besides \(rival.id)")
         }
         guard instance.observation.isInTurn, !value.isGood else { return }
@@ -179,6 +183,7 @@ final class Promises {
 
     private func noteProof(of value: FleetValue, by instance: FleetInstance) {
         provenSomewhere.insert(value)
+        if value != unreadWrite { unreadWrite = nil }
         instance.observation.ownValue = value
         instance.observation.isInTurn = false
         guard value != provenEverywhere, value == model.store.writes.last?.value else { return }
@@ -229,6 +234,7 @@ final class Promises {
     func noteStop(of values: FleetValues) {
         let value: FleetValue = values.behavior
         stopped.insert(value)
+        if value == unreadWrite { unreadWrite = nil }
         guard value.isGood, !condemned.contains(value) else { return }
         let worksElsewhere: Bool = ready.contains { $0.program == value }
         let isHopeless: Bool = model.instances.contains { $0.machine.isFaulty(with: value) }
@@ -281,7 +287,7 @@ final class Promises {
         model.run(milliseconds: settling)
         // A stop hides a stall, which has a command of its own.
         let revealsStall: Bool = advice.stopReason != nil && model.store.keys.waitsForUnready
-        if isExcused(.advisedRetry, if: revealsStall) {
+        if isExcused(.stallAfterStop, if: revealsStall) {
             model.retry(skipsUnready: true)
             model.run(milliseconds: settling)
         }

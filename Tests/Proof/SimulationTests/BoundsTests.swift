@@ -44,6 +44,11 @@ struct BoundsTests {
         #expect(seen.filter { $0.value.count < 3 }.keys.sorted() == fixed.sorted())
     }
 
+    @Test("no exemption may apply in all of 1,000 seeds", arguments: Exemption.allCases)
+    func ceilings(exemption: Exemption) {
+        #expect(exemption.ceiling.count(among: 1_000) < 990)
+    }
+
     @Test("a reached bound is recorded, and no other bound is")
     func marks() {
         #expect(Bound.allCases.count <= 64, "each bound needs a bit of a 64-bit mask")

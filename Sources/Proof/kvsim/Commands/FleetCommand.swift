@@ -1,6 +1,7 @@
 import ArgumentParser
 import Foundation
 import MartletFleetSimulation
+import MartletSimulation
 import Synchronization
 
 struct FleetCommand: ParsableCommand {
@@ -39,13 +40,18 @@ struct FleetCommand: ParsableCommand {
             print("case \(report.seed): \(violation.check): \(violation.detail)")
             print("  kvsim fleet --only \(report.seed) --trace")
         }
+        var isExcessive = false
         for excuse in FleetExcuse.allCases {
-            print("excused in \(excused.withLock { $0[excuse] } ?? 0) cases: \(excuse.rawValue)")
+            let count = Int(excused.withLock { $0[excuse] } ?? 0)
+            let ceiling: Int = Ceiling(permille: excuse.ceilingPermille).count(among: cases)
+            print("excused in \(count) cases, of at most \(ceiling): \(excuse.rawValue)")
+            if count > ceiling { isExcessive = true }
         }
+        if isExcessive { print("an excuse exceeds its ceiling") }
         let counts: [String: Int] = broken.withLock { $0 }
         for (check, count) in counts.sorted(by: <) { print("\(check): \(count)") }
         print("\(cases) cases, \(counts.values.reduce(0, +)) with a violation")
-        if !counts.isEmpty { throw ExitCode(1) }
+        if !counts.isEmpty || isExcessive { throw ExitCode(1) }
     }
 
     private func replay(_ fleet: any FleetScenario) throws {

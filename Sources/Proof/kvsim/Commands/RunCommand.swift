@@ -56,15 +56,21 @@ struct RunCommand: ParsableCommand {
         let checks: [(Check, UInt64)] = zip(Check.allCases, result.tally)
             .filter { $0.0.isOfRestores == options.restores }
         for (check, count) in checks { print("check \(check) decided \(count) times") }
-        for (exemption, count) in zip(Exemption.allCases, result.tally[Check.allCases.count...])
-        where count > 0 {
-            print("exemption \(exemption) applied \(count) times")
+        var excessive: [String] = []
+        for (exemption, count) in zip(Exemption.allCases, result.exemptedSeeds) where count > 0 {
+            let ceiling: Int = exemption.ceiling.count(among: result.seeds)
+            print("exemption \(exemption) applied in \(count) seeds, of at most \(ceiling)")
+            if count > ceiling { excessive.append("\(exemption)") }
         }
         print(result.summary(from: first, processorSeconds: Self.childSeconds() - processorSeconds))
         let missed = Bound.allCases.filter { result.boundBits & 1 << $0.rawValue == 0 }
         if !missed.isEmpty, !options.restores { print("no run reached these bounds: \(missed)") }
         let idle: [String] = checks.filter { $0.1 == 0 }.map { "\($0.0)" }
         if !idle.isEmpty { print("these checks never decided: \(idle.joined(separator: ", "))") }
+        if !excessive.isEmpty {
+            print("these exemptions exceed their ceilings: \(excessive.joined(separator: ", "))")
+            throw ExitCode(1)
+        }
         if allChecks, !idle.isEmpty { throw ExitCode(1) }
         if result.violations > 0 || (allBounds && !missed.isEmpty) { throw ExitCode(1) }
     }
@@ -85,6 +91,8 @@ struct Totals {
     private(set) var boundBits: UInt64 = 0
     private(set) var tally: [UInt64] = Array(
         repeating: 0, count: Check.allCases.count + Exemption.allCases.count)
+    /// For each exemption, the number of seeds in which it applied.
+    private(set) var exemptedSeeds: [Int] = Array(repeating: 0, count: Exemption.allCases.count)
     private var events = 0
     private var simulatedMicroseconds: UInt64 = 0
     private var writes = 0
@@ -95,6 +103,10 @@ struct Totals {
         if report.violation != nil { violations += 1 }
         boundBits |= report.boundBits
         for (index, count) in report.tally.enumerated() { tally[index] += count }
+        for (index, count) in report.tally.dropFirst(Check.allCases.count).enumerated()
+        where count > 0 {
+            exemptedSeeds[index] += 1
+        }
         events += report.events
         simulatedMicroseconds += report.simulatedMicroseconds
         writes += report.writes
