@@ -16,9 +16,8 @@ enum RestoreYield {
     static func pending(in directory: String) -> RestoreRecord? {
         var disk = ReadOnlyDisk(directory: directory)
         defer { disk.closeAll() }
-        let identity = try? DirectoryIdentity.load(from: &disk)
-        let record = try? RestoreRecord.load(from: &disk, identity: identity)
-        return identity == nil || record?.phase == .yielded ? record : nil
+        guard let owner = try? DirectoryOwner(of: &disk) else { return nil }
+        return owner.identity == nil || owner.restore?.phase == .yielded ? owner.restore : nil
     }
 
     static func setFilesAside(

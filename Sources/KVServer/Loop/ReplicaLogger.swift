@@ -69,13 +69,7 @@ final class ReplicaLogger {
             isSnapshotOutOfSpace = false
             logger.info(
                 "snapshot written", metadata: ["index": "\(index)", "bytes": "\(byteCount)"])
-        case .failed(_, let error) where error.kind == .missing:
-            logger.warning(
-                """
-                a snapshot was deleted while it was being written, and will be retried; exclude \
-                the data directory from clean-up jobs
-                """, metadata: ["cause": "\(error)"])
-        case .failed(_, let error):
+        case .failed(_, .disk(let error)) where error.kind != .missing && error.kind != .tooShort:
             // Any other error stops the member, which logs it then.
             guard error.kind == .noSpace, !isSnapshotOutOfSpace else { return }
             isSnapshotOutOfSpace = true
@@ -84,7 +78,22 @@ final class ReplicaLogger {
                 not enough disk space for a snapshot; the log grows until a retry succeeds; \
                 free disk space
                 """, metadata: ["cause": "\(error)"])
+        case .failed(_, let error):
+            logger.warning(
+                """
+                a snapshot was deleted or damaged while it was being written, and will be retried; \
+                exclude the data directory from clean-up jobs, and check the disk
+                """, metadata: ["cause": "\(error.cause)"])
         }
+    }
+
+    func repairing(_ error: LogError) {
+        logger.error(
+            """
+            a file of the data directory is damaged or missing, and a new snapshot will replace it; \
+            do not stop this member until that is written. Exclude the data directory from clean-up \
+            jobs, and check the disk
+            """, metadata: ["cause": "\(error.cause)"])
     }
 
     func compacting(_ compaction: Compaction) {

@@ -65,6 +65,8 @@ extension ReplicaLoop {
             }
         case .sendSnapshot(let peer, let file, let term):
             peers.sendSnapshot(file, term: term, to: peer)
+        case .cancelSnapshot(let peer): peers.cancelSnapshot(to: peer)
+        case .repairing(let error): logger.repairing(error)
         case .leaderChanged(let leader, let term):
             logger.leaderChanged(leader, term: term)
             outlets?.leaderChanged(leader)

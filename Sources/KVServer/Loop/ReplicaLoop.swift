@@ -1,6 +1,7 @@
 import EtcdWire
 import KVCore
 import Logging
+import MartletDataDirectory
 import MartletDurableLog
 import MartletRaftCore
 import MartletReplica
@@ -97,6 +98,7 @@ final class ReplicaLoop: @unchecked Sendable {
         var settings = MemoryLimit.current.applied(
             to: configuration.replica, clientBytes: configuration.clientMemoryBytes, logger: logger)
         settings.maxRequestBytes = configuration.maxRequestBytes
+        settings.log.sectorByteCount = PhysicalSector.byteCount(of: configuration.dataDirectory)
         self.replica = Replica(
             recovered: recovered, settings: settings, attributes: attributes,
             boot: boot, seed: seed, now: 0,

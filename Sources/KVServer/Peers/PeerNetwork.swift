@@ -20,8 +20,7 @@ final class PeerNetwork {
     /// Writes and loads incoming snapshots. It is a separate thread because the sender waits for
     /// each chunk, which must not queue behind this member's own snapshot. It is lazy because most
     /// members never receive one, and not throttled because a member that lacks one logs nothing.
-    /// It bypasses the page cache, because the file is not read until the next start.
-    private lazy var receivingDisk = DiskThread(directory: directory, writesDirectly: true)
+    private lazy var receivingDisk = DiskThread(directory: directory)
     private let logger: Logger
     /// The outbound links. There are so few that a linear search is faster than hashing.
     @exclusivity(unchecked) private var links: [PeerLink] = []
@@ -38,6 +37,7 @@ final class PeerNetwork {
     private var removedIDs: [MemberID] = []
     private var clusterVersion = ClusterVersionRecord.firstVersion
     private var snapshotReceiver: SnapshotReceiver?
+    private var snapshotSenders: [MemberID: SnapshotSender] = [:]
     /// Delivers events to the replica. It is set once, before any connection is made.
     @exclusivity(unchecked) var deliver: (ReplicaEvent) -> Void = { _ in }
     /// Returns the cluster's record of a member's data directory.
@@ -118,6 +118,7 @@ final class PeerNetwork {
         listener?.close()
         for link in links { link.close() }
         links.removeAll()
+        for sender in snapshotSenders.values { sender.cancel() }
         if snapshotReceiver != nil { receivingDisk.close() }
     }
 
@@ -361,13 +362,13 @@ final class PeerNetwork {
 
     func sendSnapshot(_ file: String, term: Term, to peer: MemberID) {
         guard let link = link(to: peer), let index = SnapshotName.index(file) else {
-            deliver(.snapshotSent(to: peer, succeeded: false))
+            deliver(.snapshotSent(to: peer, term: term, .failed("there is no link to the peer")))
             return
         }
         logger.info(
             "sending a snapshot",
             metadata: ["peer": "\(String(peer, radix: 16))", "index": "\(index)"])
-        SnapshotSender(
+        let sender = SnapshotSender(
             file: file, index: index, term: term, hello: hello(.snapshot, to: peer),
             dialer: security.dialer,
             disk: readDisk, progressTimeout: security.dialer.timeouts.snapshot
@@ -379,10 +380,17 @@ final class PeerNetwork {
             case .delivered: self?.logger.info("snapshot sent", metadata: metadata)
             case .failed(let reason):
                 self?.logger.warning("cannot send a snapshot: \(reason)", metadata: metadata)
+            case .damaged(let error):
+                self?.logger.warning("cannot send a snapshot: \(error.cause)", metadata: metadata)
             }
-            self?.deliver(.snapshotSent(to: peer, succeeded: delivery == .delivered))
-        }.start(to: link.endpoint)
+            self?.snapshotSenders[peer] = nil
+            self?.deliver(.snapshotSent(to: peer, term: term, delivery))
+        }
+        snapshotSenders[peer] = sender
+        sender.start(to: link.endpoint)
     }
+
+    func cancelSnapshot(to peer: MemberID) { snapshotSenders[peer]?.cancel() }
 
     private func receiver(on channel: Channel, from peer: MemberID) -> SnapshotReceiver {
         // A new transfer replaces the old one, whose sender may have vanished without closing it.

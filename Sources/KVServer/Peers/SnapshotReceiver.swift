@@ -75,7 +75,8 @@ final class SnapshotReceiver {
     private func loaded(_ result: Result<LoadedSnapshot?, LogError>, term: Term) {
         switch result {
         case .success(let snapshot):
-            guard let snapshot, !isFinished else { return }
+            // The file has its name even if the sender has gone, so the replica must hear of it.
+            guard let snapshot else { return }
             isFinished = true
             finished(snapshot, term)
             respond(1)

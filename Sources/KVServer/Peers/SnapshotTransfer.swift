@@ -1,5 +1,6 @@
 import MartletDurableLog
 import MartletRaftCore
+import MartletReplica
 import MartletSocketTransport
 import NIOCore
 
@@ -26,20 +27,12 @@ enum SnapshotFrames {
     }
 }
 
-/// The outcome of sending a snapshot.
-enum SnapshotDelivery: Equatable, Sendable {
-    /// The snapshot is durable on the peer.
-    case delivered
-    /// The transfer failed for this reason.
-    case failed(String)
-}
-
 /// Streams one snapshot file to a peer over a separate connection.
 final class SnapshotSender {
     private let dialer: PeerDialer
     private var loop: SocketLoop { dialer.loop }
     private let disk: DiskThread
-    private let file: String
+    private let snapshot: StoredSnapshot
     private let index: LogIndex
     private let term: Term
     private let hello: PeerHello
@@ -54,7 +47,8 @@ final class SnapshotSender {
         disk: DiskThread, progressTimeout: TimeAmount = SnapshotFrames.progressTimeout,
         finished: @escaping (SnapshotDelivery) -> Void
     ) {
-        self.file = file
+        snapshot = StoredSnapshot(
+            file: file, clusterID: hello.clusterID, pieceBytes: SnapshotFrames.chunkBytes)
         self.index = index
         self.term = term
         self.hello = hello
@@ -72,10 +66,14 @@ final class SnapshotSender {
             .whenFailure { guarded.value.finish(.failed("the peer is unreachable: \($0)")) }
     }
 
+    func cancel() { finish(.failed("this member is no longer the leader")) }
+
     // The connection keeps the sender alive until it is closed.
     private var callbacks: PeerFrameHandler.Callbacks {
         PeerFrameHandler.Callbacks(
             active: { channel in
+                // A hello would end the transfer that has replaced this one.
+                guard !self.isFinished else { return channel.close(promise: nil) }
                 self.channel = channel
                 self.restartProgressTimer()
                 self.write(self.hello.encoded())
@@ -104,7 +102,7 @@ final class SnapshotSender {
         case .welcome:
             isStreaming = true
             write(SnapshotFrames.header(term: term, index: index))
-            sendPiece(offset: 0)
+            sendPiece()
         case .removed: finish(.failed("this member was removed from the cluster"))
         case .rejected(let reason): finish(.failed("the peer rejected it: \(reason)"))
         case nil: finish(.failed("the server at the peer URL is not a Martlet member"))
@@ -113,29 +111,22 @@ final class SnapshotSender {
 
     /// Reads a chunk in the background and sends it. The next chunk is read once this one is
     /// written.
-    private func sendPiece(offset: Int) {
+    private func sendPiece() {
         let guarded = NIOLoopBound(self, eventLoop: loop)
         let loop = loop
-        disk.submit { [file] disk in
-            let piece: Result<[UInt8], DiskError>
-            do throws(DiskError) {
-                let size = try disk.byteCount(of: file) ?? 0
-                let count = min(SnapshotFrames.chunkBytes, size - offset)
-                piece = .success(try disk.read(file, offset: offset, byteCount: count))
-            } catch {
-                piece = .failure(error)
-            }
-            loop.execute { guarded.value.pieceRead(piece, offset: offset) }
+        disk.submit { [snapshot] disk in
+            let piece = Result { () throws(LogError) in try snapshot.nextPiece(from: &disk) }
+            loop.execute { guarded.value.pieceRead(piece) }
         }
     }
 
-    private func pieceRead(_ result: Result<[UInt8], DiskError>, offset: Int) {
+    private func pieceRead(_ result: Result<[UInt8], LogError>) {
         guard let channel, !isFinished else { return }
         let piece: [UInt8]
         switch result {
         case .success(let bytes): piece = bytes
         case .failure(let error):
-            finish(.failed("\(error)"))
+            finish(SnapshotDelivery(error))
             return
         }
         restartProgressTimer()
@@ -143,7 +134,7 @@ final class SnapshotSender {
         channel.writeAndFlush(PeerFraming.frame(piece))
             .whenSuccess {
                 // An empty chunk marks the end of the file.
-                if !piece.isEmpty { guarded.value.sendPiece(offset: offset + piece.count) }
+                if !piece.isEmpty { guarded.value.sendPiece() }
             }
     }
 
@@ -163,6 +154,8 @@ final class SnapshotSender {
         isFinished = true
         progressTimer?.cancel()
         channel?.close(promise: nil)
+        // An open descriptor would keep the file's disk space, and hide a new file of its name.
+        disk.submit { disk in disk.closeAll() }
         finished(delivery)
     }
 }

@@ -254,6 +254,16 @@ final class Node: @unchecked Sendable {
         certificates.close()
         fenceSender?.close()
         peers.close()
+        closeLog(by: deadline)
+    }
+
+    /// Polls until a marker follows the last batch. Damage to that batch would otherwise look like a
+    /// torn write, and lose it.
+    private func closeLog(by deadline: NIODeadline) {
+        guard replica.isLogSealed || .now() >= deadline else {
+            loop.scheduleTask(in: .milliseconds(2)) { self.closeLog(by: deadline) }
+            return
+        }
         logWriter.close()
         backgroundDisk.close()
         snapshotDisk.close()

@@ -186,9 +186,10 @@ enum Server {
         var disk = PosixDisk(directory: configuration.dataDirectory)
         let (known, restore) = try reading(configuration) {
             () throws(LogError) -> (DirectoryIdentity?, RestoreRecord?) in
-            let identity = try DirectoryIdentity.load(from: &disk)
-            let restore = try RestoreRecord.load(from: &disk, identity: identity)
-            guard let restore, restore.phase == .yielded else { return (identity, restore) }
+            let owner = try DirectoryOwner(of: &disk)
+            guard let restore = owner.restore, restore.phase == .yielded else {
+                return (owner.identity, owner.restore)
+            }
             disk.closeAll()
             try RestoreYield.setFilesAside(restore, in: configuration.dataDirectory, logger: logger)
             return (nil, restore)
@@ -315,7 +316,8 @@ extension StartupError {
         self.init("data directory \(directory): \(error)", remedy: "nothing was overwritten")
         switch error {
         case .disk: break
-        case .corrupt, .missing, .foreign, .unsupportedVersion: exitStatus = .unusableDirectory
+        case .corrupt, .corruptRecord, .missing, .foreign, .unsupportedVersion:
+            exitStatus = .unusableDirectory
         }
     }
 

@@ -250,20 +250,17 @@ struct StartupCheck {
     private mutating func readMember(_ path: String, _ freeSpace: String) {
         var disk = ReadOnlyDisk(directory: path)
         do throws(LogError) {
-            guard let identity = try DirectoryIdentity.load(from: &disk) else { return }
-            let restore = try RestoreRecord.load(from: &disk, identity: identity)
-            guard restore?.phase != .yielded else { return }
+            let owner = try DirectoryOwner(of: &disk)
+            guard let identity = owner.identity, owner.restore?.phase != .yielded else { return }
             let recovered = try RecoveredReplica.open(
                 &disk, identity: identity, limits: configuration.replica.store)
-            _ = try Fence.load(from: &disk, identity: identity)
-            _ = try FencingPlan.load(from: &disk, identity: identity, restore: restore)
             add(
                 "data",
                 "\(path) is intact: member \(String(identity.memberID, radix: 16)) of cluster "
                     + "\(String(identity.clusterID, radix: 16)), \(recovered.entryCount) entries in its "
                     + "log\(freeSpace)")
             checkReplay(of: recovered, in: path)
-            if let error = try configuration.refusal(of: identity, restore, on: &disk) {
+            if let error = try configuration.refusal(of: identity, owner.restore, on: &disk) {
                 problems.append("\(error)")
             }
         } catch {

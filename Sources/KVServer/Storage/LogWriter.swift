@@ -174,7 +174,9 @@ final class LogWriter: @unchecked Sendable {
             if let former { Glibc.close(former) }
             let tick = ModificationTimeUpdater.tick()
             let completion = operation.perform(on: &disk)
-            let opened = opening.flatMap { file in disk.duplicate(file).map { (file, $0) } }
+            let opened = opening.flatMap { file in
+                disk.openForDurableWrites(file).map { (file, $0) }
+            }
             // Drop the pages that the startup read. The kernel would otherwise have to invalidate
             // them before each batch, and could not start it without blocking.
             if let opened { posix_fadvise(opened.1, 0, 0, POSIX_FADV_DONTNEED) }

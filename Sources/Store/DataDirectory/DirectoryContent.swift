@@ -1,12 +1,13 @@
 import Glibc
+import MartletDurableLog
 
-/// The kind of data in a directory, determined from file names without creating or opening a file.
+/// The kind of data in a directory, determined without changing it.
 package enum DirectoryContent: Equatable, Sendable {
     /// The directory does not exist.
     case missing
     /// The directory has no member's data, but may have other files.
     case unused(fileCount: Int)
-    /// The directory has a member's identity file.
+    /// The directory has a member's identity file, or data that has lost it.
     case member
     /// The directory has the data of an etcd member.
     case etcd
@@ -18,13 +19,24 @@ package enum DirectoryContent: Equatable, Sendable {
             self = .missing
             return
         }
-        if exists("identity") {
+        if exists("identity") || Self.hasData(path) {
             self = .member
         } else if exists("member/wal") || exists("member/snap/db") {
             self = .etcd
         } else {
             self = .unused(fileCount: Self.names(in: path).count)
         }
+    }
+
+    private static func hasData(_ path: String) -> Bool {
+        var disk = ReadOnlyDisk(directory: path)
+        defer { disk.closeAll() }
+        do throws(LogError) {
+            try LogRecovery.checkUnused(&disk)
+        } catch {
+            if case .missing = error { return true }
+        }
+        return false
     }
 
     private static func names(in path: String) -> [String] {

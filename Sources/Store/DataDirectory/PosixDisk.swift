@@ -264,43 +264,44 @@ package struct PosixDisk: Disk {
     }
 
     package mutating func write(_ file: String, offset: Int, bytes: [UInt8]) throws(DiskError) {
-        if writesDirectly, try writeDirectly(file, offset: offset, bytes) { return }
+        if writesDirectly { return try writeDirectly(file, offset: offset, bytes) }
         let descriptor = try descriptor(file, writingAt: offset)
         let code = bytes.withUnsafeBytes { Self.writeAll(descriptor, at: offset, $0) }
         try check(write: code, file)
     }
 
-    /// Writes with direct I/O. Returns false, having written nothing, if the file system or device
-    /// rejects direct writes.
+    /// Writes with direct I/O, or through the page cache if the file system or device rejects that.
     private mutating func writeDirectly(
         _ file: String, offset: Int, _ bytes: [UInt8]
-    ) throws(DiskError) -> Bool {
+    ) throws(DiskError) {
         let descriptor = try descriptor(file, writingAt: offset)
         let aligned = UnsafeMutableRawBufferPointer.allocate(
             byteCount: bytes.count, alignment: Self.directAlignment)
         defer { aligned.deallocate() }
         aligned.copyBytes(from: bytes)
         let code = Self.writeAll(descriptor, at: offset, UnsafeRawBufferPointer(aligned))
-        guard code == EINVAL else {
-            try check(write: code, file)
-            return true
-        }
-        // The device's sectors may be larger than the log's, for example.
-        writesDirectly = false
-        closeDescriptor(file)
-        return false
+        guard code == EINVAL else { return try check(write: code, file) }
+        // A segment's first batch follows a header of 512 bytes, so a device with larger sectors
+        // rejects it.
+        let flags = fcntl(descriptor, F_GETFL)
+        _ = fcntl(descriptor, F_SETFL, flags & ~martlet_open_directly)
+        defer { _ = fcntl(descriptor, F_SETFL, flags) }
+        try check(
+            write: Self.writeAll(descriptor, at: offset, UnsafeRawBufferPointer(aligned)), file)
     }
 
     private func check(write code: Int32, _ file: String) throws(DiskError) {
         if code != 0 { throw failure("write", file, code) }
     }
 
-    /// Duplicates the descriptor of a file that is open for direct writes, or returns nil if it is
-    /// not. The caller owns the duplicate.
-    package func duplicate(_ file: String) -> Int32? {
-        guard writesDirectly, let item = open.first(where: { $0.file == file }) else { return nil }
-        let copy = fcntl(item.descriptor, F_DUPFD_CLOEXEC, 0)
-        return copy >= 0 ? copy : nil
+    /// Opens a file for direct writes that are durable when they complete, or returns nil if that is
+    /// not possible. The caller owns the descriptor.
+    ///
+    /// A sync flag on the write itself is not enough, because gVisor ignores it.
+    package func openForDurableWrites(_ file: String) -> Int32? {
+        let flags: Int32 = O_RDWR | O_CLOEXEC | O_DSYNC | martlet_open_directly
+        let descriptor: Int32 = uninterrupted { Glibc.open(path(file), flags) }
+        return descriptor >= 0 ? descriptor : nil
     }
 
     /// Returns 0 or an `errno` value.

@@ -23,6 +23,19 @@ struct BatchIndex {
     /// The number of segments that recovery needs, including the active one.
     var segmentCount: Int { segments.count }
 
+    /// Whether recovery needs a segment that has been written.
+    func holds(segment number: UInt64) -> Bool { number >= segments.first?.number ?? .max }
+
+    /// Returns the highest entry that recovery needs from the segments up to this one.
+    func highestEntry(through number: UInt64) -> UInt64 {
+        segments.prefix { $0.number <= number }.map(\.highestEntry).max() ?? 0
+    }
+
+    /// Returns the size of the batches that hold any of these entries.
+    func byteCount(of range: Range<UInt64>) -> Int {
+        batches.reduce(0) { $0 + (range.overlaps($1.entries) ? $1.byteCount : 0) }
+    }
+
     /// Records that a batch was written to a segment.
     ///
     /// - Parameter highestEntry: The batch's highest entry, or 0 if it has none.

@@ -74,7 +74,8 @@ public struct DirectoryIdentity: Equatable, Sendable {
                 low: bytes.integer(UInt64.self, at: 36)))
     }
 
-    /// Reads the identity of a directory, or returns nil if it has none yet.
+    /// Reads the identity of a directory, or returns nil if the file does not exist. See
+    /// `LogRecovery.checkUnused` for whether the directory is then empty.
     public static func load(from disk: inout some Disk) throws(LogError) -> DirectoryIdentity? {
         guard let bytes = try disk.contents(of: file) else { return nil }
         return try parse(bytes)

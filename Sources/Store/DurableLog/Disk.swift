@@ -74,11 +74,15 @@ public struct DiskError: Error, Equatable, Sendable, CustomStringConvertible {
         self.reason = reason
     }
 
+    /// Whether a read with this error shows that the data is gone: its file is missing or too
+    /// short, or the device reports `EIO`.
+    public var isLossOfData: Bool { kind == .missing || kind == .tooShort || kind == .system(5) }
+
     /// The error text, with the call, the file and the reason.
     public var description: String { "\(call) of \(file) failed: \(reason)" }
 }
 
-/// A single call of a `Disk` method, as a value.
+/// One step of a disk operation, as a value.
 public enum DiskStep: Equatable, Sendable {
     /// See `Disk.create`.
     case create(file: String, byteCount: Int)
@@ -96,6 +100,8 @@ public enum DiskStep: Equatable, Sendable {
     case remove(file: String)
     /// See `Disk.syncDirectory`.
     case syncDirectory
+    /// Removes the snapshots up to an index, whichever the directory has, apart from some.
+    case removeSnapshots(through: UInt64, except: [UInt64])
 }
 
 /// A queue for disk operations. Operations in one lane run in order; lanes run concurrently.
@@ -142,6 +148,11 @@ public struct DiskOperation: Equatable, Sendable {
                 case .rename(let file, let name): try disk.rename(file, to: name)
                 case .remove(let file): try disk.remove(file)
                 case .syncDirectory: try disk.syncDirectory()
+                case .removeSnapshots(let last, let kept):
+                    for index in try disk.list().compactMap(SnapshotName.index)
+                    where index <= last && !kept.contains(index) {
+                        try disk.remove(SnapshotName.file(index))
+                    }
                 }
             }
             return DiskCompletion(operation: id, result: .success(buffers))

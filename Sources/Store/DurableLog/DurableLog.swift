@@ -18,6 +18,8 @@ import MartletBounds
 // - A full disk does not stop the log. Segments are preallocated, so the log detects it while the
 //   active segment still has space, and the segment that failed holds no acknowledged data. See
 //   `allocationError`.
+// - A segment that turns out to be damaged when it is read back leaves the log with the next
+//   compaction that covers it. See `lastDamagedEntry`.
 //
 // Non-goals
 // - The log does not interpret entries; their bytes and the configuration are opaque.
@@ -35,13 +37,22 @@ public struct DurableLogSettings: Equatable, Sendable {
     /// bulk load takes a tenth longer. A batch of a few large entries may reach three times this
     /// size.
     public var maxBatchPayloadBytes = 256 << 10
-    /// The number of obsolete segments that are recycled at once. Recovery must read them, because
-    /// it cannot know that they are empty.
+    /// The number of unused segments that the log keeps although it expects no growth. One of them
+    /// follows the active segment, and the others wait in the reserve.
     public var maxReadySegments = 4
+    /// The unit that a power failure can damage as a whole, a multiple of 512 bytes. No two batches
+    /// share one.
+    public var sectorByteCount: Int = LogFormat.sectorByteCount
 
     /// The average entry size above which new segments are allocated without writing zeroes. Large
     /// batches of small entries do not count: they lose 5 % of their throughput without the zeroes.
     var bulkEntryBytes: Int { maxBatchPayloadBytes / 8 }
+
+    /// Rounds an offset in a segment up to the end of its sector, which the file's end can cut short.
+    func sectorEnd(_ offset: Int) -> Int {
+        let end: Int = (offset + sectorByteCount - 1) / sectorByteCount * sectorByteCount
+        return max(offset, min(end, segmentByteCount))
+    }
 
     /// Creates the default settings.
     public init() {}
@@ -57,6 +68,8 @@ public enum LogOutput: Equatable, Sendable {
     case entries(request: UInt64, [LogEntry])
     /// The entries that `read` requested are unavailable, because they were compacted meanwhile.
     case entriesGone(request: UInt64)
+    /// Synced entries cannot be read back; see `DurableLog.lastDamagedEntry`.
+    case damaged(LogError)
     /// The disk has become too full for another segment, or has space again; see
     /// `DurableLog.allocationError`.
     case diskSpaceChanged
@@ -66,13 +79,9 @@ public enum LogOutput: Equatable, Sendable {
 
 /// The write-ahead log of a running member.
 public struct DurableLog: ~Copyable {
-    private enum SegmentSource {
-        case new, spare, reserve
-    }
     private enum Purpose {
         case batch(removableThrough: UInt64?)
-        case prepareSegment(number: UInt64, SegmentSource)
-        case removeSegments(reserving: [UInt64])
+        case supply(SegmentSupply.Task)
         case read(request: UInt64, range: ClosedRange<UInt64>, expected: [BatchLocation])
     }
     private struct OpenBatch {
@@ -86,6 +95,8 @@ public struct DurableLog: ~Copyable {
         /// The vote and the base after this batch; each is nil if the batch does not change it.
         var vote: RecordedVote?
         var base: LogBase?
+        /// The log's last index after this batch; nil if the batch does not change it.
+        var lastIndex: UInt64?
         /// The commit index when the batch's last record was queued. A later value could cover
         /// entries of this batch that a later batch has yet to replace.
         var commitIndex: UInt64 = 0
@@ -97,6 +108,7 @@ public struct DurableLog: ~Copyable {
             let first = entries?.lowerBound ?? entry.index
             entries = min(first, entry.index)...entry.index
             highestEntry = max(highestEntry, entry.index)
+            lastIndex = entry.index
         }
     }
 
@@ -113,10 +125,11 @@ public struct DurableLog: ~Copyable {
     /// The vote and the base as of the last append.
     private var vote: RecordedVote
     private var base: LogBase
-    /// The vote and the base as of the last batch submitted to the disk. A new segment starts with
-    /// these, because queued records must not appear there out of order.
+    /// The vote, the base and the last index as of the last batch submitted to the disk. A new
+    /// segment starts with these, because queued records must not appear there out of order.
     private var writtenVote: RecordedVote
     private var writtenBase: LogBase
+    private var writtenLastIndex: UInt64
     private var queue: [OpenBatch] = []
     private var commitIndex: UInt64 = 0
 
@@ -133,35 +146,24 @@ public struct DurableLog: ~Copyable {
     /// The sync watermark of the next batch: the end of the previous batch or, after a restart, the
     /// start of the batch that it repeats.
     private var syncWatermark: (segment: UInt64, offset: Int)
-    /// The prepared, unused segments in ascending order.
-    private var ready: [UInt64] = []
-    private var isPreparingSegment = false
+    private var supply: SegmentSupply
     /// The error that prevented allocating another segment on a full disk, or nil if a segment is
     /// ready or can be allocated. While it is set, only the rest of the active segment is writable.
-    public private(set) var allocationError: DiskError?
-    /// Whether `allocationError` is set. It matches the case, because comparing an error with nil
-    /// copies it.
-    public var isDiskFull: Bool { if case .some = allocationError { true } else { false } }
-    /// Whether to retry allocating a segment although the last attempt found the disk full.
-    private var shouldRetryAllocation = false
-    /// Obsolete segments that will be recycled, in ascending order. They precede all segments in
-    /// use.
-    private var spares: [UInt64] = []
-    /// Obsolete segments that will leave the log, in ascending order. They precede all spares.
-    private var pendingRemoval: [UInt64] = []
-    private var reserve: SegmentReserve = .init()
-    /// Whether an operation is removing or recycling the oldest segments. Only one runs at a time,
-    /// because a later one that succeeded after a failure would leave a gap.
-    private var isShorteningLog = false
+    public var allocationError: DiskError? { supply.allocationError }
+    /// Whether `allocationError` is set.
+    public var isDiskFull: Bool { supply.isDiskFull }
+    /// Whether a batch of this process is durable in the active segment.
+    private var isSegmentSynced: Bool = false
+    /// The newest segment that could not be read back, while it is part of the log.
+    private var damagedSegment: UInt64?
+    /// The disk space of all batches that this process has written.
+    public private(set) var writtenByteCount: Int = 0
     /// The first segment that this process started. It and all later ones have the configured size.
     private var firstOwnSegment: UInt64
     private var nextBatchNumber: UInt64
     /// The number of entries that this process has written to the active segment, at least one for
     /// each batch.
     private var segmentEntryCount: Int = 0
-    /// Whether the last full segment had such large entries that zero-filling a new one would cost
-    /// more than it saves.
-    private var isWritingInBulk: Bool = false
     private var locations: BatchIndex
 
     private var inFlight: [UInt64: Purpose] = [:]
@@ -196,15 +198,22 @@ public struct DurableLog: ~Copyable {
         self.base = recovered.base
         self.writtenVote = recovered.vote
         self.writtenBase = recovered.base
+        self.writtenLastIndex = recovered.durableIndex
         self.commitIndex = recovered.commitIndex
         self.segment = recovered.tail.segment
         self.segmentFile = SegmentName.file(recovered.tail.segment)
         self.segmentSeed = LogFormat.seed(
             segment: recovered.tail.segment, directory: identity.directoryID)
         self.firstOwnSegment = recovered.tail.segment + 1
-        self.offset = recovered.tail.offset
+        self.supply = SegmentSupply(
+            continuing: recovered, identity: identity, epoch: recovered.epoch + 1,
+            settings: settings)
+        self.offset = settings.sectorEnd(recovered.tail.offset)
         self.syncWatermark = (recovered.tail.syncedSegment, recovered.tail.syncedOffset)
-        self.nextBatchNumber = recovered.tail.nextBatchNumber
+        // The last batch may not fill its sector. Recovery passes over the rest of that sector as
+        // over a lost batch, if a batch number is missing too.
+        let skipsBytes: Bool = settings.sectorEnd(recovered.tail.offset) > recovered.tail.offset
+        self.nextBatchNumber = recovered.tail.nextBatchNumber + (skipsBytes ? 1 : 0)
         self.locations = recovered.locations
         queue.append(OpenBatch(frame: BatchFrame()))
         repeatLastBatch(recovered)
@@ -224,6 +233,7 @@ public struct DurableLog: ~Copyable {
         }
         queue[0].vote = vote
         queue[0].base = base
+        queue[0].lastIndex = recovered.lastIndex
         queue[0].commitIndex = recovered.commitIndex
         locations.truncate(to: recovered.durableIndex)
         guard recovered.durableIndex < recovered.lastIndex else { return }
@@ -242,6 +252,12 @@ public struct DurableLog: ~Copyable {
 
     /// Whether an idle marker would protect the last batch (see `writeMarker`).
     public var wantsMarker: Bool { hasUnmarkedBatch && isIdle }
+
+    /// Whether all records are durable, and a sync watermark covers them.
+    public var isSealed: Bool { isIdle && !hasUnmarkedBatch }
+
+    /// Returns the disk space of the batches that hold these entries.
+    public func byteCount(of range: Range<UInt64>) -> Int { locations.byteCount(of: range) }
 
     // MARK: - Appending
 
@@ -290,6 +306,7 @@ public struct DurableLog: ~Copyable {
             queue[queue.count - 1].frame.append(reset: reset)
             for position in queue.indices { queue[position].entries = nil }
             queue[queue.count - 1].base = reset
+            queue[queue.count - 1].lastIndex = reset.index
             queue[queue.count - 1].resets = true
             queue[queue.count - 1].highestEntry = 0
             queue[queue.count - 1].removableThrough = reset.index
@@ -312,10 +329,7 @@ public struct DurableLog: ~Copyable {
     }
 
     /// Keeps enough obsolete segments for the log to grow by this much without allocating any.
-    public mutating func expectGrowth(byteCount: Int) {
-        let segments: Int = (byteCount + settings.segmentByteCount - 1) / settings.segmentByteCount
-        reserve.capacity = max(0, segments - settings.maxReadySegments)
-    }
+    public mutating func expectGrowth(byteCount: Int) { supply.expectGrowth(byteCount: byteCount) }
 
     /// Writes an empty marker batch, whose sync watermark covers the last batch. Later corruption
     /// of that batch then cannot be mistaken for a torn write. Call this when the log has been
@@ -350,6 +364,7 @@ public struct DurableLog: ~Copyable {
         }
         openBatchIfNeeded()
         queue[queue.count - 1].frame.append(truncation: index)
+        queue[queue.count - 1].lastIndex = index
     }
 
     private mutating func append(_ entry: borrowing LogEntry) {
@@ -371,7 +386,7 @@ public struct DurableLog: ~Copyable {
 
     /// Retries allocating a segment. Call this periodically while `allocationError` is set, because
     /// the log cannot otherwise detect that an operator has freed disk space.
-    public mutating func retryAllocation() { shouldRetryAllocation = isDiskFull }
+    public mutating func retryAllocation() { supply.retryAllocation() }
 
     /// Whether the log retains segments before the active one, which a snapshot would release.
     public var hasOlderSegments: Bool { locations.segmentCount > 1 }
@@ -385,8 +400,9 @@ public struct DurableLog: ~Copyable {
     public func remainingEntryBytes(withReserve: Bool) -> Int {
         let whole = settings.segmentByteCount
         // Each batch has a header, a trailer and up to a sector of padding.
-        let frame = 2 * LogFormat.sectorByteCount
-        let left = whole - offset - unsyncedByteCount - (withReserve ? 0 : whole / 8) - frame
+        let frame = LogFormat.sectorByteCount + settings.sectorByteCount
+        let queued = queue.reduce(0) { $0 + settings.sectorEnd($1.frame.byteCount) }
+        let left = whole - offset - queued - (withReserve ? 0 : whole / 8) - frame
         let batch = settings.maxBatchPayloadBytes
         return max(0, left) * batch / (batch + frame)
     }
@@ -409,13 +425,19 @@ public struct DurableLog: ~Copyable {
             purpose: .read(request: request, range: range, expected: found))
     }
 
+    /// The last entry of the segments that were found damaged, or nil if the log has none. Recovery
+    /// would refuse the log, until the owner has compacted it through this entry.
+    public var lastDamagedEntry: UInt64? {
+        guard let damagedSegment else { return nil }
+        return locations.highestEntry(through: damagedSegment)
+    }
+
     // MARK: - Operations
 
     /// Starts pending work, and moves the outputs since the last call into `sink`.
     public mutating func drain(into sink: inout [LogOutput]) {
-        removeSegmentsIfNeeded()
-        prepareSegmentIfNeeded()
         startWriting()
+        supplySegments()
         guard !outputs.isEmpty else { return }
         sink.append(contentsOf: outputs)
         outputs.removeAll(keepingCapacity: true)
@@ -427,51 +449,49 @@ public struct DurableLog: ~Copyable {
             preconditionFailure("received a completion for an unknown disk operation")
         }
         guard !hasFailed else { return }
-        switch completion.result {
-        case .failure(let error): failed(purpose, error)
-        case .success(let buffers): succeeded(purpose, buffers: buffers)
-        }
-    }
-
-    private mutating func failed(_ purpose: Purpose, _ error: DiskError) {
-        switch (purpose, error.kind) {
-        case (.read(let request, _, _), .missing):
-            // The segment was removed while the read was queued.
-            outputs.append(.entriesGone(request: request))
-        case (.prepareSegment(_, .reserve), .missing):
-            // Something has deleted this temporary file; the next attempt takes another source.
-            isPreparingSegment = false
-        case (.prepareSegment(_, .new), .noSpace):
-            // The segment has no data yet; the next attempt recreates it.
-            isPreparingSegment = false
-            if !isDiskFull { outputs.append(.diskSpaceChanged) }
-            allocationError = error
-        case (.batch, _), (.prepareSegment, _), (.removeSegments, _), (.read, _):
-            failure = .disk(error)
-            outputs.append(.failed(.disk(error)))
-        }
-    }
-
-    private mutating func succeeded(_ purpose: Purpose, buffers: [[UInt8]]) {
-        switch purpose {
-        case .batch(let removableThrough):
-            isWriting = false
-            if let removableThrough { releaseSegments(through: removableThrough) }
-            for token in writingTokens { outputs.append(.durable(token: token)) }
-            writingTokens.removeAll(keepingCapacity: true)
-        case .prepareSegment(let number, let source):
-            isPreparingSegment = false
-            if source == .spare { isShorteningLog = false }
-            ready.append(number)
-            if isDiskFull { outputs.append(.diskSpaceChanged) }
-            allocationError = nil
-        case .removeSegments(let kept):
-            isShorteningLog = false
-            reserve.add(kept)
-            shouldRetryAllocation = isDiskFull
-        case .read(let request, let range, let expected):
+        switch (purpose, completion.result) {
+        case (.batch(let removableThrough), .success): batchSynced(removableThrough)
+        case (.batch, .failure(let error)): fail(error)
+        case (.supply(let task), let result):
+            let wasDiskFull: Bool = isDiskFull
+            do throws(DiskError) { try supply.completed(task, result) } catch { return fail(error) }
+            if isDiskFull != wasDiskFull { outputs.append(.diskSpaceChanged) }
+        case (.read(let request, let range, let expected), .success(let buffers)):
             finishRead(request, range: range, expected: expected, buffers: buffers)
+        case (.read(let request, _, let expected), .failure(let error)):
+            guard error.isLossOfData else { return fail(error) }
+            readFailed(request, expected: expected, .disk(error))
         }
+    }
+
+    private mutating func fail(_ error: DiskError) {
+        failure = .disk(error)
+        outputs.append(.failed(.disk(error)))
+    }
+
+    private mutating func batchSynced(_ removableThrough: UInt64?) {
+        isWriting = false
+        isSegmentSynced = true
+        // A damaged segment may still have been the active one when its compaction was synced.
+        if let index = removableThrough ?? (damagedSegment == nil ? nil : writtenBase.index) {
+            releaseSegments(through: index)
+        }
+        for token in writingTokens { outputs.append(.durable(token: token)) }
+        writingTokens.removeAll(keepingCapacity: true)
+    }
+
+    private mutating func readFailed(
+        _ request: UInt64, expected: [BatchLocation], _ error: LogError
+    ) {
+        // A segment that was released while the read was queued is not damaged.
+        if locations.holds(segment: expected[0].segment), let last = expected.last?.segment,
+            last > damagedSegment ?? 0
+        {
+            damagedSegment = last
+            supply.excludeFromReuse(through: last)
+            outputs.append(.damaged(error))
+        }
+        outputs.append(.entriesGone(request: request))
     }
 
     private mutating func finishRead(
@@ -487,9 +507,7 @@ public struct DurableLog: ~Copyable {
                 let error = LogError.corrupt(
                     file: SegmentName.file(location.segment), offset: location.offset,
                     reason: "a synced batch no longer matches its checksum")
-                failure = error
-                outputs.append(.failed(error))
-                return
+                return readFailed(request, expected: expected, error)
             }
             for case .entry(let entry) in records
             where range.contains(entry.index) && location.entries.contains(entry.index) {
@@ -516,63 +534,40 @@ public struct DurableLog: ~Copyable {
         outputs.append(.perform(operation))
     }
 
-    /// Prepares the next segment before the log needs it.
-    private mutating func prepareSegmentIfNeeded() {
-        guard !hasFailed, !isPreparingSegment else { return }
-        // Recycling a spare needs no free disk space.
-        guard spares.isEmpty || (!isShorteningLog && pendingRemoval.isEmpty) else { return }
-        guard !spares.isEmpty || (ready.isEmpty && (!isDiskFull || shouldRetryAllocation)) else {
-            return
-        }
-        shouldRetryAllocation = false
-        let number = (ready.last ?? segment) + 1
-        let file = SegmentName.file(number)
-        let source: SegmentSource
-        let allocation: DiskStep
-        if !spares.isEmpty {
-            source = .spare
-            allocation = .rename(file: SegmentName.file(spares.removeFirst()), to: file)
-            isShorteningLog = true
-        } else if !reserve.isEmpty {
-            source = .reserve
-            allocation = .rename(file: reserve.take(), to: file)
-        } else {
-            source = .new
-            allocation =
-                isWritingInBulk
-                ? .allocate(file: file, byteCount: settings.segmentByteCount)
-                : .create(file: file, byteCount: settings.segmentByteCount)
-        }
-        let header = SegmentHeader(
-            number: number, epoch: epoch, identity: identity,
-            byteCount: UInt64(settings.segmentByteCount)
-        ).encoded()
-        isPreparingSegment = true
-        // Sync the rename before writing the header. Otherwise a crash could leave a recycled file
-        // with its old name and the new segment's header. Sync the header before the first batch:
-        // if that batch's sync fails, it is written again, and recovery needs the header to find it.
-        begin(
-            [
-                allocation, .syncDirectory, .write(file: file, offset: 0, bytes: header),
-                .sync(file: file),
-            ], lane: .background, purpose: .prepareSegment(number: number, source))
+    /// Lets the supply remove obsolete segments, and prepare the next one before the log needs it.
+    private mutating func supplySegments() {
+        guard !hasFailed, supply.hasWork else { return }
+        // The first batch after a start may not fit, and cannot sync the segment then.
+        let isBlocked: Bool = !isWriting && !queue.isEmpty
+        let state: SegmentSupply.ActiveState =
+            isSegmentSynced ? .synced : isBlocked ? .unsynced : .awaitsFirstBatch
+        guard let (steps, task) = supply.nextTask(active: segment, state) else { return }
+        begin(steps, lane: .background, purpose: .supply(task))
     }
 
     private mutating func startWriting() {
         guard !hasFailed, !isWriting, !queue.isEmpty else { return }
         if offset + queue[0].frame.byteCount > settings.segmentByteCount {
-            guard !ready.isEmpty else { return }  // The next segment is being prepared.
+            guard supply.isReady else { return }  // The next segment is being prepared.
             Bound.segmentBytes.reached()
-            let written: Int = offset - LogFormat.sectorByteCount
-            isWritingInBulk =
-                segment >= firstOwnSegment && written > segmentEntryCount * settings.bulkEntryBytes
-            segmentEntryCount = 0
-            segment = ready.removeFirst()
-            offset = LogFormat.sectorByteCount
-            queue[0].frame.prependState(vote: writtenVote, base: writtenBase)
-            prepareSegmentIfNeeded()
+            beginNextSegment()
+        } else if damagedSegment == segment, supply.isReady {
+            beginNextSegment()
         }
         writeFirst()
+    }
+
+    private mutating func beginNextSegment() {
+        let written: Int = offset - LogFormat.sectorByteCount
+        supply.takeSegment(
+            isWritingInBulk: segment >= firstOwnSegment
+                && written > segmentEntryCount * settings.bulkEntryBytes)
+        segmentEntryCount = 0
+        segment += 1
+        isSegmentSynced = false
+        offset = LogFormat.sectorByteCount
+        queue[0].frame.prependState(
+            vote: writtenVote, base: writtenBase, lastIndex: writtenLastIndex)
     }
 
     private mutating func writeFirst() {
@@ -580,7 +575,10 @@ public struct DurableLog: ~Copyable {
         hasUnmarkedBatch = !batch.frame.isEmpty
         writtenVote = batch.vote ?? writtenVote
         writtenBase = batch.base ?? writtenBase
+        writtenLastIndex = batch.lastIndex ?? writtenLastIndex
         let start = offset
+        batch.frame.pad(
+            to: settings.sectorEnd(start + batch.frame.byteCount) - start, repeating: writtenVote)
         let frame = batch.frame.seal(
             seed: segmentSeed, epoch: epoch, batchNumber: nextBatchNumber,
             syncedSegment: syncWatermark.segment, syncedOffset: UInt64(syncWatermark.offset),
@@ -599,6 +597,7 @@ public struct DurableLog: ~Copyable {
         nextBatchNumber += 1
         segmentEntryCount += batch.entries?.count ?? 1
         expectedBatchByteCount = min(frame.count, Self.maxExpectedBatchByteCount)
+        writtenByteCount += frame.count
         offset = start + frame.count
         syncWatermark = (segment, offset)
         isWriting = true
@@ -610,25 +609,9 @@ public struct DurableLog: ~Copyable {
     }
 
     /// Releases the segments whose entries are all at or before `index`, once the base that makes
-    /// them obsolete is durable. Some are recycled, because zero-filling every new segment took as
-    /// much disk bandwidth as the log itself.
+    /// them obsolete is durable.
     private mutating func releaseSegments(through index: UInt64) {
-        let released = locations.removeSegments(through: index, keeping: segment)
-        spares += released.filter { $0 >= firstOwnSegment }
-        let wanted = settings.maxReadySegments - ready.count - (isPreparingSegment ? 1 : 0)
-        let surplus = spares.prefix(max(0, spares.count - wanted))
-        if !surplus.isEmpty { Bound.readySegments.reached() }
-        spares.removeFirst(surplus.count)
-        pendingRemoval += released.filter { $0 < firstOwnSegment } + surplus
-    }
-
-    private mutating func removeSegmentsIfNeeded() {
-        guard !hasFailed, !isShorteningLog, !pendingRemoval.isEmpty || reserve.hasSurplus else {
-            return
-        }
-        isShorteningLog = true
-        let (steps, kept) = reserve.retire(pendingRemoval, firstReusable: firstOwnSegment)
-        pendingRemoval = []
-        begin(steps, lane: .background, purpose: .removeSegments(reserving: kept))
+        supply.release(locations.removeSegments(through: index, keeping: segment))
+        if let damaged = damagedSegment, !locations.holds(segment: damaged) { damagedSegment = nil }
     }
 }

@@ -4,6 +4,8 @@ public enum LogError: Error, Equatable, Sendable, CustomStringConvertible {
     case disk(DiskError)
     /// Synced data is damaged.
     case corrupt(file: String, offset: Int, reason: String)
+    /// A small file beside the log is damaged. It holds none of the store's data.
+    case corruptRecord(file: String)
     /// A required file does not exist.
     case missing(file: String, reason: String)
     /// The directory belongs to another member or cluster.
@@ -20,6 +22,7 @@ public enum LogError: Error, Equatable, Sendable, CustomStringConvertible {
         case .disk(let error): "\(error)"
         case .corrupt(let file, let offset, let reason):
             "\(file) is damaged at byte \(offset): \(reason)"
+        case .corruptRecord(let file): "\(file) is damaged: its checksum does not match"
         case .missing(let file, let reason): "\(file) is missing: \(reason)"
         case .foreign(let file, let reason): "\(file): \(reason)"
         case .unsupportedVersion(let file, let found, let supported):
@@ -36,12 +39,18 @@ public enum LogError: Error, Equatable, Sendable, CustomStringConvertible {
         case .corrupt:
             """
             nothing was changed. Remove this member from the cluster and add it again with an \
-            empty data directory
+            empty data directory. If it is the only member, restore a backup
+            """
+        case .corruptRecord(let file):
+            """
+            nothing was changed. Remove this member from the cluster and add it again with an \
+            empty data directory. If it is the only member, delete the file "\(file)", and pass \
+            this directory to `kvctl snapshot restore`, which keeps all data
             """
         case .missing:
             """
             nothing was changed. Put the file back, or remove this member from the cluster and add \
-            it again with an empty data directory
+            it again with an empty data directory. If it is the only member, restore a backup
             """
         case .foreign: "check --data-dir, --name and --initial-cluster"
         case .unsupportedVersion:

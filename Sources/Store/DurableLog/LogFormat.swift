@@ -3,8 +3,7 @@ import MartletByteCoding
 /// The layout of a segment: a header sector, followed by sector-aligned batches.
 enum LogFormat {
     static let version: UInt32 = 2
-    /// The alignment of batches, which ensures that a write never includes synced bytes. A disk
-    /// with larger physical sectors must not damage their other bytes in a power cut.
+    /// The alignment of batches. For a disk with larger sectors, see `BatchFrame.pad`.
     static let sectorByteCount = 512
     static let segmentMagic: [UInt8] = Array("MARTLOG\n".utf8)
     static let batchMagic: UInt32 = 0x3142_4C4D  // "MLB1"
@@ -183,17 +182,37 @@ struct BatchFrame {
 
     mutating func append(reset base: LogBase) { append(base, tag: Tag.reset) }
 
-    /// Appends the vote and compaction records that start every segment.
+    /// Appends a vote and a compaction record.
     mutating func appendState(vote: RecordedVote, base: LogBase) {
         append(vote: vote)
         append(compaction: base)
     }
 
-    mutating func prependState(vote: RecordedVote, base: LogBase) {
+    /// Prepends the records that start every segment. The truncation discards nothing; it tells
+    /// recovery how far the earlier segments reached.
+    mutating func prependState(vote: RecordedVote, base: LogBase, lastIndex: UInt64) {
         var whole = BatchFrame()
         whole.appendState(vote: vote, base: base)
+        whole.append(truncation: lastIndex)
         whole.bytes += bytes.dropFirst(LogFormat.batchHeaderByteCount)
         self = whole
+    }
+
+    /// Repeats the current vote until the frame has this size on disk, a multiple of 512 bytes.
+    /// Zeroes cannot do that, because recovery expects the next batch within 512 bytes.
+    mutating func pad(to paddedByteCount: Int, repeating vote: RecordedVote) {
+        guard byteCount < paddedByteCount else { return }
+        let recordByteCount = 17
+        let missing = paddedByteCount - LogFormat.batchTrailerByteCount - bytes.count
+        let count = missing / recordByteCount
+        bytes.reserveCapacity(paddedByteCount)
+        ByteWriter.append(byteCount: count * recordByteCount, to: &bytes) { buffer in
+            for _ in 0..<count {
+                buffer.write(Tag.vote)
+                buffer.write(vote.term)
+                buffer.write(vote.vote)
+            }
+        }
     }
 
     private mutating func append(_ base: LogBase, tag: UInt8) {
@@ -244,11 +263,20 @@ struct BatchFrame {
             (syncedSegment, Int(clamping: syncedOffset))
         }
 
-        /// Decodes the records in order. Throws if one is malformed despite the valid checksum.
+        /// Decodes the records in order, without the repetitions of a vote. Throws if one is
+        /// malformed despite the valid checksum.
         func records(in buffer: [UInt8]) throws(MalformedBytes) -> [LogRecord] {
             try buffer[payload].parsed { reader throws(MalformedBytes) in
                 var records: [LogRecord] = []
-                while reader.remaining > 0 { records.append(try BatchFrame.record(&reader)) }
+                var lastVote: RecordedVote?
+                while reader.remaining > 0 {
+                    let record = try BatchFrame.record(&reader)
+                    if case .vote(let vote) = record {
+                        if vote == lastVote { continue }
+                        lastVote = vote
+                    }
+                    records.append(record)
+                }
                 return records
             }
         }

@@ -32,7 +32,14 @@ public struct RecoveredLog: Sendable {
 
     package var epoch: UInt64
     package var tail: LogTail
+    /// The number of the last segment file, which may be unused.
+    var lastSegment: UInt64
     var locations: BatchIndex
+
+    /// Returns the disk space of the batches that hold the entries after an index.
+    public func byteCount(after index: UInt64) -> Int {
+        locations.byteCount(of: index + 1..<max(index, lastIndex) + 1)
+    }
 }
 
 /// Recovers a log, and distinguishes a torn write from corruption.
@@ -42,16 +49,15 @@ public struct RecoveredLog: Sendable {
 /// corrupted, and the member must not continue without it ("Protocol-Aware Recovery for
 /// Consensus-Based Storage", FAST '18).
 public enum LogRecovery {
-    /// Creates a new log, and writes the identity file last. A directory without that file is
-    /// treated as empty, so a crash during initialization leaves nothing to repair.
+    /// Creates a new log, and writes the identity file last. It replaces what a crash during an
+    /// earlier initialization has left, but no log that has been used.
     public static func initialize(
         _ disk: inout some Disk, identity: DirectoryIdentity, base: LogBase,
         settings: DurableLogSettings
     ) throws(LogError) {
+        try checkUnused(&disk, allowingSnapshot: base.index)
         do throws(DiskError) {
-            for file in try disk.list() where SegmentName.number(file) != nil {
-                try disk.remove(file)
-            }
+            try disk.remove(SegmentName.file(1))
             var frame = BatchFrame()
             // The recorded term must be at least the term of every entry.
             frame.appendState(vote: RecordedVote(term: base.term, vote: 0), base: base)
@@ -74,12 +80,37 @@ public enum LogRecovery {
         if case .failure(let error) = recording.perform(on: &disk).result { throw .disk(error) }
     }
 
+    /// Throws if a directory without an identity file has data: a snapshot, or more of a log than
+    /// `initialize` writes.
+    ///
+    /// - Parameter allowed: The index of a snapshot that the caller has just written.
+    public static func checkUnused(
+        _ disk: inout some Disk, allowingSnapshot allowed: UInt64? = nil
+    ) throws(LogError) {
+        let files: [String]
+        do throws(DiskError) { files = try disk.list() } catch { throw .disk(error) }
+        var evidence: String? = files.first { file in
+            SegmentName.number(file).map { $0 != 1 }
+                ?? SnapshotName.index(file).map { $0 != allowed } ?? false
+        }
+        if evidence == nil, let bytes = try disk.contents(of: SegmentName.file(1)),
+            stride(from: 0, to: bytes.count, by: LogFormat.sectorByteCount)
+                .contains(where: { BatchFrame.batchNumber(in: bytes, at: $0) ?? 0 > 1 })
+        {
+            evidence = SegmentName.file(1)
+        }
+        guard let evidence else { return }
+        throw .missing(
+            file: DirectoryIdentity.file, reason: "the directory has a member's data in \(evidence)"
+        )
+    }
+
     /// Reads the log of a directory whose identity is known.
     public static func open(
         _ disk: inout some Disk, identity: DirectoryIdentity
     ) throws(LogError) -> RecoveredLog {
-        var scan = Scan(identity: identity)
         let numbers = try segmentNumbers(&disk)
+        var scan = Scan(identity: identity, segments: numbers[0]...numbers[numbers.count - 1])
         // Reuse one buffer for all segments, because faulting in new pages takes as long as
         // reading.
         var bytes: [UInt8] = []
@@ -91,6 +122,7 @@ public enum LogRecovery {
             case .blank:
                 for later in numbers[(position + 1)...] {
                     try read(SegmentName.file(later), into: &bytes, &disk)
+                    if later == number + 1 { try scan.expectUnused(number, successor: bytes) }
                     try scan.expectNothing(in: later, bytes: bytes)
                 }
                 return try scan.finish()
@@ -135,9 +167,13 @@ private struct Scan {
     }
 
     let identity: DirectoryIdentity
+    /// The numbers of all segment files.
+    let segments: ClosedRange<UInt64>
     private var vote = RecordedVote(term: 0, vote: 0)
     private var base: LogBase?
     private var entries: [LogEntry] = []
+    /// An index that the log has reached, although the segments so far lack the entry.
+    private var absentIndex: UInt64 = 0
     private var commitIndex: UInt64 = 0
     private var epoch: UInt64 = 0
     private var nextBatchNumber: UInt64?
@@ -160,7 +196,10 @@ private struct Scan {
     private var skippedSectors = 0
     private var tornTail: String?
 
-    init(identity: DirectoryIdentity) { self.identity = identity }
+    init(identity: DirectoryIdentity, segments: ClosedRange<UInt64>) {
+        self.identity = identity
+        self.segments = segments
+    }
 
     mutating func segment(_ number: UInt64, bytes: [UInt8]) throws(LogError) -> SegmentResult {
         let file = SegmentName.file(number)
@@ -298,6 +337,21 @@ private struct Scan {
                 """)
     }
 
+    /// Checks that a segment without a valid header has never been used, although it has a successor.
+    ///
+    /// `SegmentSupply` leaves no such segment. Releases up to 0.10.0 kept several unused ones, and
+    /// prepared them again after a start; the successor is then older than the log's last batch.
+    func expectUnused(_ number: UInt64, successor: [UInt8]) throws(LogError) {
+        if case .header(let header) = SegmentHeader.parse(successor), header.number == number + 1,
+            header.epoch < epoch
+        {
+            return
+        }
+        throw .corrupt(
+            file: SegmentName.file(number), offset: 0,
+            reason: "it has lost its header, which was synced before the next segment was created")
+    }
+
     /// Throws if a valid batch in this region proves that the preceding invalid data had been
     /// synced, and is therefore corrupt.
     mutating func expectNothing(
@@ -351,6 +405,7 @@ private struct Scan {
             case .truncation(let index):
                 durableIndex = min(durableIndex, index)
                 while let last = entries.last, last.index > index { entries.removeLast() }
+                if entries.isEmpty { absentIndex = index }
                 locations.truncate(to: index)
                 range = range.flatMap { $0.lowerBound > index ? nil : $0.clamped(to: 0...index) }
             case .entry(let entry):
@@ -374,6 +429,7 @@ private struct Scan {
                 durableIndex = newBase.index
                 base = newBase
                 entries.removeAll()
+                absentIndex = 0
                 locations.removeAll()
                 locations.noteWrittenReset()
                 highestEntry = 0
@@ -400,14 +456,12 @@ private struct Scan {
 
     func finish() throws(LogError) -> RecoveredLog {
         guard let base, let nextBatchNumber else {
-            throw .corrupt(
-                file: SegmentName.file(1), offset: 0,
-                reason: "the log's first segment holds no batch")
+            throw lostBeginning("the log's first segment holds no batch")
         }
-        if let first = entries.first, first.index != base.index + 1 {
-            throw .corrupt(
-                file: SegmentName.file(end.segment), offset: 0,
-                reason: "the log begins at entry \(first.index), but its base is \(base.index)")
+        let firstIndex: UInt64 = entries.first?.index ?? max(absentIndex, base.index) + 1
+        guard firstIndex == base.index + 1 else {
+            throw lostBeginning(
+                "the log begins at entry \(firstIndex), but its base is \(base.index)")
         }
         let tail = LogTail(
             segment: end.segment, offset: end.offset, nextBatchNumber: nextBatchNumber,
@@ -416,6 +470,14 @@ private struct Scan {
             vote: vote, base: base, entries: entries,
             commitIndex: min(commitIndex, entries.last?.index ?? base.index),
             durableIndex: max(durableIndex, base.index), lastBatchResets: lastBatchResets,
-            tornTail: tornTail, epoch: epoch, tail: tail, locations: locations)
+            tornTail: tornTail, epoch: epoch, tail: tail, lastSegment: segments.upperBound,
+            locations: locations)
+    }
+
+    private func lostBeginning(_ reason: String) -> LogError {
+        let first: UInt64 = segments.lowerBound
+        return first > 1
+            ? .missing(file: SegmentName.file(first - 1), reason: reason)
+            : .corrupt(file: SegmentName.file(first), offset: 0, reason: reason)
     }
 }

@@ -31,9 +31,7 @@ extension SealedRecord {
     /// Reads the record from its file, or returns nil if there is no file.
     package static func read(from disk: inout some Disk) throws(LogError) -> Self? {
         guard let bytes = try disk.contents(of: file) else { return nil }
-        guard let record = Self(bytes) else {
-            throw .corrupt(file: file, offset: 0, reason: "its checksum does not match")
-        }
+        guard let record = Self(bytes) else { throw .corruptRecord(file: file) }
         return record
     }
 

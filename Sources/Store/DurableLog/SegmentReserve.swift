@@ -6,23 +6,23 @@ import MartletBounds
 /// log twice. Recovery reads every segment of the log, so these get a temporary name instead, which
 /// the next start deletes.
 ///
-/// Invariant: a segment is listed only once its rename is durable, and has the configured size.
+/// Invariant: the rename of a listed file is durable, if the file exists.
 struct SegmentReserve {
-    /// The number of segments to keep.
-    var capacity: Int = 0
     /// Their former numbers.
     private var segments: [UInt64] = []
 
     var isEmpty: Bool { segments.isEmpty }
-    var hasSurplus: Bool { segments.count > capacity }
+    var count: Int { segments.count }
 
     private static func file(_ segment: UInt64) -> String { "spare-\(segment).tmp" }
 
     /// Plans to take the oldest segments out of the log, and to remove the reserve's surplus.
     ///
-    /// - Parameter firstReusable: earlier segments may have another size.
+    /// - Parameters:
+    ///   - firstReusable: earlier segments are removed.
+    ///   - capacity: the number of segments to keep.
     /// - Returns: the steps, and the segments to `add` once those have succeeded.
-    mutating func retire(_ obsolete: [UInt64], firstReusable: UInt64)
+    mutating func retire(_ obsolete: [UInt64], firstReusable: UInt64, capacity: Int)
         -> (steps: [DiskStep], kept: [UInt64])
     {
         var steps: [DiskStep] = segments.dropFirst(capacity).map { .remove(file: Self.file($0)) }

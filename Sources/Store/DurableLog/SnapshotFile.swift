@@ -139,6 +139,7 @@ public struct SnapshotFileReader: Sendable {
         case ended
     }
     private let clusterID: UInt64
+    private let decompresses: Bool
     private var stage = Stage.header
     private var buffer: [UInt8] = []
     private var consumed = 0
@@ -149,7 +150,13 @@ public struct SnapshotFileReader: Sendable {
     public private(set) var base: LogBase?
 
     /// Creates a reader that accepts only snapshots of this cluster.
-    public init(clusterID: UInt64) { self.clusterID = clusterID }
+    ///
+    /// - Parameter decompresses: If false, the reader only verifies the checksums, and yields no
+    ///   content.
+    public init(clusterID: UInt64, decompresses: Bool = true) {
+        self.clusterID = clusterID
+        self.decompresses = decompresses
+    }
 
     /// Consumes more of the file, and passes the content of each complete frame to `sink` in order.
     public mutating func feed(
@@ -230,10 +237,11 @@ public struct SnapshotFileReader: Sendable {
         let end = offset + 8 + compressed
         guard buffer.count >= end + 4 else { return nil }
         try verify(offset..<end)
+        contentByteCount += UInt64(content)
+        guard decompresses else { return end + 4 }
         guard var bytes = LZ4.decompress(buffer[offset + 8..<end], byteCount: content) else {
             throw .corrupt(offset: consumed + offset, reason: "a frame cannot be decompressed")
         }
-        contentByteCount += UInt64(content)
         try sink(&bytes)
         return end + 4
     }

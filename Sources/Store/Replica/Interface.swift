@@ -165,8 +165,8 @@ public enum ReplicaEvent: Sendable {
     case diskCompleted(DiskCompletion)
     /// Writing a snapshot of this member's state succeeded or failed.
     case snapshotWritten(SnapshotOutcome)
-    /// Sending a snapshot to a peer succeeded or failed.
-    case snapshotSent(to: MemberID, succeeded: Bool)
+    /// The transfer that `sendSnapshot` began in this term has ended.
+    indirect case snapshotSent(to: MemberID, term: Term, SnapshotDelivery)
     /// A snapshot was received from the leader of this term. Its file is durable under its final
     /// name.
     case snapshotReceived(LoadedSnapshot, from: MemberID, term: Term)
@@ -246,6 +246,10 @@ public enum ReplicaEffect: Sendable {
     case runStoreJob(StoreJob)
     /// Stream a snapshot file to a peer and report `snapshotSent`.
     case sendSnapshot(to: MemberID, file: String, term: Term)
+    /// End the transfer to this peer. Its result need not be reported.
+    case cancelSnapshot(to: MemberID)
+    /// A file of the data directory is damaged, and a new snapshot will replace it.
+    indirect case repairing(LogError)
     /// Close the link and log it, because the peer's release does not support the cluster version.
     case peerTooOld(MemberID)
     /// The leader has changed, or is now unknown.

@@ -17,9 +17,6 @@ public struct RecoveredReplica: Sendable {
     /// The Raft metadata of each entry, stored so that the digests are computed only once.
     let metadata: [EntryMetadata]
     let snapshot: LoadedSnapshot?
-    /// The snapshots older than `snapshot`. The log's last batch may never have been synced, so
-    /// until it is rewritten durably, a power failure can make one of them the newest usable one.
-    let olderSnapshots: [LogIndex]
     let limits: StoreLimits
     let membership: MembershipRecord
     private(set) var starts: StartHistory
@@ -42,7 +39,8 @@ public struct RecoveredReplica: Sendable {
                 configuration: membership.encode()), settings: settings)
     }
 
-    /// Recovers a data directory. The only change that it makes is to remove unfinished files.
+    /// Recovers a data directory. The only change that it makes is to remove unfinished files, and
+    /// only once it has accepted the directory.
     ///
     /// - Parameter preloaded: Returns the snapshot in a file, if the caller has loaded it already.
     public static func open(
@@ -61,11 +59,11 @@ public struct RecoveredReplica: Sendable {
         let snapshot = try newestSnapshot(
             &disk, positions: positions, identity: identity, limits: limits, pieces: pieces,
             preloaded: preloaded)
-        let older = try settle(&disk, on: snapshot)
+        let starts = try StartHistory(from: &disk)
+        try settle(&disk, on: snapshot)
         return RecoveredReplica(
             identity: identity, logBox: TransferBox(log), metadata: metadata, snapshot: snapshot,
-            olderSnapshots: older, limits: limits, membership: membership,
-            starts: try StartHistory(from: &disk))
+            limits: limits, membership: membership, starts: starts)
     }
 
     /// Records a new process in the directory, before it contacts any peer. On a full disk nothing
@@ -111,12 +109,6 @@ public struct RecoveredReplica: Sendable {
         let base = positions[0].index
         let last = positions[positions.count - 1].index
         var found: LoadedSnapshot?
-        do throws(DiskError) {
-            let files = try disk.list()
-            for file in files where file.hasSuffix(".tmp") { try disk.remove(file) }
-        } catch {
-            throw .disk(error)
-        }
         for index in try snapshotIndexes(&disk).reversed() where found == nil {
             guard index >= base, index <= last else { continue }
             let file: String = SnapshotName.file(index)
@@ -139,7 +131,8 @@ public struct RecoveredReplica: Sendable {
         }
         if found == nil, base > 0 {
             throw .missing(
-                file: SnapshotName.file(base), reason: "the log starts after entry \(base)")
+                file: "a snapshot",
+                reason: "the log needs the file \(SnapshotName.file(base)) or a later one")
         }
         return found
     }
@@ -153,14 +146,14 @@ public struct RecoveredReplica: Sendable {
     }
 
     /// Makes the newest snapshot's name durable, because a killed process may have renamed it
-    /// without syncing. Removes later snapshots, which were received but never installed, and
-    /// returns the earlier ones.
-    private static func settle(
-        _ disk: inout some Disk, on newest: LoadedSnapshot?
-    ) throws(LogError) -> [LogIndex] {
+    /// without syncing. Removes temporary files, and later snapshots, which were received but never
+    /// installed. Earlier ones stay until the log's last batch has been rewritten durably.
+    private static func settle(_ disk: inout some Disk, on newest: LoadedSnapshot?) throws(LogError)
+    {
         let indexes = try snapshotIndexes(&disk)
         let kept = newest?.base.index ?? 0
         do throws(DiskError) {
+            for file in try disk.list() where file.hasSuffix(".tmp") { try disk.remove(file) }
             if newest != nil { try disk.syncDirectory() }
             for index in indexes where index > kept {
                 try disk.remove(SnapshotName.file(index))
@@ -168,7 +161,6 @@ public struct RecoveredReplica: Sendable {
         } catch {
             throw .disk(error)
         }
-        return indexes.filter { $0 < kept }
     }
 
     /// Returns the positions of the base and of each entry.

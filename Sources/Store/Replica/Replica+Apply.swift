@@ -179,13 +179,15 @@ extension Replica {
     ) {
         // A file with this name is being removed, and that may delete this one. The leader will
         // send another.
-        guard !snapshots.isRemoving(snapshot.base.index) else { return }
+        guard !snapshots.remover.isRemoving(snapshot.base.index) else {
+            return snapshots.remover.discard(snapshot.base.index, &node)
+        }
         let mark: SnapshotMark
         do throws(PeerFault) {
             mark = try snapshot.mark
         } catch {
             node.effects.append(.peerFault(sender, error))
-            return
+            return snapshots.remover.discard(snapshot.base.index, &node)
         }
         // Installing it now would hide the entries that a stale directory lacks; see
         // `StaleDirectoryCheck`.

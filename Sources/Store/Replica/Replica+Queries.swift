@@ -133,6 +133,9 @@ extension Replica {
     /// Frees disk space in the background, if the files are much larger than the store.
     public mutating func defragment() { snapshots.defragment() }
 
+    /// Whether recovery could tell any damage to the log's records from a torn write.
+    public var isLogSealed: Bool { node.log.isSealed }
+
     /// The users and roles in this member's applied state.
     public var auth: AuthState { mutating get { node.store.auth } }
 

@@ -19,9 +19,10 @@ extension Replica {
             drainLog()
         } while hasDecided || !logOutputs.isEmpty || !node.forwards.isEmpty
         watches.deliver(&node)
+        snapshots.cancelTransfersIfDeposed(&node)
         snapshots.sendRequestedSnapshots(&node, corruption)
         snapshots.takeSnapshotIfDue(&node, corruption)
-        snapshots.removeObsoleteSnapshots(&node)
+        snapshots.removeObsoleteSnapshots(&node, corruption)
         node.trimTail()
     }
 
@@ -71,6 +72,9 @@ extension Replica {
                 replicator.becameDurable(token, &node)
             case .entries(let request, let entries): logRead(request, entries: entries)
             case .entriesGone(let request): logRead(request, entries: [])
+            case .damaged(let error):
+                node.effects.append(.repairing(error))
+                snapshots.compactLog(&node)
             case .diskSpaceChanged:
                 diskSpace.spaceChanged(&node)
                 if !node.log.isDiskFull { snapshots.diskSpaceReturned() }

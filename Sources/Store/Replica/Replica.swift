@@ -191,15 +191,15 @@ public struct Replica: ~Copyable {
         case .peerProcessGone(let peer):
             peerProcessGone(peer)
         case .diskCompleted(let completion):
-            if completion.operation < SnapshotManager.removalOperationBase {
+            if completion.operation < SnapshotRemover.operationBase {
                 node.log.completed(completion)
             } else {
-                snapshots.snapshotRemoved(operation: completion.operation)
+                snapshots.remover.completed(completion, node)
             }
         case .snapshotWritten(let outcome):
             snapshots.snapshotWritten(outcome, &node)
-        case .snapshotSent(let peer, let succeeded):
-            snapshots.snapshotSent(to: peer, succeeded: succeeded, &node)
+        case .snapshotSent(let peer, let term, let delivery):
+            snapshots.snapshotSent(to: peer, term: term, delivery, &node)
         case .snapshotReceived(let snapshot, let sender, let term):
             snapshotReceived(snapshot, from: sender, term: term)
         case .forkApplied(let fork): forkApplied(fork)
@@ -208,6 +208,7 @@ public struct Replica: ~Copyable {
             node.core.step(.transferLeadership(to: target), now: node.now)
         case .shuttingDown:
             preference.isShuttingDown = true
+            replicator.marksAtOnce = true
             node.transferLeadership()
         case .fenced(let notice): fence(notice: notice)
         }
@@ -272,7 +273,7 @@ public struct Replica: ~Copyable {
         leases.expirer.expireIfDue(&node)
         if node.now >= announcer.nextDeadline { announcer.announceIfNeeded(&node) }
         if node.now >= diskSpace.nextDeadline { diskSpace.recheck(&node) }
-        snapshots.retryFailedSends(&node)
+        snapshots.transfers.retryIfDue(&node)
         replicator.writeMarkerIfIdle(&node)
         writes.compactor.trimHistory(&node)
         watches.notifyProgress(node)

@@ -7,7 +7,7 @@ import MartletReplica
 
 /// Creates the data directory of a restore, completely or not at all.
 ///
-/// The `identity` file is renamed into place last. Without it, a directory is treated as empty.
+/// The `identity` file is renamed into place last. Without it, no member starts on the snapshot.
 enum NewDirectory {
     /// The entries that an empty directory may have. A mount point has `lost+found`.
     private static let ignored: Set<String> = ["lock", "lost+found"]

@@ -57,7 +57,7 @@ enum StoppedMember {
     ) throws(CommandFailure) -> DirectoryIdentity {
         let identity: DirectoryIdentity?
         do throws(LogError) {
-            identity = try DirectoryIdentity.load(from: &disk)
+            identity = try DirectoryOwner(of: &disk).identity
         } catch {
             throw failure(error, directory)
         }
@@ -108,8 +108,15 @@ enum StoppedMember {
         case .corrupt(let file, let offset, let reason):
             CommandFailure(
                 "\(directory): \(file) is corrupt at byte \(offset): \(reason); \(remedy)")
+        case .corruptRecord(let file):
+            CommandFailure(
+                """
+                \(directory): \(error.cause); it holds none of the data, so delete the file \
+                "\(file)" and run this again
+                """)
         case .missing(let file, let reason):
-            CommandFailure("\(directory): \(file) is missing: \(reason); \(remedy)")
+            CommandFailure(
+                "\(directory): \(file) is missing: \(reason); put it back, or \(remedy)")
         case .foreign(let file, let reason):
             CommandFailure("\(directory): \(file): \(reason); \(remedy)")
         case .unsupportedVersion(let file, let found, let supported):

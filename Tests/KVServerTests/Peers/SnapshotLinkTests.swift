@@ -99,10 +99,21 @@ struct SnapshotLinkTests {
 
     /// Sends a snapshot file of this size, and returns the outcome and the elapsed time.
     private func send(
-        byteCount: Int, to peer: any Channel, patience: TimeAmount = Self.progressTimeout
+        byteCount: Int, to peer: any Channel, patience: TimeAmount = Self.progressTimeout,
+        change: (inout [UInt8]) -> Void = { _ in }
     ) async throws -> (delivery: SnapshotDelivery, time: Duration) {
-        try Data(repeating: 7, count: byteCount)
-            .write(to: directory.appendingPathComponent(SnapshotName.file(5)))
+        var writer = SnapshotFileWriter()
+        var bytes = writer.header(
+            base: LogBase(index: 5, term: 1, chain: 0, configuration: []), clusterID: Self.clusterID
+        )
+        var random = RandomStream(seed: 1)
+        let content = (0..<min(byteCount, 1 << 20)).map { _ in
+            UInt8(truncatingIfNeeded: random.next())
+        }
+        while bytes.count < byteCount { bytes += writer.frames(content) }
+        bytes += writer.end()
+        change(&bytes)
+        try Data(bytes).write(to: directory.appendingPathComponent(SnapshotName.file(5)))
         let endpoint = Endpoint(host: "127.0.0.1", port: try #require(peer.localAddress?.port))
         let start = ContinuousClock.now
         let outcome = loop.makePromise(of: SnapshotDelivery.self)
@@ -122,6 +133,21 @@ struct SnapshotLinkTests {
         let peer = try await peer(reads: .atOnce, acknowledges: true)
         let result = try await send(byteCount: 3 << 20, to: peer, patience: TimeAmount(hangLimit))
         #expect(result.delivery == .delivered)
+        try await peer.close()
+    }
+
+    @Test("a sender reports its own damaged file", arguments: [false, true])
+    func damaged(isCutShort: Bool) async throws {
+        defer { end() }
+        let peer = try await peer(reads: .atOnce, acknowledges: true)
+        let result = try await send(byteCount: 2 << 20, to: peer, patience: TimeAmount(hangLimit)) {
+            if isCutShort { $0.removeLast(5_000) } else { $0[$0.count - 5_000] ^= 1 }
+        }
+        guard case .damaged(let error) = result.delivery else {
+            Issue.record("\(result.delivery)")
+            return
+        }
+        #expect(error.cause.hasPrefix(SnapshotName.file(5)))
         try await peer.close()
     }
 

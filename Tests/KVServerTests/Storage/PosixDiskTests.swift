@@ -70,10 +70,52 @@ struct PosixDiskTests {
             let block = [UInt8](repeating: 7, count: 4_096)
             try disk.write("a.tmp", offset: 0, bytes: block)
             try FileManager.default.removeItem(atPath: directory + "/a.tmp")
-            // As when a write is not aligned for direct I/O.
+            // As when the descriptor has left the cache.
             disk.closeAll()
             #expect(throws: DiskError.self) { try disk.write("a.tmp", offset: 4_096, bytes: block) }
             #expect(try disk.list().isEmpty)
+        }
+    }
+
+    @Test("asynchronous writes use a descriptor that makes them durable")
+    func durableDescriptor() throws {
+        try withDirectory { directory in
+            var disk = PosixDisk(directory: directory, writesDirectly: true)
+            defer { disk.closeAll() }
+            // No device takes this directly.
+            try disk.write("log", offset: 0, bytes: [1, 2, 3])
+            #expect(
+                try Data(contentsOf: URL(fileURLWithPath: directory + "/log")) == Data([1, 2, 3]))
+            // A file system without direct I/O has no asynchronous writes.
+            guard let descriptor = disk.openForDurableWrites("log") else { return }
+            defer { close(descriptor) }
+            #expect(fcntl(descriptor, F_GETFL) & O_DSYNC == O_DSYNC)
+        }
+    }
+
+    @Test("the sector size is the device's, its disk's, or 4 KiB")
+    func sectorSize() throws {
+        try withDirectory { directory in
+            let files = FileManager.default
+            let device = try #require(
+                try files.attributesOfItem(atPath: directory)[.systemNumber] as? NSNumber
+            ).uint64Value
+            let name = "\(device >> 8 & 0xFFF):\(device & 0xFF | device >> 12 & 0xFFF00)"
+            var size: Int { PhysicalSector.byteCount(of: directory, devices: directory) }
+            #expect(size == 4_096)
+            try files.createDirectory(
+                atPath: directory + "/disk/part/queue", withIntermediateDirectories: true)
+            try files.createDirectory(
+                atPath: directory + "/disk/queue", withIntermediateDirectories: true)
+            try files.createSymbolicLink(
+                atPath: "\(directory)/\(name)", withDestinationPath: "disk/part")
+            for (queue, reported, expected) in [
+                ("disk", 512, 512), ("disk/part", 16_384, 16_384), ("disk/part", 0, 4_096),
+            ] {
+                try Data("\(reported)\n".utf8).write(
+                    to: URL(fileURLWithPath: "\(directory)/\(queue)/queue/physical_block_size"))
+                #expect(size == expected)
+            }
         }
     }
 

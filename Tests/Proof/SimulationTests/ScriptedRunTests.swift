@@ -48,13 +48,70 @@ struct ScriptedRunTests {
         #expect(SimulationRun(seed: 2_027_096_269).run().violation == nil)
     }
 
+    @Test("a hand-over at the end of the recovery is no lack of a leader")
+    func handOverAtDeadline() throws {
+        var scenario = Scenario()
+        scenario.members = 2
+        let simulation = SimulationRun(seed: 1, scenario: scenario)
+        simulation.runUntil(4_000_000)
+        simulation.heal()
+        simulation.runUntil(8_000_000)
+        simulation.deliver(.transferLeadership(to: nil), to: try #require(simulation.healedLeader))
+        while simulation.healedLeader != nil {
+            try #require(simulation.now < 9_000_000)
+            simulation.runUntil(simulation.now + 10)
+        }
+        simulation.checkRecovery()
+        #expect(simulation.violation == nil)
+    }
+
+    @Test(
+        "only a probe that the quota has rejected gets more time, and only its own timeout",
+        arguments: [false, true])
+    func quotaRetries(isRejected: Bool) throws {
+        var scenario = Scenario()
+        scenario.members = 1
+        let simulation = SimulationRun(seed: 1, scenario: scenario)
+        simulation.runUntil(4_000_000)
+        // The member serves the read, but never finishes the write.
+        simulation.members[0].diskStallsUntil = 1_000_000_000
+        simulation.heal()
+        simulation.runUntil(5_000_000)
+        try #require(simulation.recovery?.owed(by: 0) == [.write])
+        if isRejected { simulation.recovery?.retryingForQuota = [1] }
+        simulation.awaitQuotaRetries()
+        let end = 4_000_000 + scenario.settings.requestTimeoutMicroseconds
+        #expect(simulation.now == (isRejected ? end : 5_000_000))
+        simulation.checkRecovery()
+        #expect(simulation.violation?.check == "Liveness")
+    }
+
+    @Test("a second snapshot at rest, and a second transfer to one peer, are reported")
+    func surplus() throws {
+        let (resting, sending) = (
+            SimulationRun(seed: 1, scenario: Scenario()),
+            SimulationRun(seed: 1, scenario: Scenario())
+        )
+        try #require(resting.run().violation == nil)
+        for member in resting.members {
+            try member.disk.write(SnapshotName.file(1), offset: 0, bytes: [1])
+        }
+        resting.checkDirectories()
+        #expect(resting.violation?.check == "SingleSnapshot")
+        for term: Term in 1...2 {
+            sending.sendSnapshot(
+                "file", term: term, from: sending.members[0], to: sending.members[1])
+        }
+        #expect(sending.violation?.check == "SingleTransfer")
+    }
+
     @Test("a member with a stale data directory stops at the handshake of a snapshot transfer")
     func snapshotHello() throws {
         let (simulation, leader, victim) = try runWithStaleCopy()
         let process = try #require(leader.process)
-        simulation.transfer(
-            SnapshotName.file(process.replica.snapshotIndex), term: process.replica.term,
-            from: leader, boot: leader.boot, to: victim, .installer)
+        let file = SnapshotName.file(process.replica.snapshotIndex)
+        let snapshot = try #require(leader.readSnapshot(file, term: process.replica.term))
+        _ = simulation.receive(snapshot, at: victim)
         #expect(victim.condition.isHalted && simulation.violation == nil)
     }
 

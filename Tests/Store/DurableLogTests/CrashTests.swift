@@ -364,27 +364,6 @@ struct ReadBackTests {
         #expect(driver.read[2] == [])
     }
 
-    @Test(
-        "a batch that was damaged after its sync stops the log, and a removed one is gone",
-        arguments: [true, false])
-    func lost(isDamaged: Bool) throws {
-        var disk = try freshDisk()
-        let recovered = try LogRecovery.open(&disk, identity: testIdentity)
-        var driver = LogDriver(opening: disk, recovered: recovered)
-        driver.log.append(.init(entries: [entry(1, size: 900)]), token: 1, commitIndex: 0)
-        driver.settle()
-        let file = try #require(try driver.disk.list().first { $0.hasPrefix("log-") })
-        if isDamaged {
-            try driver.disk.write(file, offset: 1_500, bytes: [0, 0])
-        } else {
-            try driver.disk.remove(file)
-        }
-        driver.log.read(1...1, request: 1)
-        driver.settle()
-        #expect(driver.read[1] == (isDamaged ? nil : []))
-        #expect((driver.failure != nil) == isDamaged)
-    }
-
     @Test("of a batch with an entry and its replacement, only the replacement is read")
     func replaced() throws {
         var disk = try freshDisk()

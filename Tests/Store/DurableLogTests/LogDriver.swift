@@ -19,13 +19,16 @@ struct LogDriver: ~Copyable {
     var durable: [UInt64] = []
     var read: [UInt64: [LogEntry]] = [:]
     var failure: LogError?
+    var damage: [LogError] = []
     /// Whether the disk was full, at each change that the log reported.
     var diskFullReports: [Bool] = []
 
-    init(opening disk: MemoryDisk, recovered: RecoveredLog) {
+    init(
+        opening disk: MemoryDisk, recovered: RecoveredLog,
+        settings: DurableLogSettings = smallSettings
+    ) {
         self.disk = disk
-        log = DurableLog(
-            continuing: recovered, identity: testIdentity, settings: smallSettings)
+        log = DurableLog(continuing: recovered, identity: testIdentity, settings: settings)
     }
 
     mutating func collect() {
@@ -38,6 +41,7 @@ struct LogDriver: ~Copyable {
             case .entries(let request, let entries): read[request] = entries
             case .entriesGone(let request): read[request] = []
             case .diskSpaceChanged: diskFullReports.append(log.isDiskFull)
+            case .damaged(let error): damage.append(error)
             case .failed(let error): failure = error
             }
         }

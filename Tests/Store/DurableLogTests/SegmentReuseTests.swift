@@ -78,8 +78,10 @@ struct SegmentReuseTests {
         #expect(isZeroFilled == [true, false, true])
     }
 
-    @Test("a log whose reserve has been deleted allocates new segments")
-    func deletedReserve() throws {
+    @Test(
+        "a log whose reserve has been deleted or shortened allocates new segments",
+        arguments: [nil, 0, 5_000] as [Int?])
+    func deletedReserve(remainingBytes: Int?) throws {
         let disk = try freshDisk()
         var opened = disk
         var driver = LogDriver(
@@ -94,7 +96,13 @@ struct SegmentReuseTests {
             driver.settle()
             let spares = try driver.disk.list().filter { $0.hasSuffix(".tmp") }
             #expect(spares.count > 1)
-            for file in spares { try driver.disk.remove(file) }
+            for file in spares {
+                guard let remainingBytes else {
+                    try driver.disk.remove(file)
+                    continue
+                }
+                driver.disk.cut(file, to: remainingBytes)
+            }
         }
         #expect(driver.failure == nil)
         #expect(driver.durable.last == 120)

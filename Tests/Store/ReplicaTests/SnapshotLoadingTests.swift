@@ -57,6 +57,17 @@ struct SnapshotLoadingTests {
         }
     }
 
+    @Test("a file that is damaged while it arrives gets no name", arguments: FileDamage.allCases)
+    func damagedFile(damage: FileDamage) throws {
+        var disk = MemoryDisk()
+        let snapshot = incoming()
+        try snapshot.append(bytes, on: &disk)
+        try disk.sync(SnapshotName.incoming)
+        try damage.apply(to: SnapshotName.incoming, on: &disk)
+        #expect(throws: LogError.self) { try snapshot.finish(on: &disk) }
+        #expect(try disk.list().isEmpty)
+    }
+
     @Test("a transfer that ends early leaves no file", arguments: [false, true])
     func truncated(isFinished: Bool) throws {
         var disk = MemoryDisk()

@@ -84,7 +84,7 @@ struct SnapshotPolicyTests {
     @Test("a deletion frees the disk once it is compacted, with one snapshot")
     func deletion() throws {
         let member = try Member { $0.log.maxReadySegments = 1 }
-        try member.put(keys: 0..<120)
+        try member.put(keys: 0..<100)
         try member.deleteAll()
         #expect(try member.snapshotBytes > 300_000 && !member.files("spare-").isEmpty)
         let before = member.snapshots.count
@@ -105,6 +105,27 @@ struct SnapshotPolicyTests {
         try member.put(keys: 0..<20, bytes: 10)
         #expect(try member.snapshotBytes < 10_000)
         #expect(member.snapshots.count == 2)
+    }
+
+    @Test("a compaction frees the disk although little data was live at any time")
+    func churn() throws {
+        let member = try Member { _ in }
+        while member.snapshots.isEmpty {
+            try member.put(keys: 0..<2)
+            try member.deleteAll()
+        }
+        #expect(try member.snapshotBytes > 50_000)
+        try member.compact()
+        try member.put(keys: 0..<20, bytes: 10)
+        #expect(try member.snapshotBytes < 10_000)
+    }
+
+    @Test("small entries count with the sectors that they fill")
+    func sectors() throws {
+        let member = try Member { $0.log.sectorByteCount = 4_096 }
+        try member.put(keys: 0..<100, bytes: 10)
+        #expect(member.snapshots.count >= 3)
+        #expect(try member.files("log-").count <= 5)
     }
 
     @Test("a snapshot whose temporary file was deleted is written again")

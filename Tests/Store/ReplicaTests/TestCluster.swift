@@ -35,6 +35,8 @@ final class TestCluster {
         var preferredTransfers: [Microseconds] = []
         /// The peers that the member reported as too old.
         var tooOld: [MemberID] = []
+        /// The damage that the member has found while it ran.
+        var repairs: [LogError] = []
 
         init(identity: DirectoryIdentity) { self.identity = identity }
 
@@ -83,6 +85,7 @@ final class TestCluster {
     /// How long a job for another thread takes.
     var jobMicroseconds: Microseconds = 3_000
     private(set) var streamCount = 0
+    private(set) var cancelledStreamCount: Int = 0
     /// The error with which the next snapshot fails.
     var snapshotError: DiskError?
     /// The number of ranges that were too large to read directly.
@@ -246,6 +249,9 @@ final class TestCluster {
                 at: now + streamMicroseconds)
         case .leaderChanged(let leader, _): node.leader = leader
         case .membersChanged, .corruptionAlarmChanged, .audit, .diskStalled, .behindChanged: break
+        // A cancelled transfer goes on, as if its last bytes were on their way.
+        case .cancelSnapshot: cancelledStreamCount += 1
+        case .repairing(let error): node.repairs.append(error)
         case .revalidate(let request):
             schedule(.event(node: position, boot: node.boot, .requests([request])), at: now)
         case .validate(let request):
@@ -332,7 +338,7 @@ final class TestCluster {
         case .snapshot(let position, let boot, let job):
             guard nodes[position].boot == boot, nodes[position].running != nil else { return }
             let failure = snapshotError.take().map {
-                SnapshotOutcome.failed(index: job.base.index, $0)
+                SnapshotOutcome.failed(index: job.base.index, .disk($0))
             }
             deliver(.snapshotWritten(failure ?? job.run(on: &nodes[position].disk)), to: position)
         case .job(let position, let boot, let job):
@@ -345,25 +351,31 @@ final class TestCluster {
 
     func stream(from: Int, to: Int, file: String, term: Term) {
         let target = nodes[to]
-        var succeeded = false
-        if target.running != nil, !cut.contains([from, to]),
-            let size = try? nodes[from].disk.byteCount(of: file),
-            let bytes = try? nodes[from].disk.read(file, offset: 0, byteCount: size)
-        {
-            do {
-                let incoming = IncomingSnapshot(clusterID: 99, limits: settings.store)
-                try incoming.append(bytes, on: &target.disk)
-                let loaded = try #require(try incoming.finish(on: &target.disk))
-                succeeded = true
+        var delivery = SnapshotDelivery.failed("the peer is unreachable")
+        if target.running != nil, !cut.contains([from, to]) {
+            let stored = StoredSnapshot(file: file, clusterID: 99, pieceBytes: .max)
+            do throws(LogError) {
+                let bytes = try stored.nextPiece(from: &nodes[from].disk)
+                _ = try stored.nextPiece(from: &nodes[from].disk)
+                let sender = nodes[from].identity.memberID
                 deliver(
-                    .snapshotReceived(
-                        loaded, from: nodes[from].identity.memberID, term: term), to: to)
+                    .snapshotReceived(store(bytes, on: target), from: sender, term: term), to: to)
+                delivery = .delivered
             } catch {
-                fatalError("cannot store a received snapshot: \(error)")
+                delivery = SnapshotDelivery(error)
             }
         }
-        deliver(
-            .snapshotSent(to: target.identity.memberID, succeeded: succeeded), to: from)
+        deliver(.snapshotSent(to: target.identity.memberID, term: term, delivery), to: from)
+    }
+
+    private func store(_ bytes: [UInt8], on node: Node) -> LoadedSnapshot {
+        do {
+            let incoming = IncomingSnapshot(clusterID: 99, limits: settings.store)
+            try incoming.append(bytes, on: &node.disk)
+            return try #require(try incoming.finish(on: &node.disk))
+        } catch {
+            fatalError("cannot store a received snapshot: \(error)")
+        }
     }
 
     // MARK: - Clients

@@ -154,7 +154,7 @@ struct StartupTests {
     @Test(
         "a flipped bit in a synced batch, a segment header or the identity file prevents the start",
         arguments: [
-            ("log-0000000000000001", 3 * 512 + 30), ("log-0000000000000001", 30), ("identity", 20),
+            ("log-0000000000000001", 512 + 30), ("log-0000000000000001", 30), ("identity", 20),
         ])
     func rot(file: String, offset: Int) async throws {
         let cluster = try await stoppedMember()

@@ -83,10 +83,11 @@ struct ReplicaDriver: ~Copyable {
             case .watchFailed: watchFailures += 1
             case .writeSnapshot(let job): handle(.snapshotWritten(job.run(on: &disk)))
             case .runStoreJob(let job): if let event = job.run() { handle(event) }
-            case .sendSnapshot(let to, _, _): handle(.snapshotSent(to: to, succeeded: false))
+            case .sendSnapshot(let to, _, let term):
+                handle(.snapshotSent(to: to, term: term, .failed("there is no peer")))
             case .leaderChanged, .membersChanged, .diskSpaceChanged, .peerTooOld, .compacting,
                 .corruptionAlarmChanged, .audit, .revalidate, .validate, .diskStalled,
-                .behindChanged,
+                .behindChanged, .cancelSnapshot, .repairing,
                 .transferringToPreferred:
                 break
             case .stop(let reason): failure = failure ?? reason

@@ -135,10 +135,7 @@ struct WrittenLog: Sendable {
         original = image.segments
         states = batches.indices.map { last in
             var shorter = image
-            for segment in shorter.segments.indices
-            where segment > image.batches()[last].segment {
-                shorter.segments[segment] = []
-            }
+            shorter.segments.removeSubrange((image.batches()[last].segment + 1)...)
             shorter.replace(Array(image.batches()[...last]))
             var disk = shorter.disk()
             guard let log = try? LogRecovery.open(&disk, identity: LogImage.identity) else {

@@ -98,6 +98,7 @@ public struct LogTarget: FuzzTarget {
         case .disk: "disk"
         case .corrupt(_, _, let reason):
             "corrupt " + reason.filter { !$0.isNumber }.prefix(24)
+        case .corruptRecord: "corrupt record"
         case .missing: "missing"
         case .foreign: "foreign"
         case .unsupportedVersion: "version"

@@ -11,6 +11,7 @@ public enum Check: Int, CaseIterable, Sendable {
     case quorumDurability, durableIndexAccuracy, logPrefixValidity, syncedDataDurability, powerProbe
     case staleDirectoryExclusion, stateAgreement, timestampMonotonicity, snapshotRoundTrip
     case applyProgress, overtakenFork, membershipWhileApplyLags, silenceAfterRestart, corruptHeader
+    case damagedFile, repairedFiles, singleSnapshot, singleTransfer
     // Responses.
     case writes, reads, rejections, permissions, denials, leaseExpiry, leaseKeys, watchResponses
     case watchCompleteness, orderSearch, purges, extensionPermissions, cancellation, backups

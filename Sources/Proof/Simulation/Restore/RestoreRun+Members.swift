@@ -9,8 +9,9 @@ extension RestoreRun {
     func start(_ machine: Machine) throws {
         machine.isUp = true
         drawFault(on: machine)
-        var identity = try DirectoryIdentity.load(from: &machine.disk)
-        let record = try RestoreRecord.load(from: &machine.disk, identity: identity)
+        let owner = try DirectoryOwner(of: &machine.disk)
+        var identity: DirectoryIdentity? = owner.identity
+        let record: RestoreRecord? = owner.restore
         if let record, record.phase == .yielded {
             try record.setFilesAside(on: &machine.disk)
             identity = nil
@@ -239,7 +240,8 @@ extension RestoreRun {
             }
         }
         schedule(on: machine, in: roundTrip) {
-            try self.deliver(.snapshotSent(to: peer, succeeded: succeeded), to: machine)
+            let delivery: SnapshotDelivery = succeeded ? .delivered : .failed("it did not arrive")
+            try self.deliver(.snapshotSent(to: peer, term: term, delivery), to: machine)
         }
     }
 }

@@ -17,6 +17,11 @@ final class Member {
         var callbacks: [RequestID: SimulatedStoreAccess.Completion<[UInt8]>] = [:]
         var watchCallbacks: [WatchStreamID: (RequestFailure?) -> Void] = [:]
 
+        /// The snapshots that it is sending, by receiver.
+        var transfers: [MemberID: SnapshotTransfer] = [:]
+        /// The last transfer that has connected to it.
+        weak var incomingTransfer: SnapshotTransfer?
+
         var isMemoryFull: Bool = false
         var pausedClients: Set<ClientID> = []
         var lastSnapshotReceived: Microseconds = 0

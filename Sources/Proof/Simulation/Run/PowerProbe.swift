@@ -19,7 +19,7 @@ struct PowerProbe {
     mutating func isDue(after step: DiskStep, _ batch: LogInspection.Batch?) -> Bool {
         let weight: UInt64 =
             switch step {
-            case .remove, .rename, .create, .allocate: 8
+            case .remove, .removeSnapshots, .rename, .create, .allocate: 8
             case .write(_, _, let bytes):
                 batch?.changesShape ?? false || bytes.count > 2 * SimulatedDisk.sectorBytes ? 8 : 1
             case .sync, .syncDirectory: 1
@@ -32,6 +32,14 @@ struct PowerProbe {
 
     /// Whether a probe also corrupts the header of the newest segment.
     mutating func corruptsHeader() -> Bool { random.chance(50) }
+
+    /// Draws the damage that a probe also tries, if any.
+    mutating func drawDamage(to files: [String]) -> (String, SimulatedDisk.Damage)? {
+        guard random.chance(200), let file = random.pick(files),
+            let damage = random.pick(SimulatedDisk.Damage.allCases)
+        else { return nil }
+        return (file, damage)
+    }
 
     /// Whether to probe after a member has recovered its directory.
     mutating func isDueAfterStart() -> Bool { random.chance(20 * permille) }
@@ -75,6 +83,7 @@ extension SimulationRun {
         else { return }
         Check.powerProbe.decided()
         var disk = powerProbe.afterLoss(member.disk, completing: operation)
+        guarded { () throws(Violation) in try probeDamage(of: member, on: disk) }
         let isCorrupt: Bool = powerProbe.corruptsHeader()
         if isCorrupt {
             Check.corruptHeader.decided()

@@ -6,11 +6,18 @@ extension Scenario {
     enum Focus: CaseIterable {
         case lostForwards, failedTransfers, splitStateChecks, resyncs, roleChanges, watchCatchUp
         case membershipDuringApply, removalOfLeader, resetsOfStalledLog
+        case slowTransfers, damagedFiles
 
-        /// One seed in five has a focus. None of them is steady, single-key or has many keys.
+        /// One seed in four has a focus. None of them is steady, single-key or has many keys.
         init?(seed: UInt64) {
-            guard seed % 5 == 2 else { return nil }
-            self = Self.allCases[Int(seed / 5 % UInt64(Self.allCases.count))]
+            if seed % 20 == 3 {
+                self = seed % 40 == 3 ? .slowTransfers : .damagedFiles
+            } else if seed % 5 == 2 {
+                let others: [Focus] = Self.allCases.dropLast(2)
+                self = others[Int(seed / 5 % UInt64(others.count))]
+            } else {
+                return nil
+            }
         }
     }
 
@@ -82,7 +89,28 @@ extension Scenario {
             work.requestsPerSecond = 100
             work.sessions = 30
             work.bulkPermille = 400
+        case .slowTransfers:
+            // A transfer outlasts elections, and the delay before a failed one is retried.
+            leaveFollowersBehind()
+            settings.snapshotEntries = 10
+            network.snapshotMicroseconds = 1_500_000...4_000_000
+            machine.transferEveryMicroseconds = 700_000
+        case .damagedFiles:
+            // No member restarts, so each can repair its files from memory.
+            leaveFollowersBehind()
+            settings.snapshotEntries = 60
+            settings.maxTailBytes = 512
+            settings.snapshotChunkSizes.readBytes = 200
+            disk.damagePermille = 300
+            disk.probePermille = 0
         }
+    }
+
+    private mutating func leaveFollowersBehind() {
+        settings.raft.electionTimeoutMicroseconds = 600_000
+        settings.raft.heartbeatIntervalMicroseconds = 100_000
+        settings.retainedEntries = 0
+        network.faultEveryMicroseconds = 2_500_000
     }
 
     private mutating func removeOtherFaults() {

@@ -108,6 +108,10 @@ public struct Scenario: Sendable {
         public var probePermille: UInt64 = 5
         /// Whether synced sectors are corrupted while a member is down.
         public var corruptsSectors = false
+        /// The number of reads per thousand whose file is damaged first, while its member runs.
+        var damagePermille: UInt64 = 0
+        /// The unit that a power failure garbles, or nil for the one that the log is told.
+        var physicalSectorBytes: Int?
     }
 
     /// The faults of processes and clocks, and the operator's actions.
@@ -220,6 +224,7 @@ public struct Scenario: Sendable {
             seed % Self.steadySeeds == Self.steadySeeds - 1
             ? .steady(seed: seed) : Scenario(withFaults: seed)
         if let focus = Focus(seed: seed) { narrow(to: focus) }
+        drawSectors(seed)
     }
 
     init(withFaults seed: UInt64) {
@@ -254,6 +259,15 @@ public struct Scenario: Sendable {
         endsInDisaster = ends.chance(work.weights.grant > 10 ? 300 : 120)
         var reports = RandomStream(seed: seed ^ 0x4E_9047)
         settings.reportMicroseconds = reports.draw(UInt64(200_000)...5_000_000)
+    }
+
+    /// Draws disks with larger physical sectors, from its own random stream.
+    private mutating func drawSectors(_ seed: UInt64) {
+        var random = RandomStream(seed: seed ^ 0x5EC_7025)
+        guard random.chance(200) else { return }
+        settings.log.sectorByteCount = random.chance(800) ? 4_096 : 1_024
+        // The part that a full disk reserves for votes must still hold some batches.
+        if disk.fillsEveryMicroseconds > 0 { settings.log.segmentByteCount = 128 << 10 }
     }
 
     /// Draws lock clients from its own random stream. They replace part of the other load, because

@@ -48,6 +48,8 @@ struct SimulatedDisk: Disk {
     var isFull = false
     /// The maximum total size of all files. Space that a file has allocated stays usable.
     var capacity = Int.max
+    /// The unit that the device garbles as a whole, including any synced sectors in it.
+    var physicalSectorBytes: Int = SimulatedDisk.sectorBytes
     var usedBytes: Int { names.values.reduce(0) { $0 + files[$1]!.bytes.count } }
 
     init(random: RandomStream) { self.random = random }
@@ -63,8 +65,6 @@ struct SimulatedDisk: Disk {
         var eighths = 4
         /// The fate of all unsynced sectors and names, or nil to draw one for each.
         var fate: Fate?
-        /// The unit that the device garbles as a whole, including any synced sectors in it.
-        var physicalSectorBytes: Int = SimulatedDisk.sectorBytes
     }
 
     // MARK: - Fault injection
@@ -263,7 +263,7 @@ struct SimulatedDisk: Disk {
     mutating func crash() {
         crashNames()
         for id in Set(names.values).sorted() {
-            files[id]!.crash(tear, random: &random)
+            files[id]!.crash(tear, physicalSectorBytes: physicalSectorBytes, random: &random)
         }
         hasLostPower = false
         powerFailsAtCall = .max
@@ -296,6 +296,28 @@ struct SimulatedDisk: Disk {
         unsyncedNames.removeAll()
     }
 
+    /// What can happen to a file, apart from a power failure.
+    enum Damage: CaseIterable {
+        case deleted, emptied, zeroed, cutShort, flipped
+    }
+
+    /// Damages a file as another process would.
+    mutating func damage(_ file: String, _ damage: Damage) {
+        guard let id = names[file] else { return }
+        let size: Int = files[id]!.bytes.count
+        switch damage {
+        case .deleted:
+            names[file] = nil
+            unsyncedNames.append(.unlink(file))
+        case .emptied: files[id]!.bytes = []
+        case .zeroed: files[id]!.bytes = [UInt8](repeating: 0, count: size)
+        case .cutShort where size > 0: files[id]!.bytes.removeLast(1 + random.index(size))
+        case .flipped where size > 0: files[id]!.bytes[random.index(size)] ^= 1
+        case .cutShort, .flipped: break
+        }
+        files[id]!.durableCount = min(files[id]!.durableCount, files[id]!.bytes.count)
+    }
+
     /// Permanently corrupts a synced sector: flips a bit, zeroes it, or replaces it with another
     /// sector.
     mutating func corrupt(_ file: String, sector: Int) {
@@ -324,7 +346,9 @@ extension SimulatedDisk.File {
         return start < end ? Array(bytes[start..<end]) : []
     }
 
-    mutating func crash(_ tear: SimulatedDisk.Tear, random: inout RandomStream) {
+    mutating func crash(
+        _ tear: SimulatedDisk.Tear, physicalSectorBytes: Int, random: inout RandomStream
+    ) {
         let fate: SimulatedDisk.Tear.Fate? = tear.fate
         for (sector, content) in forgotten where unsynced[sector] == nil {
             unsynced[sector] = content
@@ -345,8 +369,8 @@ extension SimulatedDisk.File {
                     bytes[position] = position - start < old.count ? old[position - start] : 0
                 }
             case .garbled:
-                let first: Int = start - start % tear.physicalSectorBytes
-                for position in first..<min(first + tear.physicalSectorBytes, bytes.count) {
+                let first: Int = start - start % physicalSectorBytes
+                for position in first..<min(first + physicalSectorBytes, bytes.count) {
                     bytes[position] = UInt8(random.index(256))
                 }
             }

@@ -134,8 +134,8 @@ extension SimulationRun {
         return model
     }
 
-    /// Checks that a restore interrupted by a power failure leaves either an empty directory or a
-    /// complete one.
+    /// Checks that a restore interrupted by a power failure leaves either no identity file or a
+    /// complete directory.
     private func interruptRestoration(_ scenario: Scenario) throws(Violation) {
         var disk = SimulatedDisk(random: faults.random.forked(faults.random.next()))
         disk.powerFailsAtCall = faults.random.draw(1...12)

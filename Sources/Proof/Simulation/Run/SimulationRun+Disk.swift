@@ -33,7 +33,7 @@ extension SimulationRun {
     /// Whether an operation removes or renames a file that may still be needed.
     private func takesAFileAway(_ operation: DiskOperation) -> Bool {
         switch operation.steps.first {
-        case .remove, .rename: true
+        case .remove, .rename, .removeSnapshots: true
         case .create, .allocate, .write, .sync, .read, .syncDirectory, nil: false
         }
     }
@@ -45,6 +45,7 @@ extension SimulationRun {
         guard member.boot == boot, member.isRunning else { return }
         if deferIfPaused(event, member) { return }
         let operation = member.lanes[lane].removeFirst()
+        damageSegment(readBy: operation, of: member)
         let completion = perform(operation, steps: operation.steps.count, on: member)
         if member.disk.hasLostPower {
             losePower(member)
@@ -121,88 +122,5 @@ extension SimulationRun {
         case .failed(_, let error): log("n\(member.id) failed to write a snapshot: \(error)")
         }
         deliver(.snapshotWritten(outcome), to: member)
-    }
-
-    /// Copies a snapshot to a peer.
-    func transfer(
-        _ file: String, term: Term, from: Member, boot: UInt64, to: Member, _ event: Event
-    ) {
-        guard from.boot == boot, from.isRunning else { return }
-        if deferIfPaused(event, from) || deferIfPaused(event, to) { return }
-        var succeeded = false
-        // Do not spread corrupt state, or it would soon be the majority's and be considered
-        // correct.
-        if to.isRunning, !from.isCorrupt, network.canConnect(from.position, to.position),
-            let snapshot = from.readSnapshot(file, term: term)
-        {
-            for arrival in arrivals(of: snapshot, at: to) where to.isRunning {
-                if receive(arrival, at: to), arrival == snapshot { succeeded = true }
-            }
-        }
-        deliver(.snapshotSent(to: to.id, succeeded: succeeded), to: from)
-    }
-
-    /// A snapshot, sometimes with a late transfer of the previous one before or after it.
-    private func arrivals(of snapshot: Member.ReceivedSnapshot, at member: Member) -> [Member
-        .ReceivedSnapshot]
-    {
-        guard phase == .faults, var late = member.received, members[late.sender].isRunning,
-            faults.random.chance(200)
-        else { return [snapshot] }
-        // A deposed leader may have had the same snapshot.
-        if let position = SnapshotName.index(snapshot.file).flatMap({
-            committedHistory.position(at: $0)
-        }),
-            position.term <= late.term, late.term < snapshot.term
-        {
-            late.file = snapshot.file
-            late.bytes = snapshot.bytes
-        }
-        return faults.random.shuffled([late, snapshot])
-    }
-
-    /// Delivers the last snapshot again, as if its sender had missed the acknowledgement.
-    func receiveAgain(_ member: Member) {
-        guard let snapshot = member.received,
-            let sender = members[snapshot.sender].process, sender.replica.isLeader,
-            sender.replica.term == snapshot.term,
-            network.canConnect(snapshot.sender, member.position)
-        else { return }
-        _ = receive(snapshot, at: member)
-    }
-
-    /// Stores a snapshot and notifies the member. Returns whether the snapshot was stored.
-    private func receive(_ snapshot: Member.ReceivedSnapshot, at member: Member) -> Bool {
-        // A snapshot has its own connection, whose hello arrives first.
-        deliverRecord(of: member, by: snapshot.sender)
-        guard member.isRunning else { return false }
-        let loaded = store(snapshot, on: member)
-        if member.disk.hasLostPower {
-            losePower(member)
-        } else if let loaded {
-            member.received = snapshot
-            member.process?.lastSnapshotReceived = now
-            let sender = members[snapshot.sender].id
-            log("n\(member.id) received snapshot \(loaded.base.index) from n\(sender)")
-            deliver(.snapshotReceived(loaded, from: sender, term: snapshot.term), to: member)
-        }
-        return loaded != nil
-    }
-
-    private func store(
-        _ snapshot: Member.ReceivedSnapshot, on member: Member
-    ) -> LoadedSnapshot? {
-        let incoming = IncomingSnapshot(
-            clusterID: member.identity.clusterID, limits: scenario.settings.store)
-        let step: Int = scenario.settings.snapshotChunkSizes.readBytes
-        do {
-            for start in stride(from: 0, to: snapshot.bytes.count, by: step) {
-                try incoming.append(Array(snapshot.bytes[start...].prefix(step)), on: &member.disk)
-            }
-            return try incoming.finish(on: &member.disk)
-        } catch {
-            log("n\(member.id) failed to store \(snapshot.file): \(error)")
-            return nil
-        }
     }
 }

@@ -36,6 +36,7 @@ extension SimulationRun {
         case .disk(let operation): enqueue(operation, of: member)
         case .watchResponse(let stream, let message):
             noteInTrace(message.bytes)
+            if WatchResponse.hasEventsOrCancellation(message.head) { watchEventCount += 1 }
             watchReceived(stream, message.bytes, from: member)
             if let callback = member.process?.watchCallbacks[stream],
                 WatchResponse.hasEventsOrCancellation(message.head)
@@ -66,12 +67,9 @@ extension SimulationRun {
         case .runStoreJob(let job): start(job, of: member)
         case .sendSnapshot(let peer, let file, let term):
             injectTargetedFaults(at: .sendsSnapshot, on: member)
-            let profile =
-                phase == .faults ? scenario.network : Scenario.NetworkFaultProfile()
-            schedule(
-                .transfer(
-                    from: member.position, boot: member.boot, to: Int(peer) - 1, file: file,
-                    term: term), in: random.draw(profile.snapshotMicroseconds))
+            sendSnapshot(file, term: term, from: member, to: members[Int(peer) - 1])
+        case .cancelSnapshot(let peer): member.process?.transfers[peer] = nil
+        case .repairing(let error): repairs(error, of: member)
         case .peerTooOld(let peer):
             log("n\(member.id) reports that n\(peer) needs an upgrade")
             if phase == .faults { upgrade(members[Int(peer) - 1]) }

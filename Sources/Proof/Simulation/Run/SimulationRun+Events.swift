@@ -17,7 +17,8 @@ extension SimulationRun {
         case snapshot(member: Int, boot: UInt64)
         case storeJob(member: Int, boot: UInt64, StoreJob)
         case range(member: Int, boot: UInt64, RequestID)
-        case transfer(from: Int, boot: UInt64, to: Int, file: String, term: Term)
+        case transferBegins(SnapshotTransfer)
+        case transferEnds(SnapshotTransfer)
         case session(Int)
         case giveUp(SimulatedRequestID)
         case cancel(SimulatedRequestID)
@@ -77,8 +78,8 @@ extension SimulationRun {
             }
         case .range(let position, let boot, let request):
             continueRange(request, members[position], boot: boot, event)
-        case .transfer(let from, let boot, let to, let file, let term):
-            transfer(file, term: term, from: members[from], boot: boot, to: members[to], event)
+        case .transferBegins(let transfer): begin(transfer)
+        case .transferEnds(let transfer): end(transfer, event)
         case .session(let session): sessionActs(session)
         case .giveUp(let call): sessionGivesUp(call)
         case .cancel(let call): if phase == .faults { cancel(call) }
@@ -166,6 +167,7 @@ extension SimulationRun {
             process.followedOlderAt = member.clock.local(at: now)
         }
         if isTimer { checkShedding(of: member) }
+        if phase != .faults, process.replica.isLeader { noteHealedLeader() }
         let deadline = member.clock.time(ofLocal: process.replica.nextDeadline)
         if deadline < member.wakesAt {
             member.wakesAt = max(now, deadline)

@@ -37,6 +37,8 @@ extension SimulationRun {
             clock: SimulatedClock(partsPerMillion: rate, now: now),
             durableState: DurableStateModel(
                 start: cluster == nil ? scenario.genesis.position : .joining))
+        member.disk.physicalSectorBytes =
+            scenario.disk.physicalSectorBytes ?? scenario.settings.log.sectorByteCount
         member.disk.failuresPerMillion = scenario.disk.failuresPerMillion
         if scenario.machine.upgradeEveryMicroseconds > 0 {
             // Only the newer release can join a cluster.
@@ -176,7 +178,7 @@ extension SimulationRun {
         member.pausedUntil = 0
         for event in member.deferredEvents {
             // Let the sender of a deferred snapshot see the transfer fail.
-            if case .transfer(_, _, member.position, _, _) = event { schedule(event, in: 0) }
+            if case .transferEnds = event { schedule(event, in: 0) }
         }
         member.deferredEvents.removeAll()
         member.lanes = [[], [], []]

@@ -21,6 +21,8 @@ struct RecoveryMonitor {
     var firstIndexes: [LogIndex] = []
     /// The members whose probe has committed, but did not fit into the quota.
     var retryingForQuota: Set<MemberID> = []
+    /// The newest term in which a healed member has led, and its last configuration as the leader.
+    var leadership: (term: Term, configuration: Configuration)?
     private var probes: [RequestID: (member: Int, kind: Probe)] = [:]
     private var served: [Int: Set<Probe>] = [:]
     /// The send time of each member's latest pending probe.
@@ -120,6 +122,7 @@ extension SimulationRun {
         }
         let indexes: [LogIndex] = members.map { $0.process?.replica.lastIndex ?? 0 }
         recovery?.firstIndexes = indexes
+        noteHealedLeader()
         for position in healed { probe(members[position]) }
     }
 
@@ -316,7 +319,7 @@ extension SimulationRun {
     func awaitDelayedFrames() {
         guard let recovery else { return }
         let isLate: Bool =
-            healedLeader == nil
+            recovery.leadership == nil
             || healed.contains { position in
                 isServing(members[position]) && !recovery.owed(by: position).isEmpty
                     && !isOutrun(members[position], recovery)
@@ -351,11 +354,13 @@ extension SimulationRun {
         }
     }
 
+    /// Checks that a healed member has led, and that every member of its configuration has served.
+    /// It need not lead at this moment, because a leader hands over to a preferred member.
     func checkRecovery() {
         guard let recovery else { return }
         guarded { () throws(Violation) in
-            guard healedLeader != nil else {
-                throw Violation("Liveness", "no healed member leads: \(summaryOfHealed)")
+            guard recovery.leadership != nil else {
+                throw Violation("Liveness", "no healed member has led: \(summaryOfHealed)")
             }
             Check.liveness.decided()
             recovery.countAllowances()
@@ -373,10 +378,16 @@ extension SimulationRun {
         }
     }
 
-    /// Whether a healed member is in the healed leader's configuration.
+    func noteHealedLeader() {
+        guard let process = healedLeader?.process,
+            process.replica.term >= recovery?.leadership?.term ?? 0
+        else { return }
+        recovery?.leadership = (process.replica.term, process.replica.configuration)
+    }
+
+    /// Whether a healed member is in the configuration of the last healed leader.
     func isServing(_ member: Member) -> Bool {
-        guard let leader = healedLeader else { return false }
-        return leader.process!.replica.configuration.contains(member.id)
+        recovery?.leadership?.configuration.contains(member.id) ?? false
     }
 
     /// The leader among the healed members, or among those whose disk is full but still has a
@@ -435,14 +446,27 @@ extension SimulationRun {
         while violation == nil, quietEnd > now { runUntil(quietEnd) }
         // The last lease expiry still has to reach all members.
         let pause = 2 * scenario.settings.raft.electionTimeoutMicroseconds + 1_000_000
+        let eventsBefore: Int = watchEventCount
         runUntil(now + pause)
         // The leader may compact at any time, until the last change is older than the retention
         // period.
         for _ in 0..<20 where !hasEverybodyApplied { runUntil(now + pause) }
-        // With shrunken work limits, a lagging watch can get as little as one change per step.
-        for _ in 0..<20 where Exemption.timeForLaggingWatch.applies(if: isWatchCatchingUp) {
+        awaitLaggingWatches(since: eventsBefore, pause: pause)
+    }
+
+    /// With shrunken work limits, a lagging watch can get as little as one change per step. It gets
+    /// more time while its events keep arriving, but not for ever.
+    ///
+    /// - Parameter count: The `watchEventCount` one pause ago.
+    private func awaitLaggingWatches(since count: Int, pause: Microseconds) {
+        var previous: Int = count
+        for _ in 0..<20 {
+            let isProgressing: Bool = isWatchCatchingUp && watchEventCount > previous
+            guard Exemption.timeForLaggingWatch.applies(if: isProgressing) else { return }
+            previous = watchEventCount
             runUntil(now + pause)
         }
+        if isWatchCatchingUp { report("Convergence", "a lagging watch never catches up") }
     }
 
     /// Whether a healed member still has work scheduled for its lagging watches.

@@ -36,6 +36,8 @@ public final class SimulationRun {
     /// The positions of the permanently healed members.
     var healed: [Int] = []
     var recovery: RecoveryMonitor?
+    /// The number of watch responses with events so far.
+    var watchEventCount: Int = 0
     var quietStart: Microseconds = 0
     /// When a member last became leader.
     var newestLeadership: Microseconds = 0
@@ -141,6 +143,7 @@ public final class SimulationRun {
         beginQuiescence()
         runUntilQuiet()
         checkConvergence()
+        checkDirectories()
         checkPreferredLeader()
         var result = RunResult(
             seed: seed, violation: violation, traceHash: trace.hash, events: eventCount,

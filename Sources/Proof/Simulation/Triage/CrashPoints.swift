@@ -100,6 +100,9 @@ public struct CrashPoints: Sendable {
         Script(name: "a membership change", scenario: changing, member: 0),
         Script(name: "a single member whose disk fills up", scenario: filling, member: 0),
         Script(name: "a single member with a reserve of segments", scenario: reserving, member: 0),
+        Script(
+            name: "a single member with sectors of 4 KiB", scenario: largeSectors, member: 0,
+            failsCalls: true),
     ]
 
     /// Returns a scenario without faults, with segments and snapshots so small that every code path
@@ -143,6 +146,13 @@ public struct CrashPoints: Sendable {
     private static var reserving: Scenario {
         var scenario = faultFree(members: 1)
         scenario.settings.log.maxReadySegments = 0
+        return scenario
+    }
+
+    private static var largeSectors: Scenario {
+        var scenario = faultFree(members: 1)
+        scenario.settings.log.sectorByteCount = 4_096
+        scenario.settings.log.segmentByteCount = 32 << 10
         return scenario
     }
 

@@ -26,11 +26,14 @@ struct Replicator: ~Copyable {
     private var logReads: [UInt64: (peer: MemberID, range: ClosedRange<LogIndex>)] = [:]
     private var nextLogRead: UInt64 = 1
     private var lastLogActivity: Microseconds
+    /// Whether the marker follows the last batch without a delay, because the process is stopping.
+    var marksAtOnce: Bool = false
 
     init(startedAt time: Microseconds) { lastLogActivity = time }
 
     func nextDeadline(_ node: borrowing NodeState) -> Microseconds {
-        node.log.wantsMarker ? lastLogActivity + node.settings.idleMarkerMicroseconds : .max
+        guard node.log.wantsMarker else { return .max }
+        return lastLogActivity + (marksAtOnce ? 0 : node.settings.idleMarkerMicroseconds)
     }
 
     // MARK: - To the disk

@@ -31,8 +31,8 @@ extension RecoveredReplica {
     }
 
     /// Initializes the directory of a new cluster's first member from a restored state: a snapshot
-    /// followed by an empty log. As always, the identity is written last, and the directory is
-    /// treated as empty until then.
+    /// followed by an empty log. As always, the identity is written last, and no member starts on
+    /// the snapshot without it.
     public static func initialize(
         _ disk: inout some Disk, identity: DirectoryIdentity, state: RestoredState,
         settings: DurableLogSettings = DurableLogSettings(),
@@ -45,7 +45,7 @@ extension RecoveredReplica {
         let job = SnapshotJob(
             base: base, clusterID: identity.clusterID, view: state.view, pieces: pieces,
             blockBytes: WorkLimits().snapshotBlockBytes)
-        if case .failed(_, let error) = job.run(on: &disk) { throw .disk(error) }
+        if case .failed(_, let error) = job.run(on: &disk) { throw error }
         try LogRecovery.initialize(&disk, identity: identity, base: base, settings: settings)
     }
 }

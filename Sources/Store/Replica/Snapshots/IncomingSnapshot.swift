@@ -2,7 +2,7 @@ import KVCore
 import MartletDurableLog
 
 /// A leader's snapshot while it arrives. Each piece is written to a temporary file and decoded at
-/// once, so that the member does not have to read the file back after the transfer.
+/// once, so that the member only has to verify the file's checksums after the transfer.
 ///
 /// Invariant: the file gets a snapshot's name only when it is complete, verified and synced.
 ///
@@ -12,11 +12,13 @@ package final class IncomingSnapshot: @unchecked Sendable {
     /// sync could delay, so this only bounds the last one.
     private static let syncBytes: Int = 16 << 20
 
+    private let clusterID: UInt64
     /// Nil after `finish`, `discard` or an error.
     private var loader: SnapshotLoader?
     private var byteCount: Int = 0
 
     package init(clusterID: UInt64, limits: StoreLimits) {
+        self.clusterID = clusterID
         loader = SnapshotLoader(file: SnapshotName.incoming, clusterID: clusterID, limits: limits)
     }
 
@@ -51,21 +53,12 @@ package final class IncomingSnapshot: @unchecked Sendable {
         guard let loader = loader.take() else { return nil }
         do throws(LogError) {
             let snapshot: LoadedSnapshot = try loader.finish()
-            try rename(to: SnapshotName.file(snapshot.base.index), on: &disk)
+            try StoredSnapshot.publish(
+                SnapshotName.incoming, as: snapshot.base.index, clusterID: clusterID, on: &disk)
             return snapshot
         } catch {
             try? disk.remove(SnapshotName.incoming)
             throw error
-        }
-    }
-
-    private func rename(to file: String, on disk: inout some Disk) throws(LogError) {
-        do throws(DiskError) {
-            try disk.sync(SnapshotName.incoming)
-            try disk.rename(SnapshotName.incoming, to: file)
-            try disk.syncDirectory()
-        } catch {
-            throw .disk(error)
         }
     }
 

@@ -6,9 +6,8 @@ import MartletRaftCore
 public enum SnapshotOutcome: Sendable {
     /// The snapshot is durable under its final name.
     case written(index: LogIndex, byteCount: Int)
-    /// The snapshot could not be written, and the log is unchanged. If the disk was full, the
-    /// partial file was removed.
-    case failed(index: LogIndex, DiskError)
+    /// The snapshot could not be written, and the log is unchanged.
+    case failed(index: LogIndex, LogError)
 }
 
 /// A self-contained job that writes a snapshot, on any thread.
@@ -20,17 +19,21 @@ public struct SnapshotJob: Sendable {
     let pieces: SnapshotChunkSizes
     let blockBytes: Int
 
-    /// Writes the snapshot to a temporary file, syncs it and renames it.
+    /// Writes the snapshot to a temporary file, verifies it and renames it.
     public func run(on disk: inout some Disk) -> SnapshotOutcome {
-        do throws(DiskError) {
-            let byteCount = try write(to: SnapshotName.outgoing, on: &disk)
-            try disk.sync(SnapshotName.outgoing)
-            try disk.rename(SnapshotName.outgoing, to: SnapshotName.file(base.index))
-            try disk.syncDirectory()
+        let temporary: String = SnapshotName.outgoing
+        do throws(LogError) {
+            let byteCount: Int
+            do throws(DiskError) {
+                byteCount = try write(to: temporary, on: &disk)
+            } catch {
+                throw .disk(error)
+            }
+            try StoredSnapshot.publish(temporary, as: base.index, clusterID: clusterID, on: &disk)
             return .written(index: base.index, byteCount: byteCount)
         } catch {
-            // Remove the partial file, because the log needs the remaining disk space.
-            if error.kind == .noSpace { try? disk.remove(SnapshotName.outgoing) }
+            // Remove the partial file, because the log may need the remaining disk space.
+            try? disk.remove(temporary)
             return .failed(index: base.index, error)
         }
     }

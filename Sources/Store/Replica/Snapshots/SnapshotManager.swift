@@ -14,10 +14,16 @@ struct SnapshotManager: ~Copyable {
     private var byteCount: Int
     /// The size of the entries logged since the newest snapshot.
     private var logBytes: Int
-    /// The most live data that the files are known to hold, including what has since been deleted.
-    /// It omits the revision history of updates, which returns after each compaction.
+    /// The log's `writtenByteCount` when the newest snapshot began, and when the one in progress did.
+    private var logPosition: (newest: Int, writing: Int)
+    /// Whether the newest snapshot's file could not be read for a peer.
+    private var isDamaged: Bool = false
+    /// The most data that the files are known to hold: the newest snapshot's, or the live data since.
+    /// It omits the revision history in the log, which returns after each compaction.
     private var peakBytes: Int
-    private var isWriting = false
+    /// The index of the snapshot in progress.
+    private var writingIndex: LogIndex?
+    private var isWriting: Bool { writingIndex != nil }
     /// Whether a peer is waiting for a snapshot to be written.
     private var isRequested = false
     /// The size of the entries that the snapshot in progress covers.
@@ -28,23 +34,11 @@ struct SnapshotManager: ~Copyable {
     private var backoffMicroseconds = SnapshotManager.initialBackoffMicroseconds
     /// A snapshot from a leader, held while Raft decides whether to install it.
     var incoming: LoadedSnapshot?
-    /// The snapshots to remove once the newest one and its log records are durable.
-    private var obsolete: [LogIndex] = []
-    /// The snapshots that are being removed. A new file with the same name could be deleted too, so
-    /// it must not be used.
-    private var removing: [LogIndex] = []
-    /// The snapshots being sent to peers. Their files are kept until the transfer succeeds or
-    /// fails.
-    private var streaming: [(peer: MemberID, index: LogIndex)] = []
-    /// The snapshot that each peer is catching up from. The log after it is kept for that peer.
-    private var catchingUp: [MemberID: LogIndex] = [:]
-    /// The peers whose snapshot transfer failed or was postponed, and when to retry.
-    private var delayedRetries: [(peer: MemberID, term: Term, until: Microseconds)] = []
+    var transfers = SnapshotTransfers()
+    var remover = SnapshotRemover()
     /// The peers that need a snapshot at or after an index for a resync, although their logs are
     /// intact.
     private var requested: [(peer: MemberID, index: LogIndex)] = []
-    /// The number of consecutive failed transfers to each peer.
-    private var failures: [MemberID: Int] = [:]
     /// The encoded membership of each configuration entry that is still in the log, and of the
     /// log's base.
     private var memberships: [(index: LogIndex, record: [UInt8])]
@@ -54,7 +48,7 @@ struct SnapshotManager: ~Copyable {
         byteCount = recovered.snapshotByteCount
         logBytes = recovered.logByteCount
         peakBytes = recovered.snapshotByteCount
-        obsolete = recovered.olderSnapshots
+        logPosition = (-recovered.log.byteCount(after: mark.position.index), 0)
         let base = recovered.log.base
         memberships = [(base.index, base.configuration)] + recovered.coveredMemberships
     }
@@ -70,25 +64,20 @@ struct SnapshotManager: ~Copyable {
 
     private mutating func begin(_ node: borrowing NodeState) {
         isRequested = false
-        isWriting = true
+        writingIndex = node.store.appliedIndex
+        logPosition.writing = node.log.writtenByteCount
         writingLogBytes = logBytes
         logBytes = 0
-        // Deleted keys that no compaction has freed yet go into the new file too.
-        peakBytes = min(peakBytes, Self.storedBytes(node))
+        // The revision history goes into the new file too, until a compaction frees it.
+        peakBytes = Self.storedBytes(node)
     }
 
     /// Schedules a retry after a backoff.
     private mutating func backOff(now: Microseconds) {
-        isWriting = false
         logBytes += writingLogBytes
         peakBytes = max(peakBytes, byteCount)
         pausedUntil = now + backoffMicroseconds
         backoffMicroseconds = min(2 * backoffMicroseconds, Self.maxBackoffMicroseconds)
-    }
-
-    private mutating func ended() {
-        isWriting = false
-        backoffMicroseconds = Self.initialBackoffMicroseconds
     }
 
     /// Records that the log now starts at `base`.
@@ -133,30 +122,35 @@ struct SnapshotManager: ~Copyable {
             && byteCount - logBytes <= node.settings.smallSnapshotBytes
     }
 
+    /// Small entries take far more disk space than their size, because each batch fills a sector.
+    private func hasEnoughLog(_ node: borrowing NodeState) -> Bool {
+        max(logBytes, node.log.writtenByteCount - logPosition.newest)
+            > max(node.settings.snapshotLogBytes, byteCount)
+    }
+
     /// Starts a snapshot when the log since the last one exceeds both `snapshotLogBytes` and the
     /// last snapshot's size, so that snapshots at most double the bytes written. On a full disk, it
     /// starts one as soon as that would free a segment. A store that has shrunk gets one to free
-    /// its files, and a small store also after `snapshotEntries` entries.
+    /// its files, and a small store also after `snapshotEntries` entries. A snapshot also replaces
+    /// damaged files.
     mutating func takeSnapshotIfDue(
         _ node: inout NodeState, _ corruption: borrowing CorruptionGuard
     ) {
         peakBytes = max(peakBytes, Int(node.store.logicalBytes) - Int(node.store.historyBytes))
-        guard !isWriting, !node.isStopping, !removing.contains(node.store.appliedIndex)
+        guard !isWriting, !node.isStopping, !remover.isRemoving(node.store.appliedIndex)
         else { return }
         let entries = node.store.appliedIndex - mark.position.index
         // Do not persist a state with a corruption alarm, unless an operator has chosen it for a
         // resync.
-        guard entries > 0, !corruption.isAlarmed || !requested.isEmpty,
-            logBytes > max(node.settings.snapshotLogBytes, byteCount)
-                || hasEnoughEntries(node) || hasShrunk(node)
+        guard entries > 0 || isDamaged, !corruption.isAlarmed || !requested.isEmpty,
+            hasEnoughLog(node) || hasEnoughEntries(node) || hasShrunk(node) || isDamaged
+                || node.log.lastDamagedEntry ?? 0 > mark.position.index
                 || (node.log.isDiskFull && node.log.hasOlderSegments) || isRequested,
             node.now >= pausedUntil
         else { return }
         if hasEnoughEntries(node) { Bound.snapshotEntries.reached() }
         if hasShrunk(node) { Bound.shrunkStore.reached() }
-        if logBytes > max(node.settings.snapshotLogBytes, byteCount) {
-            Bound.snapshotLogBytes.reached()
-        }
+        if hasEnoughLog(node) { Bound.snapshotLogBytes.reached() }
         begin(node)
         node.effects.append(.writeSnapshot(snapshotJob(&node)))
     }
@@ -177,30 +171,34 @@ struct SnapshotManager: ~Copyable {
     }
 
     mutating func snapshotWritten(_ outcome: SnapshotOutcome, _ node: inout NodeState) {
+        writingIndex = nil
+        remover.review()
         switch outcome {
-        case .failed(_, let error) where error.kind == .noSpace:
+        case .failed(_, .disk(let error)) where error.kind == .noSpace:
             node.log.expectGrowth(byteCount: 0)
             backOff(now: node.now)
-        case .failed(_, let error) where error.kind == .missing:
-            // Something has deleted the temporary file. The log still has every entry.
+        case .failed(_, .disk(let error)) where error.kind != .missing && error.kind != .tooShort:
+            node.stop(.log(.disk(error)))
+        case .failed:
+            // Something has deleted or damaged the temporary file. The log still has every entry.
             backOff(now: node.now)
-        case .failed(_, let error): node.stop(.log(.disk(error)))
         case .written(let index, let byteCount):
-            ended()
+            backoffMicroseconds = Self.initialBackoffMicroseconds
             // If this snapshot frees no segment, an immediate second one would not either.
             if node.log.isDiskFull {
                 pausedUntil = node.now + node.settings.diskSpaceRetryMicroseconds
             }
             // A leader's snapshot may have overtaken this one.
-            guard index > node.core.snapshot.position.index,
+            guard index >= node.core.snapshot.position.index,
                 let position = node.core.position(at: index)
             else { return }
-            obsolete.append(node.core.snapshot.position.index)
             let mark = SnapshotMark(
                 position: position, configuration: node.core.configuration(at: index))
             node.core.step(.snapshotWritten(mark), now: node.now)
             self.mark = mark
             self.byteCount = byteCount
+            logPosition.newest = logPosition.writing
+            isDamaged = false
             node.log.expectGrowth(byteCount: node.log.isDiskFull ? 0 : byteCount)
             compactLog(&node)
         }
@@ -211,8 +209,7 @@ struct SnapshotManager: ~Copyable {
     mutating func compactLog(_ node: inout NodeState) {
         var through = node.core.snapshot.position.index
         var bytes = 0
-        // On a full disk, freeing segments matters more than retaining entries for followers.
-        let retained = node.log.isDiskFull ? 0 : node.settings.retainedEntries
+        let retained = Self.mustFreeSegments(node) ? 0 : node.settings.retainedEntries
         for _ in 0..<retained where through >= node.core.firstIndex {
             bytes += node.core.byteCount(at: through)
             if bytes > node.settings.retainedBytes {
@@ -231,6 +228,11 @@ struct SnapshotManager: ~Copyable {
         forgetMemberships(before: through)
     }
 
+    /// On a full disk or with a damaged segment, that matters more than entries for followers.
+    private static func mustFreeSegments(_ node: borrowing NodeState) -> Bool {
+        node.log.isDiskFull || node.log.lastDamagedEntry != nil
+    }
+
     /// Returns how far the log can be compacted, so that no peer needs a second snapshot.
     ///
     /// A peer is given up once it lacks twice as much log as triggers a snapshot. The writes then
@@ -239,64 +241,44 @@ struct SnapshotManager: ~Copyable {
         -> LogIndex
     {
         var kept: [MemberID: LogIndex] = [:]
-        for (peer, match) in node.core.peerMatches where !node.log.isDiskFull {
-            guard let held = catchingUp[peer].map({ max($0, match) }),
+        for (peer, match) in node.core.peerMatches where !Self.mustFreeSegments(node) {
+            guard let held = transfers.catchingUp[peer].map({ max($0, match) }),
                 held < node.core.snapshot.position.index, held + 1 >= node.core.firstIndex
             else { continue }
             var bytes: Int = 0
             for entry in held..<max(held, index) { bytes += node.core.byteCount(at: entry + 1) }
+            bytes = max(bytes, node.log.byteCount(of: held + 1..<max(held, index) + 1))
             if bytes / 2 <= max(node.settings.snapshotLogBytes, byteCount) { kept[peer] = held }
         }
-        catchingUp = kept
+        transfers.catchingUp = kept
         return min(index, kept.values.min() ?? index)
     }
 
     // MARK: - Sending
 
-    private func isStreaming(_ index: LogIndex) -> Bool {
-        streaming.contains { $0.index == index }
-    }
-
     mutating func streamSnapshot(
         to peer: MemberID, _ node: inout NodeState, _ corruption: borrowing CorruptionGuard
     ) {
-        guard !corruption.isAlarmed || node.store.hasCorruptionAlarm(0) else {
-            delayedRetries.append(
-                (peer, node.core.term, node.now + CorruptionGuard.retryMicroseconds))
-            return
+        cancelTransfersIfDeposed(&node)
+        guard !isDamaged, !corruption.isAlarmed || node.store.hasCorruptionAlarm(0) else {
+            return transfers.postpone(peer, by: CorruptionGuard.retryMicroseconds, node)
         }
-        let index = node.core.snapshot.position.index
-        delayedRetries.removeAll { $0.peer == peer }
-        streaming.append((peer, index))
-        catchingUp[peer] = index
-        node.effects.append(
-            .sendSnapshot(to: peer, file: SnapshotName.file(index), term: node.core.term))
+        transfers.start(to: peer, &node)
     }
 
-    mutating func snapshotSent(to peer: MemberID, succeeded: Bool, _ node: inout NodeState) {
-        if let ended = streaming.firstIndex(where: { $0.peer == peer }) {
-            streaming.remove(at: ended)
-        }
-        let count = succeeded ? 0 : failures[peer, default: 0] + 1
-        failures[peer] = count
-        if !succeeded { catchingUp[peer] = nil }
-        guard count > 1 else {
-            return node.core.step(.snapshotSent(to: peer, succeeded: succeeded), now: node.now)
-        }
-        // Repeated failures, such as a full disk on the peer, would recur. Delay the report to
-        // Raft, which delays the retry.
-        delayedRetries.append(
-            (peer, node.core.term, node.now + node.settings.diskSpaceRetryMicroseconds))
+    mutating func cancelTransfersIfDeposed(_ node: inout NodeState) {
+        if transfers.cancelIfDeposed(&node) { remover.review() }
     }
 
-    /// Reports the delayed failures to Raft, so that it retries those transfers. It needs no
-    /// deadline of its own, because a leader's heartbeat timer fires often enough.
-    mutating func retryFailedSends(_ node: inout NodeState) {
-        while let next = delayedRetries.first, next.until <= node.now {
-            delayedRetries.removeFirst()
-            if next.term == node.core.term {
-                node.core.step(.snapshotSent(to: next.peer, succeeded: false), now: node.now)
-            }
+    mutating func snapshotSent(
+        to peer: MemberID, term: Term, _ delivery: SnapshotDelivery, _ node: inout NodeState
+    ) {
+        guard let index = transfers.ended(to: peer, term: term, delivery, &node) else { return }
+        if index != mark.position.index {
+            remover.review()
+        } else if case .damaged(let error) = delivery, !isDamaged {
+            isDamaged = true
+            node.effects.append(.repairing(error))
         }
     }
 
@@ -323,17 +305,13 @@ struct SnapshotManager: ~Copyable {
         guard node.core.isLeader else { return requested.removeAll() }
         let newest = node.core.snapshot.position.index
         for (peer, index) in requested where index <= newest {
-            if !streaming.contains(where: { $0.peer == peer }) {
-                streamSnapshot(to: peer, &node, corruption)
-            }
+            streamSnapshot(to: peer, &node, corruption)
         }
         requested.removeAll { $0.index <= newest }
         if !requested.isEmpty { isRequested = true }
     }
 
     // MARK: - Receiving
-
-    func isRemoving(_ index: LogIndex) -> Bool { removing.contains(index) }
 
     /// Whether a snapshot from the leader may replace this member's state for a resync. It may not
     /// while this member writes its own, which could get the same name.
@@ -351,64 +329,37 @@ struct SnapshotManager: ~Copyable {
     mutating func installIncoming(_ mark: SnapshotMark, _ node: inout NodeState) {
         guard let snapshot = incoming else { return }
         incoming = nil
-        // A snapshot with the same index has the same name, so its file was already replaced.
-        if self.mark.position.index != mark.position.index {
-            obsolete.append(self.mark.position.index)
-        }
+        remover.review()
         var store = snapshot.store.take()
         swap(&node.store, &store)
         node.effects.append(.runStoreJob(StoreJob(discarding: store)))
         self.mark = mark
         self.byteCount = snapshot.byteCount
         logBytes = 0
+        logPosition.newest = node.log.writtenByteCount
+        isDamaged = false
         peakBytes = snapshot.byteCount
         node.log.expectGrowth(byteCount: 0)
     }
 
     mutating func discardIncoming(_ mark: SnapshotMark, _ node: inout NodeState) {
         incoming = nil
-        // Keep the file if this member is writing a snapshot, which may get the same name, or if
-        // recovery from a crash could need it.
-        if mark.position.index != node.core.snapshot.position.index, !isWriting,
-            !isStreaming(mark.position.index),
-            !obsolete.contains(mark.position.index)
-        {
-            removeSnapshot(mark.position.index, &node)
-        }
+        remover.discard(mark.position.index, &node)
     }
 
     // MARK: - Removal
 
-    /// Removes older snapshots once the newest one's position in the log is durable. Until then,
+    /// Removes the other snapshots once the newest one's position in the log is durable. Until then,
     /// recovery from a crash would need an older one. After a restart, even the log's base may be
-    /// only in the page cache.
-    mutating func removeObsoleteSnapshots(_ node: inout NodeState) {
-        guard !obsolete.isEmpty, node.core.isRecoveryDurable,
+    /// only in the page cache. A resync can install a snapshot at the applied index, so it goes first.
+    mutating func removeObsoleteSnapshots(
+        _ node: inout NodeState, _ corruption: borrowing CorruptionGuard
+    ) {
+        guard remover.isSweepDue(node), !corruption.awaitsResync, node.core.isRecoveryDurable,
             node.core.durableIndex >= mark.position.index
         else { return }
-        var kept: [LogIndex] = []
-        for index in obsolete where index > 0 {
-            if isStreaming(index) { kept.append(index) } else { removeSnapshot(index, &node) }
-        }
-        obsolete = kept
+        let kept: [LogIndex] =
+            [mark.position.index, writingIndex].compactMap { $0 } + transfers.running.map(\.index)
+        remover.beginSweep(keeping: kept, &node)
     }
-
-    private mutating func removeSnapshot(_ index: LogIndex, _ node: inout NodeState) {
-        removing.append(index)
-        let id = Self.removalOperationBase + index
-        node.effects.append(
-            .disk(
-                DiskOperation(
-                    id: id, lane: .bulk,
-                    steps: [.remove(file: SnapshotName.file(index)), .syncDirectory])))
-    }
-
-    mutating func snapshotRemoved(operation: UInt64) {
-        let index = operation - Self.removalOperationBase
-        removing.removeAll { $0 == index }
-    }
-
-    /// Disk operations with an ID from this value on remove old snapshots. The log does not wait
-    /// for them.
-    static let removalOperationBase: UInt64 = 1 << 63
 }
