@@ -1,6 +1,6 @@
 """Writes keys and records each acknowledgement in FILE, or counts the recorded writes that a member lacks.
 
-    ledger.py write|check HOST FILE
+    ledger.py write|check HOST FILE [VALUE_BYTES...]
 """
 
 import base64
@@ -14,7 +14,7 @@ import zlib
 from pathlib import Path
 
 WRITERS = 4
-action, host, file = sys.argv[1:]
+action, host, file, *sizes = sys.argv[1:]
 
 
 def call(connection: http.client.HTTPConnection, method: str, **request: str) -> dict:
@@ -32,7 +32,7 @@ def write() -> None:
     connection = http.client.HTTPConnection(host, 2379)
     ledger = os.open(file, os.O_WRONLY | os.O_APPEND)
     while True:
-        key, value = (base64.b64encode(random.randbytes(n)).decode() for n in (12, random.choice([9, 600, 5000])))
+        key, value = (base64.b64encode(random.randbytes(n)).decode() for n in (12, int(random.choice(sizes))))
         revision = call(connection, "put", key=key, value=value)["header"]["revision"]
         with appending:
             os.write(ledger, (record(key, value, revision) + "\n").encode())

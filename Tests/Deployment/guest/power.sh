@@ -9,7 +9,7 @@ start() {
     for name in "${!disks[@]}"; do
         mount --mkdir "/dev/${disks[$name]}" "/mnt/$name"
         # Snapshots are frequent, so that a cut can interrupt one.
-        systemd-run -u "$name" -p Type=notify kvserver --data-dir "/mnt/$name/data" --snapshot-count 100 \
+        systemd-run -u "$name" -p Type=notify kvserver --data-dir "/mnt/$name/data" --snapshot-count "${snapshot_count:-100}" \
             --listen-client-urls "http://${hosts[$name]}:2379" --listen-peer-urls "http://${hosts[$name]}:2380"
         kvctl --endpoints "${hosts[$name]}:2379" endpoint health --wait 1m
     done
@@ -24,16 +24,34 @@ prepare() {
 
 has_lines() { (($(wc -l <"$1") >= $2)); }
 
-# Returns while the writers run. The host has each line of /share at once.
-write() {
+# Returns while the writers run, after COUNT writes with these sizes. The host has each line of /share at once.
+write_values() {
+    local count=$1
     local -A goals
+    shift
     for name in "${!disks[@]}"; do
         touch "/share/$name"
-        goals[$name]=$(($(wc -l <"/share/$name") + 500))
-        systemd-run -u "write-$name" python3 "$ledger" write "${hosts[$name]}" "/share/$name"
+        goals[$name]=$(($(wc -l <"/share/$name") + count))
+        systemd-run -u "write-$name" python3 "$ledger" write "${hosts[$name]}" "/share/$name" "$@"
     done
     for name in "${!disks[@]}"; do eventually has_lines "/share/$name" "${goals[$name]}"; done
     for name in "${!disks[@]}"; do systemctl is-active "write-$name"; done
+}
+
+write() { write_values 500 9 600 5000; }
+
+# Whether the active segment was allocated without writing it. The last file is its successor.
+is_allocated() {
+    local segments=("/mnt/$1/data"/log-*)
+    prints unwritten filefrag -v "${segments[-2]}"
+}
+
+# After a whole segment of large values, new segments are only allocated, unless a snapshot has freed one.
+write_large() {
+    for name in "${!disks[@]}"; do systemctl stop "$name" && umount "/mnt/$name"; done
+    snapshot_count=100000 start
+    write_values 100 100000
+    for name in "${!disks[@]}"; do eventually is_allocated "$name"; done
 }
 
 expect_lost() {

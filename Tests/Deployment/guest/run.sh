@@ -48,8 +48,8 @@ test_upgrade() {
 
 test_power() {
     steps power prepare
-    for _ in 1 2; do
-        steps power write
+    for phase in write write write_large; do
+        steps power "$phase"
         guest cut
         guest boot
         steps power nothing_is_lost
