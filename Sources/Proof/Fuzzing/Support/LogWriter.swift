@@ -28,7 +28,7 @@ struct LogWriter: ~Copyable {
                 switch output {
                 case .perform(let operation): pending.append(operation)
                 case .durable(let token): durable = token
-                case .failed(let error): failure = error
+                case .failed(let error), .damaged(let error): failure = error
                 case .entries, .entriesGone, .diskSpaceChanged: break
                 }
             }
