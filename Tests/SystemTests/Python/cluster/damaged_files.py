@@ -58,7 +58,7 @@ def starts(store: Martlet) -> bool:
 
 
 def cases(store: Martlet) -> Iterator[tuple[Path, str]]:
-    """Yields each case with a fresh copy of a restored directory, whose log has a full, an active and an unused segment."""
+    """Yields each case with a fresh copy of a restored directory, with a full, an active and an unused segment."""
     store.kvctl("snapshot", "save", "backup")
     store.stop("store")
     store.restore("backup")
