@@ -94,16 +94,16 @@ let package = Package(
         library(
             "Sources/Support/YAMLParsing",
             ["CMartletYAML", "MartletJSONCoding", "MartletTextDecoding"]),
-        .target(
-            name: "MartletConfigDocuments",
-            dependencies: ["MartletJSONCoding", "MartletTextDecoding", "MartletYAMLParsing"],
-            path: "Sources/Support/ConfigDocuments",
-            swiftSettings: scriptSettings("MartletConfigDocuments"),
-            linkerSettings: [.linkedLibrary("iconv", .when(platforms: [.macOS]))]),
+        library(
+            "Sources/Support/ConfigDocuments",
+            ["MartletJSONCoding", "MartletTextDecoding", "MartletYAMLParsing"]),
         library(
             "Sources/Support/ServiceProcess",
             ["CMartletServiceProcess", "Logging", "MartletJSONCoding"]),
-        library("Sources/Support/TextDecoding"),
+        .target(
+            name: "MartletTextDecoding", path: "Sources/Support/TextDecoding",
+            swiftSettings: scriptSettings("MartletTextDecoding"),
+            linkerSettings: [.linkedLibrary("iconv", .when(platforms: [.macOS]))]),
         library("Sources/Support/RegularExpressions", ["MartletTextDecoding"]),
         library("Sources/Support/PrefixMap"),
         library(
@@ -167,7 +167,7 @@ let package = Package(
             ["CMartletZlib", "EtcdWire", "MartletTextDecoding", "NIOCore", "NIOHPACK", "NIOHTTP1"]),
         library(
             "Sources/Network/Certificates",
-            ["Crypto", "MartletByteCoding", "MartletIPAddresses", "SwiftASN1", "X509"]),
+            ["Crypto", "MartletByteCoding", "MartletIPAddresses", "MartletTextDecoding", "SwiftASN1", "X509"]),
         library(
             "Sources/Network/SecureTransport",
             [
@@ -443,7 +443,7 @@ let package = Package(
             "Tests/Support/RegularExpressionsTests", ["MartletRegularExpressions"],
             exclude: ["Cases", "Reference"]),
         tests(
-            "Tests/Support/ConfigDocumentsTests", ["MartletConfigDocuments", "MartletTestSupport"]),
+            "Tests/Support/ConfigDocumentsTests", ["MartletConfigDocuments", "MartletTestSupport", "MartletTextDecoding"]),
         tests("Tests/Support/SettingsTests", ["MartletSettings"]),
         tests(
             "Tests/Support/FileAccessTests",

@@ -73,9 +73,6 @@ static const unsigned char editor_js[] = {
 static const unsigned char effects_js[] = {
 #embed "Files/effects.js"
 };
-static const unsigned char encodings_js[] = {
-#embed "Files/encodings.js"
-};
 static const unsigned char events_js[] = {
 #embed "Files/events.js"
 };
@@ -265,7 +262,6 @@ static const martlet_web_asset assets[] = {
     ASSET(dom, js),
     ASSET(editor, js),
     ASSET(effects, js),
-    ASSET(encodings, js),
     ASSET(events, js),
     ASSET(focus, js),
     ASSET(follow, js),

@@ -66,40 +66,6 @@ struct TxnTextTests {
         #expect(throws: CommandFailure.self) { try TxnText.operation(line) }
     }
 
-    private static let saved = "mod(\"ä\") > \"0\"\n\nput ä \"💡\"\n\n"
-
-    private static func utf16(_ text: String, isLittleEndian: Bool) -> [UInt8] {
-        text.utf16.flatMap { unit in
-            let bytes = [UInt8(unit >> 8), UInt8(unit & 0xff)]
-            return isLittleEndian ? bytes.reversed() : bytes
-        }
-    }
-
-    @Test(
-        "input parses the same in UTF-8 and UTF-16, with any line ending",
-        arguments: [
-            Array(saved.utf8), [0xef, 0xbb, 0xbf] + Array(saved.utf8),
-            Array(saved.replacing("\n", with: "\r\n").utf8),
-            Array(saved.replacing("\n", with: "\r").utf8),
-            [0xff, 0xfe] + utf16(saved.replacing("\n", with: "\r\n"), isLittleEndian: true),
-            [0xfe, 0xff] + utf16(saved, isLittleEndian: false),
-            utf16(saved, isLittleEndian: true),
-        ])
-    func encodings(bytes: [UInt8]) throws {
-        // The result must not depend on how the input is chunked.
-        for step in [bytes.count, 1] {
-            var position = 0
-            var lines = TextLines { () throws(CommandFailure) in
-                defer { position = min(position + step, bytes.count) }
-                return Array(bytes[position..<min(position + step, bytes.count)])
-            }
-            var reader = TxnText()
-            while let line = try lines.next() { _ = try reader.take(String(rawBytes: line)) }
-            #expect(reader.request.compare.map(\.key) == [.init("ä".utf8)])
-            #expect(reader.request.success.map(\.requestPut.value) == [.init("💡".utf8)])
-        }
-    }
-
     @Test("Go's escapes apply in double quotes but not in single quotes")
     func escapes() throws {
         let put = try TxnText.operation(#"put "\x00\377\u00e4" '\n'"#).requestPut

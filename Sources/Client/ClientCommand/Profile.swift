@@ -1,6 +1,7 @@
 import Glibc
 import KVClient
 import MartletSettings
+import MartletTextDecoding
 
 /// A file of saved connection settings, with one line per flag: `endpoints: https://10.0.0.1:2379`.
 /// Shell syntax (`export ETCDCTL_ENDPOINTS=…`) is accepted too.
@@ -99,13 +100,14 @@ package struct Profile {
         environment: (String) -> String? = EnvironmentDefaults.environment
     ) throws(CommandFailure) {
         self.path = path
-        var rest = bytes
-        var text = TextLines { () throws(CommandFailure) in
-            defer { rest = [] }
-            return rest
+        let text: String
+        do { text = String(rawBytes: try TextEncoding.utf8.decode(bytes)) } catch {
+            throw .usage("\(path):\(error.line): \(error)")
         }
-        while let bytes = try text.next() {
-            let line = String(rawBytes: bytes)
+        let parts = text.split(omittingEmptySubsequences: false) {
+            ["\n", "\r\n", "\r"].contains($0)
+        }
+        for line in parts.dropLast(parts.last == "" ? 1 : 0).map(String.init) {
             source.append(line)
             try take(line, source.count, environment)
         }

@@ -17,6 +17,7 @@ import KVRollouts
 import Logging
 import MartletConfigDocuments
 import MartletFileAccess
+import MartletTextDecoding
 import Synchronization
 
 /// A configuration provider that reads from the store and, run as a service, applies its changes.
@@ -60,8 +61,7 @@ public final class KVConfigurationProvider: Sendable {
         /// With `expandsDocuments`, file names. In a directory that has one of them, only these
         /// files apply, and a later one overrides an earlier one.
         public var layers: [String] = []
-        /// With `expandsDocuments`, the encoding of files that are not UTF-8, such as `GBK`. The
-        /// default for `.properties` files is ISO-8859-1.
+        /// With `expandsDocuments`, the encoding of all files, such as `GBK`. The default is UTF-8.
         public var encoding: String?
         /// Receives connection losses and recoveries, and invalid values.
         public var logger = Logger(label: "KVConfiguration")

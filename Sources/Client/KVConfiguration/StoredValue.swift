@@ -1,4 +1,5 @@
 import MartletConfigDocuments
+import MartletTextDecoding
 
 /// A key's value, and the result of parsing it.
 struct StoredValue: Equatable, Sendable {
@@ -143,7 +144,7 @@ struct StoredValue: Equatable, Sendable {
         case .plain, .broken: []
         case .document: ValueCopy.aliases(in: value)
         case .file where format == .yaml:
-            ValueCopy.aliases(in: (try? DocumentText.decode(value, fallback: encoding)) ?? value)
+            ValueCopy.aliases(in: (try? DocumentText.decode(value, as: encoding)) ?? value)
         case .file(let sections): ValueCopy.references(in: sections)
         }
     }

@@ -23,7 +23,7 @@ struct YAMLDocument {
 
     private(set) var entries: [Entry] = []
 
-    /// Parses a file in UTF-8 or, with a byte-order mark, UTF-16.
+    /// Parses a file.
     init(_ bytes: [UInt8]) throws(Failure) {
         guard bytes.contains(where: { $0 > 0x20 }) else {
             throw Failure(

@@ -1,4 +1,5 @@
 import MartletByteCoding
+import MartletTextDecoding
 import SwiftASN1
 
 /// The blocks of a PEM file (RFC 7468). Text outside the blocks is ignored, such as the
@@ -53,8 +54,7 @@ package struct PEMFile: Sendable {
     }
 
     private static func trimmed(_ line: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
-        var line = line
-        if line.starts(with: [0xef, 0xbb, 0xbf]) { line = line.dropFirst(3) }
+        var line: ArraySlice<UInt8> = line.withoutByteOrderMark
         while let last = line.last, last <= 0x20 { line.removeLast() }
         return line.drop { $0 <= 0x20 }
     }

@@ -1,4 +1,5 @@
 import MartletJSONCoding
+import MartletTextDecoding
 import MartletYAMLParsing
 
 /// Reads configuration files for kvctl, `KVConfiguration` and validation rules.
@@ -15,15 +16,13 @@ package enum DocumentReader {
     ///   - bytes: the file's content.
     ///   - format: its syntax.
     ///   - name: its name without a directory, which can select the dialect of Spring or .NET.
-    ///   - encoding: the encoding to use if the text is not UTF-8. For `.properties` the default is
-    ///     ISO-8859-1, as in Java.
+    ///   - encoding: its encoding; nil for UTF-8.
     ///   - isPartial: whether a base `.env` file may refer to variables that it does not set.
     package static func read(
         _ bytes: [UInt8], as format: DocumentFormat, named name: String = "",
         encoding: TextEncoding? = nil, isPartial: Bool = false
     ) throws(DocumentError) -> [DocumentSection] {
-        let text = try DocumentText.decode(
-            bytes, fallback: encoding ?? (format == .properties ? .latin1 : nil))
+        let text = try DocumentText.decode(bytes, as: encoding)
         let convention: FileFamily.Convention = FileFamily.convention(of: name)
         switch format {
         case .properties:
@@ -73,7 +72,7 @@ package enum DocumentReader {
 
     /// Checks the syntax of a `.properties` file, and that no section sets a name twice.
     package static func checkProperties(_ bytes: [UInt8]) throws(DocumentError) {
-        for members in try propertiesSections(DocumentText.decode(bytes, fallback: .latin1)) {
+        for members in try propertiesSections(DocumentText.decode(bytes)) {
             try requireUniqueNames(members)
         }
     }
@@ -155,42 +154,16 @@ package enum DocumentReader {
                 if !(root.isNull && root.text == "") { documents.append(root) }
             }
         } catch {
-            // The parser may notice only on the next line.
-            let lines = text.split(
-                separator: 0x0a, maxSplits: error.line, omittingEmptySubsequences: false)
-            if case .syntax = error.kind,
-                let index = lines.prefix(error.line).suffix(2).firstIndex(where: {
-                    $0.contains(":\u{a0}".utf8)
-                })
-            {
-                throw noBreakSpace(line: index + 1)
-            }
-            throw DocumentError(error)
+            throw NoBreakSpaces.line(causing: error, in: text).map(noBreakSpace)
+                ?? DocumentError(error)
         }
-        if text.contains(0xa0) { for root in documents { try rejectNoBreakIndentation(root) } }
+        if text.contains(0xa0), let line = documents.lazy.compactMap(NoBreakSpaces.line).first {
+            throw noBreakSpace(line: line)
+        }
         return documents
     }
 
-    /// Text copied from web pages has no-break spaces. As indentation, they become part of a key,
-    /// which silently moves it to the top level.
-    private static func rejectNoBreakIndentation(_ node: YAMLNode) throws(DocumentError) {
-        switch node.content {
-        case .scalar: break
-        case .sequence(let elements):
-            for element in elements { try rejectNoBreakIndentation(element) }
-        case .mapping(let entries):
-            for entry in entries {
-                if case .scalar(let key, isPlain: true, _) = entry.key.content,
-                    key.unicodeScalars.first == "\u{a0}"
-                {
-                    throw noBreakSpace(line: entry.key.line)
-                }
-                try rejectNoBreakIndentation(entry.value)
-            }
-        }
-    }
-
     private static func noBreakSpace(line: Int) -> DocumentError {
-        DocumentError(line: line, "a no-break space (U+00A0) is used as white space; type a space")
+        DocumentError(line: line, "\(NoBreakSpaces.cause); \(NoBreakSpaces.remedy)")
     }
 }

@@ -1,3 +1,5 @@
+import MartletTextDecoding
+
 /// Reads a hand-written settings file, and adds a remedy to every error.
 package enum YAMLFile {
     /// The nesting limit of settings files.
@@ -11,28 +13,35 @@ package enum YAMLFile {
         _ bytes: [UInt8], mode: YAMLTreeReader.Mode = .resolveAliases, secondDocumentRemedy: String,
         convert: (YAMLNode) throws(YAMLFileError) -> Value
     ) throws(YAMLFileError) -> Value? {
-        var reader = YAMLTreeReader(withPlainSpaces(bytes), maxDepth: maxDepth, mode: mode)
+        let text: [UInt8]
+        do { text = try TextEncoding.utf8.decode(bytes) } catch {
+            throw YAMLFileError(line: error.line, cause: error.cause, remedy: error.remedy)
+        }
+        func explained(_ error: YAMLError) -> YAMLFileError {
+            NoBreakSpaces.line(causing: error, in: text).map(noBreakSpace)
+                ?? fault(error, secondDocumentRemedy)
+        }
+        var reader = YAMLTreeReader(text, maxDepth: maxDepth, mode: mode)
         let root: YAMLNode?
-        do { root = try reader.nextDocument() } catch { throw fault(error, secondDocumentRemedy) }
+        do { root = try reader.nextDocument() } catch { throw explained(error) }
         guard let root else { return nil }
+        if text.contains(0xa0), let line = NoBreakSpaces.line(in: root) {
+            throw noBreakSpace(line: line)
+        }
         let value = try convert(root)
-        do { try reader.expectEndOfText() } catch { throw fault(error, secondDocumentRemedy) }
+        do { try reader.expectEndOfText() } catch { throw explained(error) }
         return value
     }
 
-    /// Text copied from web pages has no-break spaces, which YAML does not treat as white space.
-    private static func withPlainSpaces(_ bytes: [UInt8]) -> [UInt8] {
-        let noBreakSpace: [UInt8] = [0xc2, 0xa0]
-        return bytes.contains(noBreakSpace[1]) ? bytes.replacing(noBreakSpace, with: [0x20]) : bytes
+    private static func noBreakSpace(line: Int) -> YAMLFileError {
+        YAMLFileError(line: line, cause: NoBreakSpaces.cause, remedy: NoBreakSpaces.remedy)
     }
 
     private static func fault(_ error: YAMLError, _ secondDocumentRemedy: String) -> YAMLFileError {
         var cause = error.summary
         let remedy: String
         switch error.kind {
-        case .encoding:
-            cause = "the file is not valid UTF-8 (\(cause))"
-            remedy = "save the file as UTF-8"
+        case .encoding: remedy = "remove the character, or escape it in double quotes"
         case .syntax(_, isTabIndented: true):
             cause = "the line begins with a tab"
             remedy = "indent with spaces, because YAML does not allow tabs"

@@ -1,10 +1,10 @@
 // An edit that met a concurrent change: who made that change, and how the two combine.
 
+import { utf8 } from './bytes.js';
 import { button, el } from './dom.js';
-import { encodingOf } from './encodings.js';
 import { merge } from './merge.js';
 import { noteView, readNotes } from './notes.js';
-import { comparison, inspect, valueView } from './value.js';
+import { comparison, inspect, printableText, valueView } from './value.js';
 import { markWhitespace } from './whitespace.js';
 
 /** @typedef {{value: Uint8Array, mod_revision: string}} Pair */
@@ -64,16 +64,15 @@ export class Conflict {
   constructor(key, base, mine, theirs) {
     this.title = !theirs ? 'The key was deleted concurrently'
       : base ? 'The key was modified concurrently' : 'This key already exists';
-    const values = base && mine && theirs && [base.value, mine, theirs.value];
-    const encoding = values && encodingOf(...values);
-    const merged = encoding && merge(...values.map(encoding.decode));
+    const texts = base && mine && theirs && [base.value, mine, theirs.value].map(printableText);
+    const merged = texts && !texts.includes(null) && merge(...texts);
     if (!merged || merged.filter((part) => !Array.isArray(part)).length > maxChoices) {
       this.choices = [valueChoice(mine, theirs)];
       this.result = this.choices[0].result;
     } else {
       const parts = merged.map((part, index) => (Array.isArray(part) ? part : lineChoice(part, index)));
       this.choices = parts.filter((part) => !Array.isArray(part));
-      this.result = () => encoding.encode(parts.flatMap((part) => (Array.isArray(part) ? part : part.result())).join('\n'));
+      this.result = () => utf8(parts.flatMap((part) => (Array.isArray(part) ? part : part.result())).join('\n'));
     }
     const authors = el('ul', { class: 'authors' });
     /** The other change, with its authors. */

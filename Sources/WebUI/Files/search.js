@@ -3,7 +3,6 @@
 import { keyText, textOf } from './bytes.js';
 import { excerpt, preview } from './preview.js';
 import { prefixSpan } from './spans.js';
-import { printableText } from './value.js';
 import { after, ValueScan } from './valuescan.js';
 
 /** A search pauses when it reaches one of these. */
@@ -47,7 +46,7 @@ export class Search {
       this.left = left + pairs.length;
       for (const kv of pairs) {
         if (matches === maxMatches) break;
-        const match = this.pattern.exec(textOf(kv.value) ?? printableText(kv.value) ?? '');
+        const match = this.pattern.exec(textOf(kv.value) ?? '');
         if (match || this.pattern.test(keyText(kv.key))) {
           found(kv, match ? excerpt(kv.key, match) : !this.scan.keysOnly && preview(kv.key, kv.value));
           matches += 1;

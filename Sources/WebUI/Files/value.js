@@ -1,9 +1,9 @@
 // What a value is, and how it is shown and typed: as text where nothing is lost by that, else in
 // hexadecimal digits.
 
+import { textOf, utf8 } from './bytes.js';
 import { diffView } from './diff.js';
 import { button, el, show, size } from './dom.js';
-import { encodingOf, latin1 } from './encodings.js';
 import { lineEnd, lineEndsOf, withLineEndsOf } from './lineends.js';
 import { markWhitespace } from './whitespace.js';
 
@@ -11,11 +11,14 @@ import { markWhitespace } from './whitespace.js';
 const firstBinaryBytes = 16_384;
 const bytesPerLine = 16;
 
+/** @param {number} byte */
+const isControl = (byte) => byte === 0x7f || (byte < 0x20 && byte !== 0x09 && byte !== 0x0a && byte !== 0x0d);
+
 /**
  * @param {Uint8Array} bytes
  * @returns {string | null} Null for a binary value.
  */
-export const printableText = (bytes) => encodingOf(bytes)?.decode(bytes) ?? null;
+export const printableText = (bytes) => (bytes.some(isControl) ? null : textOf(bytes));
 
 /**
  * What a look at a text value does not reveal.
@@ -23,11 +26,10 @@ export const printableText = (bytes) => encodingOf(bytes)?.decode(bytes) ?? null
  * @returns {string[]}
  */
 export function hiddenTraits(bytes) {
-  const encoding = encodingOf(bytes);
-  const text = encoding?.decode(bytes) ?? '';
+  const text = printableText(bytes) ?? '';
   const ends = lineEndsOf(text);
   return [
-    encoding === latin1 && encoding.name, ends !== 'LF' && `${ends} line ends`,
+    ends !== 'LF' && `${ends} line ends`,
     /[\p{Zs}\t]$/u.test(text) && 'ends with a space', /^.*\r?\n$/.test(text) && 'ends with a newline',
   ].filter(Boolean);
 }
@@ -115,13 +117,12 @@ export function valueView(bytes, { kind, text }) {
  * ends stay as they are, unless `newLineEnd` is set.
  */
 export function typing(bytes) {
-  const encoding = encodingOf(bytes);
-  if (!encoding) return { isText: false, text: digitLines(bytes), bytes: fromDigits };
-  const original = encoding.decode(bytes);
+  const original = printableText(bytes);
+  if (original === null) return { isText: false, text: digitLines(bytes), bytes: fromDigits };
   return {
     isText: true, text: original.replace(lineEnd, '\n'), hasReturns: original.includes('\r'), newLineEnd: '',
     bytes(typed) {
-      return encoding.encode(this.newLineEnd ? typed.replaceAll('\n', this.newLineEnd) : withLineEndsOf(original, typed));
+      return utf8(this.newLineEnd ? typed.replaceAll('\n', this.newLineEnd) : withLineEndsOf(original, typed));
     },
   };
 }
@@ -155,9 +156,5 @@ export function comparison(before, after) {
     if (left !== right) return diffView(left, right);
   }
   const marksReturns = [old, now].some(({ text }) => text && lineEndsOf(text) !== 'CRLF');
-  const view = diffView(old.text, now.text, { isNumbered: true, marksReturns });
-  const [from, to] = [encodingOf(before), encodingOf(after)];
-  const isRecoded = from !== to && [before, after].every((bytes) => bytes.some((byte) => byte > 0x7f));
-  if (isRecoded) view.prepend(el('div', { class: 'gap' }, `The encoding changes from ${from.name} to ${to.name}.`));
-  return view;
+  return diffView(old.text, now.text, { isNumbered: true, marksReturns });
 }

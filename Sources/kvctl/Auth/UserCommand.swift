@@ -21,7 +21,7 @@ struct UserCommand: AsyncParsableCommand {
         guard !Output.isTerminal(STDIN_FILENO) else {
             return try PasswordPrompt.askForNew(of: user)
         }
-        var lines = TextLines.standardInput()
+        var lines = InputLines()
         guard let line = try lines.next(), !line.isEmpty else {
             throw CommandFailure.usage(
                 "no password for \(user) on stdin; pipe it in as the first line")

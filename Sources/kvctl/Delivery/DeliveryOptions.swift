@@ -1,6 +1,7 @@
 import ArgumentParser
 import MartletClientCommand
 import MartletConfigDocuments
+import MartletTextDecoding
 
 /// The options with which `kvctl watch` and `kvctl run` turn keys into files and settings.
 struct DeliveryOptions: ParsableArguments {
@@ -44,8 +45,8 @@ struct DeliveryOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "With --expand, the encoding of documents that are not UTF-8, such as GBK. For "
-                + ".properties, the default is ISO-8859-1.", valueName: "name"))
+            "With --expand, the encoding of all documents, such as GBK. The default is UTF-8.",
+            valueName: "name"))
     var encoding: String?
 
     @Option(

@@ -6,7 +6,6 @@ import MartletTextDecoding
 enum EnvironmentFile {
     private static let backslash = UInt8(ascii: "\\")
     private static let apostrophe = UInt8(ascii: "'")
-    private static let byteOrderMark: [UInt8] = [0xef, 0xbb, 0xbf]
     private static let underscore = UInt8(ascii: "_")
 
     /// `db/max-size` is `DB_MAX_SIZE`.
@@ -27,9 +26,8 @@ enum EnvironmentFile {
 
     /// Strips what editors add: a byte-order mark, and trailing LF and CRLF.
     static func value(_ bytes: [UInt8]) -> [UInt8] {
-        let hasMark: Bool = bytes.first == byteOrderMark[0] && bytes.starts(with: byteOrderMark)
-        guard bytes.last == 0x0a || hasMark else { return bytes }
-        var value: ArraySlice<UInt8> = bytes.dropFirst(hasMark ? byteOrderMark.count : 0)
+        guard bytes.last == 0x0a || bytes.hasByteOrderMark else { return bytes }
+        var value: ArraySlice<UInt8> = bytes.withoutByteOrderMark
         while value.last == 0x0a { value = value.withoutLineEnd }
         return Array(value)
     }

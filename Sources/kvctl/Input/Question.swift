@@ -12,7 +12,7 @@ enum Question {
     /// Returns whether the answer is yes. The end of the input is a no.
     static func ask(_ text: String, byDefault: Bool) throws(CommandFailure) -> Bool {
         Output.hint("\(text) [\(byDefault ? "Y/n" : "y/N")] ")
-        var lines: TextLines = .standardInput()
+        var lines = InputLines()
         guard let line = try lines.next() else { return false }
         return line.isEmpty
             ? byDefault : ["y", "yes"].contains(String(rawBytes: line).lowercased())

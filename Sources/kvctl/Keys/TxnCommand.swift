@@ -3,6 +3,7 @@ import FoundationEssentials
 import KVClient
 import MartletClientCommand
 import MartletSettings
+import MartletTextDecoding
 
 /// `kvctl txn`.
 struct TxnCommand: AsyncParsableCommand {
@@ -10,8 +11,8 @@ struct TxnCommand: AsyncParsableCommand {
         commandName: "txn", abstract: "Run an atomic transaction.",
         discussion: """
             Reads three sections from stdin, each ended by an empty line: comparisons, operations \
-            on success and operations on failure. The input may be UTF-8 or UTF-16, with Windows \
-            or Unix line endings.
+            on success and operations on failure. The input is UTF-8, with Windows or Unix line \
+            endings.
 
               kvctl txn <<'END'
               mod("flag") = "0"
@@ -90,11 +91,18 @@ struct TxnCommand: AsyncParsableCommand {
 
     private func readRequest() throws(CommandFailure) -> Etcd.TxnRequest {
         var text = TxnText()
-        var lines = TextLines.standardInput()
+        var lines = InputLines()
         if interactive { Output.note(TxnText.Part.compares.prompt) }
         while let part = text.part {
             guard let line = try lines.next() else { break }
-            guard try text.take(String(rawBytes: line)), interactive else { continue }
+            guard !line.contains(0x0d) else {
+                throw .usage("stdin has a carriage return within a line; end lines with LF or CRLF")
+            }
+            let decoded: [UInt8]
+            do { decoded = try TextEncoding.utf8.decode(line) } catch {
+                throw .usage(#"stdin: \#(error), and write other bytes as "\xff""#)
+            }
+            guard try text.take(String(rawBytes: decoded)), interactive else { continue }
             if let next = TxnText.Part(rawValue: part.rawValue + 1) { Output.note(next.prompt) }
         }
         return text.request

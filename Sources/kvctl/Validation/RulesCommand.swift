@@ -3,6 +3,7 @@ import EtcdWire
 import FoundationEssentials
 import KVClient
 import MartletClientCommand
+import MartletConfigDocuments
 import MartletJSONCoding
 import MartletSettings
 import MartletValidation
@@ -92,7 +93,13 @@ struct RulesCommand: AsyncParsableCommand {
             }
             var text = rule.joined(separator: " ")
             if let file {
-                let argument = try TextLines.text(try FileIO.read(file), of: file)
+                let bytes: [UInt8] = try FileIO.read(file)
+                let argument: String
+                do {
+                    argument = String(decoding: try DocumentText.decode(bytes), as: UTF8.self)
+                } catch {
+                    throw CommandFailure.usage("\(file), \(error)")
+                }
                 let isTooLarge = "exact \(text) \(argument)".utf8.count > ValidationLimits.ruleBytes
                 let isSchema = text.hasSuffix("schema")
                 text +=

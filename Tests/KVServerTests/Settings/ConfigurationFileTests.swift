@@ -42,7 +42,7 @@ struct ConfigurationFileTests {
             sample.replacing("http://a:1,http://b:2", with: "[http://a:1, \"http://b:2\"]"),
             sample.replacing("http://a:1,http://b:2", with: "\n  - http://a:1\n  - http://b:2"),
             sample.replacing("5000000000", with: "5s"), sample.replacing("name:", with: "Name:"),
-            sample.replacing("'n1'", with: "“n1”"), sample.replacing(": ", with: ":\u{a0}"),
+            sample.replacing("'n1'", with: "“n1”"),
         ])
     func forms(text: String) throws {
         let configuration = try ServerConfiguration(try settings(text))
@@ -89,11 +89,18 @@ struct ConfigurationFileTests {
         #expect(zeros.replica.watchProgressMicroseconds == 600_000_000)
     }
 
-    @Test("a file in UTF-16, as Windows editors save it, is accepted")
-    func wide() throws {
-        let bytes = "\u{feff}name: n1\r\n".utf16.flatMap { [UInt8($0 & 255), UInt8($0 >> 8)] }
-        let settings = try ConfigurationFile.settings(in: bytes, called: "m.yaml")
-        #expect(settings.text("name") == "n1")
+    @Test(
+        "UTF-16 and no-break spaces are rejected with their cause",
+        arguments: [
+            ([0xff, 0xfe] + "name: n1".utf8.flatMap { [$0, 0] }, "UTF-16"),
+            (Array("name:\u{a0}n1".utf8), "no-break"),
+            (Array("name:\u{a0}n1\ndata-dir: d".utf8), "no-break"),
+        ] as [([UInt8], String)])
+    func pasted(bytes: [UInt8], cause: String) throws {
+        let error = #expect(throws: StartupError.self) {
+            try ConfigurationFile.settings(in: bytes, called: "m.yaml")
+        }
+        #expect(error?.description.contains(cause) == true)
     }
 
     @Test(
@@ -140,6 +147,6 @@ struct ConfigurationFileTests {
         let error = #expect(throws: StartupError.self) {
             try ConfigurationFile.settings(in: bytes, called: "m.yaml")
         }
-        #expect(error?.description.contains("m.yaml:2: the file is not valid UTF-8") == true)
+        #expect(error?.description.contains("m.yaml:2: the text is not UTF-8") == true)
     }
 }

@@ -1,4 +1,5 @@
 import MartletConfigDocuments
+import MartletTextDecoding
 import Testing
 
 @Suite("Configuration documents")
@@ -26,7 +27,7 @@ struct DocumentReaderTests {
     }
 
     @Test(
-        "encodings and line endings make no difference",
+        "a byte-order mark and line endings make no difference",
         arguments: [
             (DocumentFormat.yaml, "# 注释\na:\n  b: Grüße\nc: |-\n  x\n  y\n"),
             (.json, "{\"a\": {\"b\": \"Grüße\"},\n\"c\": \"x\\ny\"}\n"),
@@ -36,32 +37,30 @@ struct DocumentReaderTests {
     func encodings(format: DocumentFormat, text: String) throws {
         for ending in ["\n", "\r\n", "\r"] {
             let text = text.replacing("\n", with: ending)
-            let units = Array(("\u{feff}" + text).utf16)
-            for bytes in [
-                Array(text.utf8), Array(("\u{feff}" + text).utf8),
-                units.flatMap { [UInt8($0 & 0xff), UInt8($0 >> 8)] },
-                units.flatMap { [UInt8($0 >> 8), UInt8($0 & 0xff)] },
-            ] {
+            for bytes in [Array(text.utf8), Array(("\u{feff}" + text).utf8)] {
                 #expect(try settings(bytes, format) == ["a.b=Grüße", "c=x\ny"])
             }
         }
     }
 
-    @Test(
-        "Latin-1 is an error that names the line, except in .properties",
-        arguments: DocumentFormat.allCases)
-    func latin1(format: DocumentFormat) throws {
-        let bytes = Array("\r\na=".utf8) + [0xfc]
-        guard format != .properties else { return #expect(try settings(bytes, format) == ["a=ü"]) }
-        let error = try #require(throws: DocumentError.self) { try settings(bytes, format) }
-        #expect(error.line == 2 && error.isAboutEncoding)
+    @Test("other encodings are errors that name the line", arguments: DocumentFormat.allCases)
+    func otherEncodings(format: DocumentFormat) throws {
+        let wide: [UInt8] = "a=1".utf8.flatMap { [$0, 0] }
+        for (bytes, line, cause) in [
+            (Array("\r\na=".utf8) + [0xfc], 2, "not UTF-8"), (wide, 1, "UTF-16"),
+            ([0xff, 0xfe] + wide, 1, "UTF-16"),
+        ] {
+            let error = try #require(throws: DocumentError.self) { try settings(bytes, format) }
+            #expect(error.line == line && error.isAboutEncoding && error.reason.contains(cause))
+        }
     }
 
     @Test(
-        "a named encoding applies to text that is not UTF-8",
+        "a named encoding always applies",
         arguments: [
             ("GBK", [0xd6, 0xd0] as [UInt8], "中"), ("windows-1252", [0x80], "€"),
-            ("GBK", Array("中".utf8), "中"), ("ISO-8859-2", [0xb3], "ł"),
+            ("GBK", [0xc4, 0xbf, 0xc2, 0xbc], "目录"), ("ISO-8859-2", [0xb3], "ł"),
+            ("ISO-8859-1", [0xfc], "ü"),
         ])
     func namedEncoding(name: String, value: [UInt8], expected: String) throws {
         let encoding = try #require(TextEncoding(named: name))
@@ -78,6 +77,19 @@ struct DocumentReaderTests {
                 Array("a=1\nb=".utf8) + [0xd6], as: .env, encoding: TextEncoding(named: "GBK"))
         }
         #expect(error?.line == 2)
+        let marked = #expect(throws: DocumentError.self) {
+            try DocumentReader.read(
+                Array("\u{feff}a: 1".utf8), as: .yaml, encoding: TextEncoding(named: "ISO-8859-1"))
+        }
+        #expect(marked?.reason.contains("byte-order mark of UTF-8") == true)
+    }
+
+    @Test("no-break spaces within values are kept")
+    func noBreakSpaces() throws {
+        let text = "a: 1\u{a0}kg\nb: \"\u{a0}x:\u{a0}\"\nc: |-\n  \u{a0}y"
+        #expect(
+            try settings(Array(text.utf8), .yaml)
+                == ["a=1\u{a0}kg", "b=\u{a0}x:\u{a0}", "c=\u{a0}y"])
     }
 
     @Test("appsettings.json may have comments and trailing commas")
@@ -133,6 +145,7 @@ struct DocumentReaderTests {
             (.json, "{\"a\": [1,\n]}", 2, "trailing comma"),
             (.yaml, "a:\n\u{a0}\u{a0}b: 1", 2, "no-break"),
             (.yaml, "a:\n  b:\u{a0}1\n  c: 2", 2, "no-break"),
+            (.yaml, "a:\n  b:\u{a0}1", 2, "no-break"), (.yaml, "a:\n  -\u{a0}1", 2, "no-break"),
             (.json, "{\"a\": 1,\n\"a\": 2}", 2, "duplicate property"),
             (.properties, "a=1\\\n C:\\users", 2, "hexadecimal"),
             (.properties, "\na=\\ud83d", 2, "surrogate"),

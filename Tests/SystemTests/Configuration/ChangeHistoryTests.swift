@@ -213,8 +213,8 @@ struct ChangeHistoryTests {
         }
         #expect(try harness.kvctl("rules", "set", "offset", "integer", "-10..10").code == 0)
         #expect(try harness.kvctl("put", "offset", "--", "-3").code == 0)
-        // A schema file can be UTF-16 with CRLF line endings.
-        let schema = "\u{feff}{\"enum\": [\"gr\u{fc}n\"]}\r\n".data(using: .utf16LittleEndian)
+        // A schema file can have a byte-order mark and CRLF line endings.
+        let schema = "\u{feff}{\"enum\": [\"gr\u{fc}n\"]}\r\n".data(using: .utf8)
         try #require(schema).write(to: URL(filePath: harness.path("color.json")))
         let colors = try harness.kvctl(
             "rules", "set", "color", "schema", "--file", harness.path("color.json"))

@@ -1,6 +1,7 @@
 import Logging
 import MartletFileAccess
 import MartletSecureTransport
+import MartletTextDecoding
 import Synchronization
 
 /// The token of the Consul API. A changed file is read again, and the last usable token is kept.
@@ -49,8 +50,11 @@ package final class TokenFile: Sendable {
         } catch {
             throw DefinitionError(cause: "--consul-token-file: \(error)")
         }
-        let words = String(decoding: bytes, as: UTF8.self).trimmingPrefix("\u{feff}")
-            .split(whereSeparator: \.isWhitespace)
+        let text: [UInt8]
+        do { text = try TextEncoding.utf8.decode(bytes) } catch {
+            throw DefinitionError(cause: "--consul-token-file: \(path): \(error)")
+        }
+        let words = String(decoding: text, as: UTF8.self).split(whereSeparator: \.isWhitespace)
         guard words.count == 1, words[0].utf8.allSatisfy({ (0x21...0x7e).contains($0) }) else {
             throw DefinitionError(
                 cause: "--consul-token-file: \(path) must hold one word of ASCII characters")

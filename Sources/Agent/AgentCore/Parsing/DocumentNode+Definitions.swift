@@ -1,5 +1,6 @@
 import MartletConfigDocuments
 import MartletJSONCoding
+import MartletTextDecoding
 import MartletYAMLParsing
 
 // Definition files. Their maps can repeat a name, which `FileObject` merges or reports.
@@ -45,37 +46,29 @@ extension DocumentNode {
         }
     }
 
-    /// Parses a file: as TOML or HCL if it has that extension, otherwise as JSON or else YAML. As
-    /// in HashiCorp's tools, an HCL file can hold JSON, and a file with an unknown extension can
-    /// hold HCL.
+    /// Parses a file in the format of its extension. As in HashiCorp's tools, an HCL file can hold
+    /// JSON. Without a known extension, the content decides between HCL, JSON and YAML.
     package static func definitions(_ bytes: [UInt8], name: String = "") throws(DefinitionError)
         -> DocumentNode
     {
-        if name.hasSuffix(".toml") { return try readTOML(bytes) }
-        // Editors on Windows add a byte order mark.
-        let mark: [UInt8] = [0xef, 0xbb, 0xbf]
-        let text = bytes.starts(with: mark) ? Array(bytes.dropFirst(mark.count)) : bytes
+        let text: [UInt8]
+        do { text = try TextEncoding.utf8.decode(bytes) } catch {
+            throw DefinitionError(line: error.line, cause: error.cause, remedy: error.remedy)
+        }
+        if name.hasSuffix(".toml") { return try readTOML(text) }
         let first = text.first { $0 > 0x20 }
-        if name.hasSuffix(".hcl"), first != UInt8(ascii: "{") { return try HCLReader.read(bytes) }
+        if name.hasSuffix(".hcl") {
+            return try first == UInt8(ascii: "{") ? readJSON(text) : HCLReader.read(text)
+        }
         guard let first else { throw DefinitionError(cause: "the file is empty") }
-        if ![".json", ".yaml", ".yml"].contains(where: name.hasSuffix),
-            let root = try? HCLReader.read(bytes), !root.isBlank
-        {
-            return root
-        }
-        guard first == UInt8(ascii: "{") || first == UInt8(ascii: "[") else {
-            return try readYAML(bytes)
-        }
-        do throws(DefinitionError) {
-            return try readJSON(text)
-        } catch {
-            // YAML's flow style has braces as well, but usually unquoted keys.
-            let isMeantAsJSON = text.drop { $0 <= 0x20 || $0 == first }.first == UInt8(ascii: "\"")
-            guard !isMeantAsJSON else { throw error }
-            guard name.hasSuffix(".json") else { return try readYAML(bytes) }
-            guard let root = try? readYAML(bytes) else { throw error }
-            return root
-        }
+        if name.hasSuffix(".json") { return try readJSON(text) }
+        if name.hasSuffix(".yaml") || name.hasSuffix(".yml") { return try readYAML(text) }
+        if let root = try? HCLReader.read(text), !root.isBlank { return root }
+        // YAML's flow style has braces as well, but usually unquoted keys.
+        let isJSON: Bool =
+            "{[".utf8.contains(first)
+            && text.first { $0 > 0x20 && !"{[".utf8.contains($0) } == UInt8(ascii: "\"")
+        return try isJSON ? readJSON(text) : readYAML(text)
     }
 
     private static func readTOML(_ bytes: [UInt8]) throws(DefinitionError) -> DocumentNode {

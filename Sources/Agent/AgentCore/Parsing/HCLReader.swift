@@ -12,14 +12,9 @@ struct HCLReader: TextScanner {
 
     private init(_ text: [Character]) { self.text = text }
 
-    /// Parses a whole file.
-    static func read(_ bytes: [UInt8]) throws(DefinitionError) -> DocumentNode {
-        guard String(validating: bytes, as: UTF8.self) != nil else {
-            throw DefinitionError(
-                cause: "the file is not valid UTF-8", remedy: "save the file as UTF-8")
-        }
-        // Editors on Windows add a byte order mark.
-        var reader = HCLReader(Array(String(untrusted: bytes).trimmingPrefix("\u{feff}")))
+    /// Parses the decoded text of a whole file.
+    static func read(_ text: [UInt8]) throws(DefinitionError) -> DocumentNode {
+        var reader = HCLReader(Array(String(untrusted: text)))
         do throws(DocumentError) {
             let members = try reader.readMembers(depth: 0)
             guard reader.next == nil else { throw reader.fault("unmatched }") }

@@ -1,5 +1,6 @@
 import MartletJSONCoding
 import MartletSettings
+import MartletTextDecoding
 
 /// Validation of scalar values, such as numbers, booleans and URLs.
 enum ScalarValues {
@@ -24,7 +25,7 @@ enum ScalarValues {
     /// Rejects surrounding whitespace and a byte order mark. Editors add them, and most programs
     /// parse a value without stripping them.
     private static func rejectWhitespace(around value: [UInt8]) throws(ValidationError) {
-        if value.starts(with: [0xef, 0xbb, 0xbf]) {
+        if value.hasByteOrderMark {
             throw ValidationError(
                 "the value begins with a byte order mark; save it as UTF-8 without one")
         }

@@ -1,10 +1,13 @@
+import MartletConfigDocuments
 import MartletYAMLParsing
 
 /// Validates YAML: one or more documents in which every alias has an anchor and no mapping has a
 /// duplicate key.
 enum YAMLText {
     static func check(_ value: [UInt8]) -> InvalidValueError? {
-        var reader = YAMLTreeReader(value, maxDepth: ValidationLimits.valueDepth, mode: .validate)
+        let text: [UInt8]
+        do { text = try DocumentText.decode(value) } catch { return InvalidValueError(error) }
+        var reader = YAMLTreeReader(text, maxDepth: ValidationLimits.valueDepth, mode: .validate)
         do throws(YAMLError) {
             while try reader.nextDocument() != nil {}
             return nil
@@ -41,7 +44,6 @@ enum YAMLText {
         ("expected ','", "a comma or a bracket is missing"),
         ("start any token", "put quotes around strings that begin with @, % or `"),
         ("unexpected end", "a quotation mark is missing"),
-        ("UTF-8", "save the text as UTF-8"),
     ]
 
     private static func remedy(for problem: String) -> String {

@@ -148,6 +148,15 @@ def unconfirmed(shell):
     assert shell.read("c/") == new
 
 
+def piped_text(shell):
+    shell.run(r"printf '\xef\xbb\xbf\r\nput ä 💡\r\n\r\n' | kvctl txn")
+    assert shell.run("kvctl get ä --print-value-only") == "💡\n"
+    shell.refuses(r"printf '\nput a caf\xe9\n' | kvctl txn", 2, "not UTF-8")
+    shell.refuses(r"printf '\rput a b\r\r' | kvctl txn", 2, "LF or CRLF")
+    for command in "txn", "user add ann":
+        shell.refuses(f"echo secret | iconv -t UTF-16 | kvctl {command}", 2, "UTF-16")
+
+
 def etcdctl_flags(shell):
     shell.run("kvctl put a 1; kvctl put b 1; kvctl put c 1; kvctl put a 2")
     for flags, keys in [
@@ -163,4 +172,4 @@ def etcdctl_flags(shell):
 
 
 if __name__ == "__main__":
-    run_scenario(empty_variables, failed_pipes, permanent_keys, exclusions, unconfirmed, etcdctl_flags, kind=Shell)
+    run_scenario(empty_variables, failed_pipes, permanent_keys, exclusions, unconfirmed, piped_text, etcdctl_flags, kind=Shell)

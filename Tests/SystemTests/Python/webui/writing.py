@@ -222,7 +222,7 @@ def keeps_untouched_bytes(page: Page) -> None:
 
     for stored, trait, typed, expected in [
         (b"a\r\nb\nc\rd\r\ne", "mixed line ends", "new\na\nB\nc\ne\nf", b"new\r\na\r\nB\nc\re\r\nf"),
-        (b"caf\xe9 \x80\r\n1", "Latin-1, CRLF line ends", "café €\nü", b"caf\xe9 \x80\r\n\xfc"),
+        ("café\r\n1".encode(), "CRLF line ends", "café €\nü", "café €\r\nü".encode()),
         (b"host ", "ends with a space", "host", b"host"),
     ]:
         edit(page, "/bytes", stored)
@@ -231,17 +231,19 @@ def keeps_untouched_bytes(page: Page) -> None:
         save()
         assert get("/bytes") == expected, get("/bytes")
 
-    edit(page, "/bytes", b"\xe9 \r\nb\r\n")
-    page.press("ł")
-    page.click("Review")
-    page.shows(".failure", "Latin-1, which has no “ł”")
-    page.all("textarea")[0].send_keys(Keys.BACKSPACE)
+    edit(page, "/bytes", b"caf\xe9")
+    assert page.all("textarea")[0].get_attribute("value") == "63 61 66 e9"
+    page.write("63 61 66 e8")
+    save()
+    assert get("/bytes") == b"caf\xe8"
+
+    edit(page, "/bytes", "é \r\nb\r\n".encode())
     page.all("#line-ends option")[1].click()
     page.click("Review")
     assert len(page.all("del [data-code=CR]")) == len(page.all(".diff .space")) == 2
     page.click("Back to editing")
     save()
-    assert get("/bytes") == b"\xe9 \nb\n"
+    assert get("/bytes") == "é \nb\n".encode()
     page.open("#/keys?in=/bytes&find=é")
     page.shows(".foot", "1 key found.")
 
