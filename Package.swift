@@ -75,6 +75,7 @@ let package = Package(
         library("Sources/Support/C/CCRC32C"),
         library("Sources/Support/C/CAsyncIO"),
         library("Sources/Support/C/CGuard"),
+        library("Sources/Support/C/CTime"),
         library("Sources/Support/C/CServiceProcess"),
         .target(
             name: "CMartletJemalloc", path: "Sources/Support/C/CJemalloc",
@@ -88,7 +89,7 @@ let package = Package(
 
         library("Sources/Support/Release", ["CMartletRelease"]),
         library("Sources/Support/ClusterPrograms", ["KVServer", "kvctl"]),
-        library("Sources/Support/Settings", ["MartletTextDecoding"]),
+        library("Sources/Support/Settings", ["MartletIPAddresses", "MartletTextDecoding"]),
         library("Sources/Support/ByteCoding"),
         library("Sources/Support/JSONCoding", ["MartletByteCoding"]),
         library(
@@ -231,7 +232,7 @@ let package = Package(
         program(
             "Sources/kvctl",
             [
-                "ArgumentParser", "CMartletGuard", "CMartletServiceProcess", "Crypto", "EtcdBackup",
+                "ArgumentParser", "CMartletGuard", "CMartletServiceProcess", "CMartletTime", "Crypto", "EtcdBackup",
                 "EtcdMessages", "EtcdWire", "KVClient", "KVCore", "KVDiscovery", "KVRollouts",
                 "MartletByteCoding", "MartletCertificates", "MartletClientCommand",
                 "MartletConfigDocuments", "MartletConsulRecords", "MartletDataDirectory",

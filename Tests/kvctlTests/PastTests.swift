@@ -98,6 +98,7 @@ struct PointInTimeTests {
         #expect(time("2026-12-24") == now - 64_800_000)
         for wrong in [
             "", "0", "-5", "yesterday", "2026-13-01", "25:00", "10:5", "2026-12-24 18:00x",
+            "2027-02-30 10:00", "2027-02-29", "2026-12-24 18", "26-12-24",
         ] {
             #expect(PointInTime(wrong, now: now) == nil, "\(wrong)")
         }

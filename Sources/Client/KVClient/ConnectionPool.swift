@@ -69,7 +69,7 @@ final class ConnectionPool: Sendable {
     private let state: Mutex<State> = Mutex(State())
 
     init(_ configuration: KVClientConfiguration, eventLoops: any EventLoopGroup) {
-        reason = configuration.reason.map(PercentCoding.header)
+        reason = configuration.reason.map(PercentCoding.encode)
         logger = configuration.logger
         dialTimeout = configuration.dialTimeout
         userAgent = configuration.userAgent

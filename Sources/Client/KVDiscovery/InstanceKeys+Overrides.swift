@@ -42,7 +42,7 @@ extension InstanceKeys {
     func overridePlace(of key: String) -> OverridePlace? {
         let parts: [String] = key.utf8.dropFirst(overridesPrefix.utf8.count)
             .split(separator: UInt8(ascii: ":"), maxSplits: 2)
-            .map { String(untrusted: PercentDecoding.decode($0)) }
+            .map { String(untrusted: PercentEncoding.decode($0)) }
         guard parts.count == 3, let kind = OverrideKind(rawValue: parts[1]),
             key.exact == overrideKey(kind, service: parts[0], id: parts[2]).exact
         else { return nil }
@@ -50,10 +50,6 @@ extension InstanceKeys {
     }
 
     private static func escaped(_ text: String, reserved: String) -> String {
-        let bytes: [UInt8] = text.utf8.flatMap { byte -> [UInt8] in
-            guard reserved.utf8.contains(byte) else { return [byte] }
-            return Array("%\(String(byte, radix: 16, uppercase: true))".utf8)
-        }
-        return String(decoding: bytes, as: UTF8.self)
+        PercentEncoding.encode(text.utf8, reserving: reserved.utf8.contains)
     }
 }

@@ -12,7 +12,7 @@ package enum OverrideOwner {
     package static func prefix(_ keys: InstanceKeys) -> String { keys.prefix + ".owner:" }
 
     package static func key(service: String, id: String, _ keys: InstanceKeys) -> String {
-        prefix(keys) + service.replacing("%", with: "%25").replacing(":", with: "%3A") + ":" + id
+        prefix(keys) + PercentEncoding.encode(service.utf8, reserving: "%:".utf8.contains) + ":" + id
     }
 
     package static func value(_ node: String) -> [UInt8] {

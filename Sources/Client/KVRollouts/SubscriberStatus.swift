@@ -105,6 +105,9 @@ public struct SubscriberStatus: Equatable, Sendable {
     }
 
     /// Parses a status; nil if the pair is not one.
+    ///
+    /// `JSONDecoder` would hash the names before `String(untrusted:)` sees them, so one subscriber
+    /// could stall every reader.
     public init?(_ pair: Etcd.KeyValue) {
         guard pair.key.starts(with: ReservedKeys.instances) else { return nil }
         let name = String(untrusted: pair.key.dropFirst(ReservedKeys.instances.count))

@@ -78,8 +78,7 @@ struct HTTPRequest {
     let method: HTTPMethod
     /// The path without the query string.
     let path: String
-    /// The decoded query parameters. A name without `=` has an empty value.
-    let query: [(name: String, value: String)]
+    let query: URLQuery
     let headers: HTTPHeaders
     let body: [UInt8]
     /// Whether the member was already stopping when the headers arrived.
@@ -87,32 +86,17 @@ struct HTTPRequest {
 
     init(_ head: HTTPRequestHead, body: [UInt8]) {
         method = head.method
-        let parts = head.uri.split(separator: "?", maxSplits: 1, omittingEmptySubsequences: false)
         path = Self.path(of: head.uri)
-        query = parts.count < 2 ? [] : Self.query(parts[1])
+        query = URLQuery(uri: head.uri)
         headers = head.headers
         self.body = body
     }
 
     /// Returns the first value of a query parameter.
-    subscript(name: String) -> String? { query.first { $0.name == name }?.value }
+    subscript(name: String) -> String? { query[name] }
 
     /// Returns all values of a query parameter.
-    func values(_ name: String) -> [String] { query.filter { $0.name == name }.map(\.value) }
+    func values(_ name: String) -> [String] { query.values(name) }
 
     static func path(of uri: String) -> String { String(uri.prefix { $0 != "?" }) }
-
-    private static func query(_ text: Substring) -> [(name: String, value: String)] {
-        text.split(separator: "&").map { field in
-            let parts = field.split(
-                separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-            return (decode(parts[0]), parts.count < 2 ? "" : decode(parts[1]))
-        }
-    }
-
-    /// Decodes form encoding. A percent sign without two hexadecimal digits is left as it is.
-    private static func decode(_ text: Substring) -> String {
-        let spaced = text.utf8.map { $0 == UInt8(ascii: "+") ? UInt8(ascii: " ") : $0 }
-        return String(decoding: PercentDecoding.decode(spaced), as: UTF8.self)
-    }
 }

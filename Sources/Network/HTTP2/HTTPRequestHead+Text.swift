@@ -8,7 +8,7 @@ extension HTTPRequestHead {
             let isEncoded: Bool = uri.utf8.contains(UInt8(ascii: "%"))
             _ =
                 try isEncoded
-                ? UntrustedText.decode(PercentDecoding.decode(uri.utf8)) : UntrustedText.accept(uri)
+                ? UntrustedText.decode(PercentEncoding.decode(uri.utf8)) : UntrustedText.accept(uri)
             for (_, value) in headers { try UntrustedText.accept(value) }
             return nil
         } catch {

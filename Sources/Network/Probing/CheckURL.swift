@@ -40,8 +40,8 @@ package struct CheckURL: Sendable {
         guard let at else { return }
         let user = authority[..<at].prefix { $0 != UInt8(ascii: ":") }
         let written = authority[user.endIndex..<at].dropFirst()
-        let password = PercentDecoding.decode(written)
-        let token = Base64.encode(PercentDecoding.decode(user) + [UInt8(ascii: ":")] + password)
+        let password = PercentEncoding.decode(written)
+        let token = Base64.encode(PercentEncoding.decode(user) + [UInt8(ascii: ":")] + password)
         basicToken = token
         passwords = [token, Self.text(written), Self.text(password[...])].filter { !$0.isEmpty }
     }
@@ -76,7 +76,7 @@ package struct CheckURL: Sendable {
     }
 
     private static func address(_ written: ArraySlice<UInt8>) throws(Invalid) -> ServerAddress {
-        let bytes = PercentDecoding.decode(written)
+        let bytes = PercentEncoding.decode(written)
         guard bytes.allSatisfy({ $0 > 0x20 && $0 != 0x7f && !"/@?#".utf8.contains($0) }) else {
             throw Invalid(description: "the host contains a space or another invalid character")
         }
@@ -90,15 +90,9 @@ package struct CheckURL: Sendable {
     }
 
     private static func encoded(_ bytes: ArraySlice<UInt8>) -> String {
-        var encoded = ""
-        for byte in bytes {
-            if byte > 0x20, byte < 0x7f, !#""<>\^`{|}"#.utf8.contains(byte) {
-                encoded.unicodeScalars.append(Unicode.Scalar(byte))
-            } else {
-                encoded += (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
-            }
+        PercentEncoding.encode(bytes) {
+            $0 <= 0x20 || $0 >= 0x7f || #""<>\^`{|}"#.utf8.contains($0)
         }
-        return encoded
     }
 
     private static func text(_ bytes: ArraySlice<UInt8>) -> String {

@@ -27,16 +27,10 @@ package struct IPAddress: Hashable, Sendable {
         self.bytes = bytes
     }
 
-    /// Parses the address of a host. A zone (`%eth0`) and leading zeros in decimal parts are
-    /// ignored, and an IPv4-mapped address becomes IPv4.
+    /// Parses the address of a host. A zone (`%eth0`) is ignored, and an IPv4-mapped address becomes
+    /// IPv4.
     package init?(_ text: String) {
-        let text = text.prefix { $0 != "%" }
-        let tail = text.lastIndex(of: ":").map(text.index(after:)) ?? text.startIndex
-        let parts = text[tail...].split(separator: ".", omittingEmptySubsequences: false)
-        let trimmed = parts.map { String($0.dropLast().drop { $0 == "0" }) + $0.suffix(1) }
-        let standard =
-            parts.count == 4 ? String(text[..<tail]) + trimmed.joined(separator: ".") : String(text)
-        guard let address = IPAddress(strict: standard) else { return nil }
+        guard let address = IPAddress(strict: String(text.prefix { $0 != "%" })) else { return nil }
         self.init(bytes: address.bytes)
     }
 
@@ -46,11 +40,10 @@ package struct IPAddress: Hashable, Sendable {
         self.bytes = bytes.starts(with: Self.mappedPrefix) ? Array(bytes.suffix(4)) : bytes
     }
 
-    /// The standard notation, without `::` compression.
+    /// The standard notation.
     package var text: String {
-        guard bytes.count == 16 else { return bytes.map { "\($0)" }.joined(separator: ".") }
-        return stride(from: 0, to: 16, by: 2)
-            .map { String(Int(bytes[$0]) << 8 | Int(bytes[$0 + 1]), radix: 16) }
-            .joined(separator: ":")
+        var text = [CChar](repeating: 0, count: Int(INET6_ADDRSTRLEN))
+        inet_ntop(isIPv6 ? AF_INET6 : AF_INET, bytes, &text, socklen_t(INET6_ADDRSTRLEN))
+        return String(decoding: text.prefix { $0 != 0 }.map(UInt8.init(_:)), as: UTF8.self)
     }
 }

@@ -1,3 +1,5 @@
+import MartletIPAddresses
+
 /// A server address in the form `http://host:port`, `https://host:port`, `host:port` or `host`.
 public struct ServerAddress: Hashable, Sendable {
     /// The host name or IP address as written; an IPv6 address has no brackets.
@@ -58,23 +60,14 @@ public struct ServerAddress: Hashable, Sendable {
         } else if let colon = text.lastIndex(of: ":") {
             host = text[..<colon]
             port = text[colon...].dropFirst()
-            // Released versions accept an IPv6 address without brackets if a port follows. Without
+            // Stored member URLs can have an IPv6 address without brackets before a port. Without
             // a port, its last group would be mistaken for one.
-            guard !host.contains(":") || isIPv6(host) else {
+            guard !host.contains(":") || IPAddress(String(host)) != nil else {
                 throw Failure(reason: "an IPv6 address needs brackets, as in [::1]:2379")
             }
         }
         guard !host.isEmpty else { throw Failure(reason: "the host is missing") }
         return (String(host), port)
-    }
-
-    /// A rough syntax check for an IPv6 address. The system validates it fully when it is used.
-    private static func isIPv6(_ host: Substring) -> Bool {
-        let groups = host.prefix { $0 != "%" }.split(
-            separator: ":", omittingEmptySubsequences: false)
-        let isShortened = groups.dropFirst().dropLast().contains("")
-        return (isShortened || groups.count == 8)
-            && groups.allSatisfy { $0.allSatisfy { $0.isHexDigit || $0 == "." } }
     }
 
     private static func port(_ text: Substring) throws(Failure) -> Int {

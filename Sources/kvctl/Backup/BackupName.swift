@@ -1,5 +1,3 @@
-import Glibc
-
 /// The name of a file that `snapshot save --dir` wrote: `martlet-TIME-CLUSTER-rREVISION.snap`.
 struct BackupName: Equatable {
     /// UTC, as in `20260102T030405Z`.
@@ -9,13 +7,7 @@ struct BackupName: Equatable {
     let revision: Int64
 
     init(unixSeconds: Int, clusterID: UInt64, revision: Int64) {
-        var seconds: time_t = unixSeconds
-        var parts = tm()
-        gmtime_r(&seconds, &parts)
-        let fields: [String] = [
-            parts.tm_mon + 1, parts.tm_mday, parts.tm_hour, parts.tm_min, parts.tm_sec,
-        ].map { $0 < 10 ? "0\($0)" : "\($0)" }
-        time = "\(parts.tm_year + 1900)\(fields[..<2].joined())T\(fields[2...].joined())Z"
+        time = TimeText.utc(unixSeconds, "%Y%m%dT%H%M%SZ")
         self.clusterID = clusterID
         self.revision = revision
     }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import CMartletTime
 import FoundationEssentials
 import Glibc
 import MartletSettings
@@ -59,10 +60,21 @@ enum TimeText {
         return format(then, isToday ? "%H:%M:%S" : "%Y-%m-%d %H:%M:%S")
     }
 
-    private static func format(_ seconds: Int, _ format: String) -> String {
-        var seconds = seconds
+    /// Formats a time in UTC, with a format of `strftime`.
+    static func utc(_ seconds: Int, _ format: String) -> String {
+        var seconds: time_t = seconds
         var parts = tm()
-        guard localtime_r(&seconds, &parts) != nil else { return "?" }
+        return gmtime_r(&seconds, &parts) == nil ? "?" : text(parts, format)
+    }
+
+    private static func format(_ seconds: Int, _ format: String) -> String {
+        var seconds: time_t = seconds
+        var parts = tm()
+        return localtime_r(&seconds, &parts) == nil ? "?" : text(parts, format)
+    }
+
+    private static func text(_ parts: tm, _ format: String) -> String {
+        var parts: tm = parts
         var text = [CChar](repeating: 0, count: 64)
         let count = strftime(&text, text.count, format, &parts)
         return String(decoding: text[..<count].map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
@@ -71,80 +83,32 @@ enum TimeText {
     /// Parses a date, a date and time, or a time of day, which means its latest occurrence. An ISO
     /// 8601 offset may follow.
     static func parse(_ text: String, now: UInt64) -> UInt64? {
-        var rest = text[...]
-        var parts = tm()
-        var isToday = false
-        if let date = Numbers.take(&rest, digits: [4, 2, 2], separator: "-") {
-            parts.tm_year = date[0] - 1_900
-            parts.tm_mon = date[1] - 1
-            parts.tm_mday = date[2]
-            if rest.isEmpty { return seconds(of: parts, zone: nil) }
-            guard let separator = rest.popFirst(), separator == "T" || separator == " " else {
-                return nil
-            }
-        } else {
-            var today = Int(clamping: now / 1_000)
-            guard localtime_r(&today, &parts) != nil else { return nil }
-            parts.tm_sec = 0
-            isToday = true
-        }
-        guard let time = Numbers.take(&rest, digits: [2, 2], separator: ":") else { return nil }
-        parts.tm_hour = time[0]
-        parts.tm_min = time[1]
-        if rest.first == ":" {
-            rest.removeFirst()
-            guard let second = Numbers.take(&rest, digits: [2], separator: ":") else { return nil }
-            parts.tm_sec = second[0]
-        }
-        guard !rest.isEmpty else {
-            guard let time = seconds(of: parts, zone: nil) else { return nil }
-            guard isToday, time > now else { return time }
-            // A time of day that is still ahead today means yesterday.
-            parts.tm_mday -= 1
+        if let time = parse(dated: text) { return time }
+        let seconds = Int(clamping: now / 1_000)
+        // With an offset, the time may belong to the local tomorrow.
+        return (-2...1).compactMap {
+            parse(dated: format(seconds + $0 * 86_400, "%F ") + text)
+        }.last { $0 <= now }
+    }
+
+    private static func parse(dated text: String) -> UInt64? {
+        for format in ["%F %T", "%FT%T", "%F %R", "%FT%R", "%F"] {
+            var parts = tm()
+            guard let zone = scan(text, format, into: &parts) else { continue }
+            var normalized: tm = parts
+            let asUTC: Int = timegm(&normalized)
+            // strptime accepts February 30 and 10:5, which then come back as other text.
+            guard utc(asUTC, format) + zone == text else { return nil }
             parts.tm_isdst = -1
-            return UInt64(clamping: mktime(&parts)) * 1_000
+            guard zone.isEmpty || scan(zone, "%z", into: &parts) == "" else { return nil }
+            let seconds: Int = zone.isEmpty ? mktime(&parts) : asUTC - parts.tm_gmtoff
+            return seconds >= 0 ? UInt64(seconds) * 1_000 : nil
         }
-        if rest == "Z" { return seconds(of: parts, zone: 0) }
-        guard let sign = rest.popFirst(), sign == "+" || sign == "-",
-            let zone = Numbers.take(&rest, digits: [2, 2], separator: ":"), rest.isEmpty
-        else { return nil }
-        let east = Int(zone[0]) * 3_600 + Int(zone[1]) * 60
-        return seconds(of: parts, zone: sign == "+" ? east : -east)
+        return nil
     }
 
-    /// - Parameter zone: the UTC offset in seconds; nil for the local time zone.
-    private static func seconds(of parts: tm, zone: Int?) -> UInt64? {
-        // Check the ranges, because mktime would normalize May 40 to June 9.
-        guard (0...11).contains(parts.tm_mon), (1...31).contains(parts.tm_mday),
-            (0...23).contains(parts.tm_hour), (0...59).contains(parts.tm_min),
-            (0...60).contains(parts.tm_sec)
-        else { return nil }
-        var parts = parts
-        parts.tm_isdst = -1
-        let seconds = zone.map { timegm(&parts) - $0 } ?? mktime(&parts)
-        return seconds >= 0 ? UInt64(seconds) * 1_000 : nil
-    }
-}
-
-private enum Numbers {
-    /// Consumes fixed-width numbers from the start of the text. On failure, the text is unchanged.
-    static func take(
-        _ text: inout Substring, digits: [Int], separator: Character
-    ) -> [Int32]? {
-        var rest = text
-        var numbers: [Int32] = []
-        for (place, count) in digits.enumerated() {
-            if place > 0 {
-                guard rest.first == separator else { return nil }
-                rest.removeFirst()
-            }
-            let part = rest.prefix(count)
-            guard part.utf8.count == count, part.allSatisfy(\.isNumber), let number = Int32(part)
-            else { return nil }
-            numbers.append(number)
-            rest = rest.dropFirst(count)
-        }
-        text = rest
-        return numbers
+    /// The rest of the text after what `strptime` consumed; nil if it does not match.
+    private static func scan(_ text: String, _ format: String, into parts: inout tm) -> String? {
+        text.withCString { martlet_strptime($0, format, &parts).map { String(cString: $0) } }
     }
 }

@@ -34,7 +34,7 @@ struct HTTPRouterTests {
             exchange.respond(.ok, type: "text/plain", String(decoding: request.body, as: UTF8.self))
         }
         router.on("/query") { request, exchange in
-            let fields = request.query.map { "\($0.name)=\($0.value)" }
+            let fields = request.query.fields.map { "\($0.name)=\($0.value)" }
             exchange.respond(.ok, fields.joined(separator: ";"))
         }
     }

@@ -26,7 +26,7 @@ struct CertificatesTests {
             #expect(facts.subject.text == "CN=node1" && facts.subject.commonName == "node1")
             #expect(facts.isSelfSigned && facts.serialText == "FF02")
             #expect(facts.notBefore == 1_700_000_000 && facts.notAfter == end)
-            #expect(facts.names.text == "a.example, 10.0.0.1, fd00:0:0:0:0:0:0:1")
+            #expect(facts.names.text == "a.example, 10.0.0.1, fd00::1")
         }
     }
 

@@ -41,13 +41,14 @@ struct HeaderTests {
         let texts = ["", "plain text", "100%", "line\nfeed", "größer", "%41", "\u{7f}\u{0}"]
         for text in texts {
             let encoded = PercentCoding.encode(text)
-            #expect(encoded.allSatisfy { $0 >= 0x20 && $0 <= 0x7e })
-            #expect(PercentCoding.decode(String(decoding: encoded, as: UTF8.self)) == text)
+            #expect(encoded.utf8.allSatisfy { $0 >= 0x20 && $0 <= 0x7e })
+            #expect(PercentCoding.decode(encoded) == text)
         }
-        #expect(PercentCoding.encode("a%b\n") == Array("a%25b%0A".utf8))
+        #expect(PercentCoding.encode("a%b\n") == "a%25b%0A")
         #expect(PercentCoding.decode("%zz%4") == "%zz%4")
         #expect(PercentCoding.decode("%c3%A4") == "ä")
         #expect(PercentCoding.encode(String(repeating: "x", count: 9_000)).count <= 4_096)
+        #expect(PercentCoding.encode(String(repeating: "\n", count: 9_000)).hasSuffix("%0A"))
     }
 
     @Test("a request block has the common fields plus the call's metadata and timeout")

@@ -3,10 +3,9 @@ import Testing
 
 @Suite("IP addresses") struct IPAddressTests {
     @Test(
-        "only lenient parsing accepts a zone or leading zeros",
+        "only lenient parsing accepts a zone",
         arguments: [
-            ("010.000.0.01", "10.0.0.1"), ("fe80::1%eth0.1", "fe80:0:0:0:0:0:0:1"),
-            ("::ffff:010.0.0.1", "10.0.0.1"),
+            ("fe80:0::1%eth0.1", "fe80::1")
         ])
     func lenient(text: String, expected: String) {
         #expect(IPAddress(text)?.text == expected)
@@ -17,7 +16,7 @@ import Testing
         "malformed addresses are rejected",
         arguments: [
             "", "1..2.3", "1.2.3", "0x1.2.3.4", " 1.2.3.4", "1.2.3.4\0x", "[::1]", "1.2.3.4::",
-            "1.2.3.4:80",
+            "1.2.3.4:80", "010.0.0.1",
         ])
     func malformed(text: String) {
         #expect(IPAddress(text) == nil && IPAddress(strict: text) == nil)

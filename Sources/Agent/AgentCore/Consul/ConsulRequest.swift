@@ -37,33 +37,25 @@ struct ConsulRequest: Sendable {
     let body: [UInt8]
     /// The decoded path after `root`. Keys need not be UTF-8.
     let path: [UInt8]
-    private let query: [(name: String, value: String)]
+    private let query: URLQuery
 
     init(_ head: HTTPRequestHead, body: ByteBuffer?) {
         self.head = head
         self.body = body.map { Array($0.readableBytesView) } ?? []
         let target = head.uri.utf8.dropFirst(Self.root.utf8.count)
         let path = target.prefix { $0 != UInt8(ascii: "?") }
-        self.path = PercentDecoding.decode(path)
-        query = target[path.endIndex...].dropFirst().split(separator: UInt8(ascii: "&")).map {
-            let name = $0.prefix { $0 != UInt8(ascii: "=") }
-            return (Self.formDecoded(name), Self.formDecoded($0[name.endIndex...].dropFirst()))
-        }
+        self.path = PercentEncoding.decode(path)
+        query = URLQuery(uri: head.uri)
     }
 
-    private static func formDecoded(_ bytes: some Sequence<UInt8>) -> String {
-        let spaced = bytes.map { $0 == UInt8(ascii: "+") ? UInt8(ascii: " ") : $0 }
-        return String(decoding: PercentDecoding.decode(spaced), as: UTF8.self)
-    }
-
-    func has(_ name: String) -> Bool { query.contains { $0.name == name } }
+    func has(_ name: String) -> Bool { query[name] != nil }
 
     /// The first value of a parameter; nil if it is absent or empty.
     subscript(name: String) -> String? {
-        query.first { $0.name == name }.flatMap { $0.value.isEmpty ? nil : $0.value }
+        query[name].flatMap { $0.isEmpty ? nil : $0 }
     }
 
-    func values(_ name: String) -> [String] { query.filter { $0.name == name }.map(\.value) }
+    func values(_ name: String) -> [String] { query.values(name) }
 
     func require(_ methods: HTTPMethod...) throws(ConsulError) {
         guard !methods.contains(head.method) else { return }

@@ -60,7 +60,7 @@ struct ProbeRequest: HTTPCheck {
             let value = parameter.drop { $0 != UInt8(ascii: "=") }.dropFirst()
             guard value.count >= Self.shortestQuerySecretBytes else { continue }
             secrets.add(Array(value))
-            secrets.add(PercentDecoding.decode(value))
+            secrets.add(PercentEncoding.decode(value))
         }
     }
 

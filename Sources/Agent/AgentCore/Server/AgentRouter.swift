@@ -45,7 +45,7 @@ struct AgentRouter: Sendable {
         switch path {
         case "/status":
             let status = await agent.status()
-            return query == "text" ? Response(text: status.text) : Response(status.json)
+            return query["text"] != nil ? Response(text: status.text) : Response(status.json)
         case "/health":
             let trouble = await agent.status().storeError
             return Response(
@@ -89,9 +89,9 @@ struct AgentRouter: Sendable {
         return reportActions.contains(String(rest.prefix { $0 != "/" }))
     }
 
-    private static func split(_ uri: String) -> (path: String, query: String) {
+    private static func split(_ uri: String) -> (path: String, query: URLQuery) {
         let mark = uri.firstIndex(of: "?") ?? uri.endIndex
-        return (String(uri[..<mark]), String(uri[mark...].dropFirst()))
+        return (String(uri[..<mark]), URLQuery(uri: uri))
     }
 
     private static func part(of path: String, after prefix: String) -> String? {
@@ -101,7 +101,7 @@ struct AgentRouter: Sendable {
 
     /// Nil if the escapes do not decode to UTF-8.
     private static func decoded(_ text: Substring) -> String? {
-        String(validating: PercentDecoding.decode(text.utf8), as: UTF8.self)
+        String(validating: PercentEncoding.decode(text.utf8), as: UTF8.self)
     }
 
     // MARK: - Services
@@ -184,16 +184,16 @@ struct AgentRouter: Sendable {
 
     /// Handles Consul's routes: `pass/ID`, `warn/ID` and `fail/ID` with a `note` parameter, and
     /// `update/ID` with the status and output in the body.
-    private func report(_ rest: String, _ query: String, _ body: ByteBuffer?) async -> Response {
+    private func report(_ rest: String, _ query: URLQuery, _ body: ByteBuffer?) async -> Response {
         let slash = rest.firstIndex(of: "/") ?? rest.endIndex
         guard let id = Self.part(of: String(rest[slash...]), after: "/") else {
             return .error(.badRequest, "the path must end with the check ID")
         }
         let result: CheckResult
         switch rest[..<slash] {
-        case "pass": result = CheckResult(.passing, Self.note(query))
-        case "warn": result = CheckResult(.warning, Self.note(query))
-        case "fail": result = CheckResult(.critical, Self.note(query))
+        case "pass": result = CheckResult(.passing, query["note"] ?? "")
+        case "warn": result = CheckResult(.warning, query["note"] ?? "")
+        case "fail": result = CheckResult(.critical, query["note"] ?? "")
         default:
             do throws(DefinitionError) {
                 result = try Self.update(Array((body ?? ByteBuffer()).readableBytesView))
@@ -216,12 +216,6 @@ struct AgentRouter: Sendable {
                 "\(id) matches several TTL checks (\(ids.joined(separator: ", "))); report to one "
                     + "of them, or give each check a unique ID")
         }
-    }
-
-    private static func note(_ query: String) -> String {
-        let field = query.split(separator: "&").first { $0.hasPrefix("note=") }
-        let text = field?.dropFirst("note=".count).replacing("+", with: " ")
-        return text.flatMap(decoded) ?? ""
     }
 
     private static func update(_ body: [UInt8]) throws(DefinitionError) -> CheckResult {

@@ -1,6 +1,7 @@
 import KVDiscovery
 import MartletConfigDocuments
 import MartletSettings
+import MartletTextDecoding
 
 extension ServiceDefinition {
     /// The limit per service, because each check needs a task, and a process or connection while it
@@ -79,13 +80,7 @@ extension ServiceDefinition {
     /// Consul allows any ID. An ID that cannot be part of a key is percent-encoded.
     private static func storedID(_ id: String) -> String {
         guard InstanceKeys.fault(inName: id) != nil else { return id }
-        return id.unicodeScalars.map { scalar -> String in
-            guard "/.%\u{7f}".unicodeScalars.contains(scalar) || scalar.value <= 0x20 else {
-                return String(scalar)
-            }
-            let digits = String(scalar.value, radix: 16, uppercase: true)
-            return (digits.count == 1 ? "%0" : "%") + digits
-        }.joined()
+        return PercentEncoding.encode(id.utf8) { $0 <= 0x20 || "/.%\u{7f}".utf8.contains($0) }
     }
 
     /// Released versions ignored this setting, so entries in another form are still accepted.

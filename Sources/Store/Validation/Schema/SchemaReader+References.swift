@@ -168,7 +168,7 @@ extension SchemaReader {
     private func follow(pointer: [UInt8], in resource: SchemaReferences.Resource) -> Target? {
         var target: Target = (resource.node, resource)
         for step in pointer.split(separator: 0x2f, omittingEmptySubsequences: false).dropFirst() {
-            let name = PercentDecoding.decode(step).replacing("~1".utf8, with: "/".utf8)
+            let name = PercentEncoding.decode(step).replacing("~1".utf8, with: "/".utf8)
                 .replacing("~0".utf8, with: "~".utf8)
             switch target.node.content {
             case .object(let object):

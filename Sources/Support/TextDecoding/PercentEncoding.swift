@@ -1,8 +1,24 @@
-/// Decodes `%XX` escapes.
+/// Writes and reads `%XX` escapes.
 ///
 /// gRPC and HTML forms require an invalid escape to pass through. Foundation rejects the whole text
 /// instead, and also any result that is not UTF-8.
-package enum PercentDecoding {
+package enum PercentEncoding {
+    /// Escapes the reserved bytes, with upper-case digits.
+    package static func encode(_ text: some Sequence<UInt8>, reserving isReserved: (UInt8) -> Bool)
+        -> String
+    {
+        var encoded: [UInt8] = []
+        for byte in text {
+            if isReserved(byte) {
+                encoded += (byte < 16 ? "%0" : "%").utf8
+                encoded += String(byte, radix: 16, uppercase: true).utf8
+            } else {
+                encoded.append(byte)
+            }
+        }
+        return String(decoding: encoded, as: UTF8.self)
+    }
+
     /// The decoded bytes.
     package static func decode(_ text: some Sequence<UInt8>) -> [UInt8] {
         var decoded: [UInt8] = []
