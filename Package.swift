@@ -168,7 +168,10 @@ let package = Package(
             ["CMartletZlib", "EtcdWire", "MartletTextDecoding", "NIOCore", "NIOHPACK", "NIOHTTP1"]),
         library(
             "Sources/Network/Certificates",
-            ["Crypto", "MartletByteCoding", "MartletIPAddresses", "MartletTextDecoding", "SwiftASN1", "X509"]),
+            [
+                "Crypto", "MartletByteCoding", "MartletIPAddresses", "MartletTextDecoding",
+                "SwiftASN1", "X509",
+            ]),
         library(
             "Sources/Network/SecureTransport",
             [
@@ -232,7 +235,8 @@ let package = Package(
         program(
             "Sources/kvctl",
             [
-                "ArgumentParser", "CMartletGuard", "CMartletServiceProcess", "CMartletTime", "Crypto", "EtcdBackup",
+                "ArgumentParser", "CMartletGuard", "CMartletServiceProcess", "CMartletTime",
+                "Crypto", "EtcdBackup",
                 "EtcdMessages", "EtcdWire", "KVClient", "KVCore", "KVDiscovery", "KVRollouts",
                 "MartletByteCoding", "MartletCertificates", "MartletClientCommand",
                 "MartletConfigDocuments", "MartletConsulRecords", "MartletDataDirectory",
@@ -349,9 +353,6 @@ let package = Package(
             "Tests/Agent/TemplateFunctionsTests",
             ["MartletGoTemplate", "MartletTemplateFunctions", "MartletTestSupport"],
             exclude: ["Cases", "Samples"]),
-        tests(
-            "Tests/Client/DeprecatedNamesTests",
-            ["KVClient", "KVConfiguration", "KVDiscovery", "KVRollouts"]),
         tests("Tests/Client/GreeterTests", ["Configuration", "KVClient", "greeter"]),
         tests(
             "Tests/Client/KVClientTests",
@@ -444,7 +445,8 @@ let package = Package(
             "Tests/Support/RegularExpressionsTests", ["MartletRegularExpressions"],
             exclude: ["Cases", "Reference"]),
         tests(
-            "Tests/Support/ConfigDocumentsTests", ["MartletConfigDocuments", "MartletTestSupport", "MartletTextDecoding"]),
+            "Tests/Support/ConfigDocumentsTests",
+            ["MartletConfigDocuments", "MartletTestSupport", "MartletTextDecoding"]),
         tests("Tests/Support/SettingsTests", ["MartletSettings"]),
         tests(
             "Tests/Support/FileAccessTests",
@@ -523,7 +525,11 @@ func tests(_ path: String, _ imports: [String], exclude: [String] = []) -> Targe
 /// A target that sees the libraries as another package does, with the strictest import rules.
 func application(_ path: String, isProgram: Bool, _ imports: [String]) -> Target {
     let name = isProgram ? basename(path) : libraryName(path)
-    let settings = scriptSettings(name) + [.enableUpcomingFeature("MemberImportVisibility")]
+    let settings =
+        scriptSettings(name) + [
+            .enableUpcomingFeature("MemberImportVisibility"),
+            .enableUpcomingFeature("NonisolatedNonsendingByDefault"),
+        ]
     return isProgram
         ? .executableTarget(
             name: name, dependencies: imports.map(dependency), path: path, packageAccess: false,

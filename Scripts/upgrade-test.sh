@@ -1,64 +1,49 @@
 #!/usr/bin/env bash
-# Tests the upgrade from each release to this checkout, on three members under load:
+# Tests the upgrade from the previous release to this checkout, on three members under load:
 #   1. Upgrade two members, and roll them back.
 #   2. Upgrade all three with the cluster version held, and roll them back. Meanwhile, upgrade an agent,
 #      roll it back and upgrade it again, on one state directory.
 #   3. Upgrade all three. If that raises the cluster version, they must reject the old release.
-# No acknowledged write may be lost, and all members must end with the same data. For 0.6.0, it also
-# upgrades a cluster that has a stopped change and an interrupted undo.
-#   Scripts/upgrade-test.sh [--bin DIR] [--base-port PORT] [COMMIT[=DIR]...]
-# COMMIT[=DIR]       test this release (default: all), with its prebuilt programs in DIR
+# No acknowledged write may be lost, and all members must end with the same data.
+#   Scripts/upgrade-test.sh [--bin DIR] [--released DIR] [--base-port PORT]
 # --bin DIR          use this checkout's prebuilt kvserver, kvctl and kvagent in DIR
+# --released DIR     use the release's prebuilt kvserver and kvagent in DIR
 # --base-port PORT   use ports starting at PORT
 # Without prebuilt programs, each build takes about 10 minutes the first time.
 set -euo pipefail
 
-# The newest cluster version that each release supports.
-declare -A versions=(
-    [00d0c9c]=1 [71f2882]=4 [15df691]=6 [1967df7]=7 [40d0898]=7 [3b482b6]=7 [74afe57e]=8 [4d9cc6de]=8
-    [f781ecea]=8 [51ddaf73]=8
-)
-declare -A prebuilt=()
-releases=()
-new=""
+# The previous release, and the newest cluster version that it supports.
+release=51ddaf73 version=8
+new="" prebuilt=""
 port=24700
 while (($#)); do
     case $1 in
     -h | --help) sed -n '2,/^set/s/^# \{0,1\}//p' "$0"; exit ;;
-    --bin) new=$(realpath -e "${2:?--bin needs a directory}"); shift ;;
-    --base-port) port=${2:?--base-port needs a port}; shift ;;
-    *)
-        if [ -z "${versions[${1%%=*}]-}" ]; then
-            echo "upgrade-test.sh: $1 is neither an option nor a release (${!versions[*]}); see --help" >&2
-            exit 64
-        fi
-        releases+=("${1%%=*}")
-        if [[ $1 == *=* ]]; then prebuilt[${1%%=*}]=$(realpath -e "${1#*=}"); fi
-        ;;
+    --bin) new=$(realpath -e "${2:?--bin needs a directory}") ;;
+    --released) prebuilt=$(realpath -e "${2:?--released needs a directory}") ;;
+    --base-port) port=${2:?--base-port needs a port} ;;
+    *) echo "upgrade-test.sh: unknown option $1; see --help" >&2; exit 64 ;;
     esac
-    shift
+    shift 2
 done
-((${#releases[@]})) || releases=("${!versions[@]}")
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 folder=$PWD/.build-upgrade
 
-# Puts a release's server and agent beside today's kvctl, which is the client of both.
+# Puts the release's server and agent beside today's kvctl, which is the client of both.
 prepare() {
-    local built=${prebuilt[$1]-$folder/$1} programs=(kvserver kvagent) program
-    [ "$1" != 00d0c9c ] || programs=(kvserver)
-    [ "$1" != 3b482b6 ] || programs+=(kvctl)
+    local built=${prebuilt:-$folder/$release} program
     rm -rf "$folder/released"
     mkdir -p "$folder/released"
-    if [ -z "${prebuilt[$1]-}" ] && [ ! -e "$built/${programs[-1]}" ]; then
+    if [ -z "$prebuilt" ] && [ ! -e "$built/kvagent" ]; then
         git worktree remove --force "$folder/source" 2>/dev/null || true
-        git worktree add --force --detach "$folder/source" "$1"
-        for program in "${programs[@]}"; do
+        git worktree add --force --detach "$folder/source" "$release"
+        for program in kvserver kvagent; do
             swift build -c release --product "$program" --package-path "$folder/source"
             install -D "$folder/source/.build/release/$program" "$built/$program"
         done
         git worktree remove --force "$folder/source"
     fi
-    for program in "${programs[@]}"; do cp "$built/$program" "$folder/released"; done
+    cp "$built/kvserver" "$built/kvagent" "$folder/released"
     ln -sf "$new/kvctl" "$folder/released/kvctl"
 }
 
@@ -97,7 +82,7 @@ await() {
 
 # Upgrades all members while one of them holds the cluster version, and rolls all of them back.
 hold_and_roll_back() {
-    local version=${versions[$1]} node
+    local node
     MARTLET_MAX_CLUSTER_VERSION=$version MARTLET_SNAPSHOT_COUNT=20 roll "this checkout, held at $version" "$new" 1
     MARTLET_SNAPSHOT_COUNT=20 roll "this checkout" "$new" 2 3
     # Each member leads once, and writes a snapshot that the release must read.
@@ -108,9 +93,7 @@ hold_and_roll_back() {
     kvctl lease list | grep -x '[0-9a-f]*' | sort >"$folder/cluster/leases"
     [ "$(wc -l <"$folder/cluster/leases")" = 75 ]
     kvctl endpoint status -w json | grep -o '"clusterVersion":[0-9]*' | sort -u | grep -x ".*:$version"
-    if [ -e "$folder/released/kvagent" ]; then
-        python3 -B Tests/SystemTests/Python/agent_upgrade.py "$folder/released/kvagent" "$new" "$MARTLET_ENDPOINTS"
-    fi
+    python3 -B Tests/SystemTests/Python/agent_upgrade.py "$folder/released/kvagent" "$new" "$MARTLET_ENDPOINTS"
     roll "$1" "$folder/released" 3 2 1
     [ "$(comm -23 "$folder/cluster/leases" <(kvctl lease list | sort))" = "" ]
 }
@@ -152,7 +135,7 @@ upgrade_from() (
     roll "$1" "$folder/released" 2 1
     hold_and_roll_back "$1"
     roll "this checkout" "$new" 1 2 3
-    if ((newest > ${versions[$1]})); then
+    if ((newest > version)); then
         expect_rejection "$1"
     else
         roll "$1" "$folder/released" 1
@@ -176,10 +159,5 @@ if [ -z "$new" ]; then
 fi
 mkdir -p "$folder"
 newest=$(newest_version)
-for release in "${releases[@]}"; do
-    prepare "$release"
-    upgrade_from "$release"
-    if [ "$release" = 3b482b6 ]; then
-        python3 -B Tests/SystemTests/Python/change_upgrade.py "${prebuilt[$release]-$folder/$release}" "$new"
-    fi
-done
+prepare
+upgrade_from "$release"

@@ -206,15 +206,10 @@ groups:
           summary: "{{ $labels.job }}: {{ $labels.instance }} reports a corruption alarm: a member's data has diverged."
 
       # The range outlasts a restart, which resets the metric. A new cluster has a day's grace.
-      # The second metric stands in for members of 0.9.0, also for their time before an upgrade.
       - alert: MartletBackupMissing
         expr: |
           time() - max_over_time(
-            max by (job) (
-              martlet_backup_timestamp_seconds{job=~".*(martlet|etcd).*"}
-              or
-              martlet_snapshot_sent_timestamp_seconds{job=~".*(martlet|etcd).*"}
-            )[26h:1m]
+            max by (job) (martlet_backup_timestamp_seconds{job=~".*(martlet|etcd).*"})[26h:1m]
           ) > 25 * 60 * 60
           and on (job)
           max_over_time(martlet_snapshot_sent_timestamp_seconds{job=~".*(martlet|etcd).*"}[1d] offset 25h)

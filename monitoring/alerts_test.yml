@@ -291,11 +291,6 @@ tests:
         values: 0+3600x30
       - series: martlet_backup_timestamp_seconds{job="martlet-saved", instance="a"}
         values: 0+3600x30
-      # A member of 0.9.0 sends a backup in hour 10, and is upgraded in hour 12.
-      - series: martlet_snapshot_sent_timestamp_seconds{job="martlet-upgraded", instance="a"}
-        values: 0x9 36000x1 0x18
-      - series: martlet_backup_timestamp_seconds{job="martlet-upgraded", instance="a"}
-        values: _x12 0x18
     alert_rule_test:
       - alertname: MartletBackupMissing
         eval_time: 30h
@@ -309,11 +304,19 @@ tests:
       # The only backup is taken in hour 10, and the member restarts in hour 12.
       - series: martlet_snapshot_sent_timestamp_seconds{job="martlet-once", instance="a"}
         values: 0x9 36000x1 0x40
+      - series: martlet_backup_timestamp_seconds{job="martlet-once", instance="a"}
+        values: 0x9 36000x1 0x40
       - series: martlet_snapshot_sent_timestamp_seconds{job="martlet-once", instance="b"}
+        values: 0x52
+      - series: martlet_backup_timestamp_seconds{job="martlet-once", instance="b"}
         values: 0x52
       - series: martlet_snapshot_sent_timestamp_seconds{job="martlet-never", instance="a"}
         values: 0x52
+      - series: martlet_backup_timestamp_seconds{job="martlet-never", instance="a"}
+        values: 0x52
       - series: martlet_snapshot_sent_timestamp_seconds{job="martlet-hourly", instance="a"}
+        values: 0+3600x52
+      - series: martlet_backup_timestamp_seconds{job="martlet-hourly", instance="a"}
         values: 0+3600x52
       - series: kube_cronjob_created{namespace="never", cronjob="martlet-backup"}
         values: 0x5

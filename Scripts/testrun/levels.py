@@ -8,7 +8,7 @@ from . import checks
 
 #: The test targets that the quick level leaves out: they need modules that `cluster.sh up` has not built.
 SLOW_TARGETS: frozenset[str] = frozenset({
-    "AgentCoreTests", "DeprecatedNamesTests", "FilePlanningTests", "FuzzingTests", "GoTemplateTests", "GreeterTests",
+    "AgentCoreTests", "FilePlanningTests", "FuzzingTests", "GoTemplateTests", "GreeterTests",
     "KVConfigurationTests", "SimulationTests", "SystemTests", "TemplateFunctionsTests",
 })
 QUICK_OMISSIONS: str = """\

@@ -28,7 +28,7 @@ struct AdvertisedAddress {
     private let addressPath: String
     private let interfacePath: String
     private let patience: ContinuousClock.Instant = .now + networkWait
-    /// The previous run's address, unless that was loopback. Earlier releases save no interface.
+    /// The previous run's address, unless that was loopback. Its interface may be unknown.
     private let saved: MachineNetwork.Address?
     private var lookup: Lookup?
 

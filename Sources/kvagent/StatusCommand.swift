@@ -43,7 +43,7 @@ struct StatusCommand: AsyncParsableCommand {
             throw CommandFailure("the response of the agent at \(http) is incomplete; try again")
         }
         let text = String(decoding: response.body, as: UTF8.self)
-        // Agents of earlier releases escape only part of their output.
+        // Whatever answers on that port must not control the terminal.
         let lines: [String] = json ? [text] : TerminalLines.split(text).map(TerminalLines.escaped)
         print(lines.joined(separator: "\n"), terminator: "")
     }

@@ -28,7 +28,6 @@ actor Tally {
     }
 
     /// Like `useClosures`, but no closure captures `self`, so none switches to the actor by itself.
-    /// The calls give all arguments, so that `PlainClosureOverloads` would fit them too.
     func usePart(_ client: KVClient, _ balancer: ServiceBalancer) async throws -> Int {
         let part: Part = part
         let owner: any Actor = self

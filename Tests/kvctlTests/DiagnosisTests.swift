@@ -24,7 +24,7 @@ struct DiagnosisTests {
         status.version = "3.6.0"
         (status.dbSize, status.dbSizeInUse, status.dbSizeQuota) = (1_000, 1_000, 10_000)
         var answer = MemberResponse(status: status, report: status.report)
-        answer.report.version = "0.2.0"
+        answer.report.version = "0.12.0"
         answer.report.supervisor = .systemd
         answer.report.historyBytes = 100
         answer.report.leaseBytes = 64
@@ -132,8 +132,8 @@ struct DiagnosisTests {
         Fault(.memory, "limit below the quota", remedy: "martlet.yaml") {
             $0.response?.report.memoryBudgetBytes = 9_999
         },
-        Fault(.versions, "older", remedy: "martlet_0.2.0_") {
-            $0.response?.report.version = "0.1.10"
+        Fault(.versions, "older", remedy: "martlet_0.12.0_") {
+            $0.response?.report.version = "0.11.10"
         },
         Fault(.versions, "another API", remedy: "sudo apt install") {
             $0.response?.status.version = "3.5.0"
@@ -157,10 +157,18 @@ struct DiagnosisTests {
         var cluster = Self.healthy
         cluster.members[0].response?.report.clusterVersion = 6
         cluster.members[0].response?.report.clusterVersionLimit = limit
-        cluster.members[1].response?.report.version = "0.1.0"
+        cluster.members[1].response?.report.version = "0.10.0"
         let finding: Finding = try #require(wrong(cluster).first)
         #expect(finding.text.contains(text))
         #expect(finding.remedies[0].condition.contains("version 6; not if you are rolling back"))
+    }
+
+    @Test("a member of an unsupported release is named, with the way up")
+    func unsupportedRelease() {
+        var cluster = Self.healthy
+        cluster.members[1].response?.report.version = "0.9.0"
+        #expect(wrong(cluster).map(\.member) == [cluster.members[1].name])
+        #expect(wrong(cluster).allSatisfy { $0.text.contains("upgrade through") })
     }
 
     @Test("every check passes on a healthy cluster")

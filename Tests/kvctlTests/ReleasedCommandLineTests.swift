@@ -29,7 +29,8 @@ struct ReleasedCommandLineTests {
         "import folder --prefix a/ --dry-run", "export a/ folder",
         "endpoint health --wait 5s --cluster", "endpoint status --cluster -w table", "member list",
         "compaction 5 --physical", "compact 5", "snapshot save f", "snapshot status f", "version",
-        "confirm 1f --take-back", "rollout start a --from d --to 10% --go-on", "lock a --ttl 5",
+        "confirm 1f --revert", "rollout start a --from d --to 10% --continue-on-failure",
+        "lock a --ttl 5",
     ]
 
     @Test("every released command line still parses", arguments: lines)

@@ -27,29 +27,27 @@ struct RolloutProgressTests {
             (#"{"revision":20,"inRollout":true,"rollouts":[7]}"#, false),
             (#"{"revision":10,"inRollout":true,"rollouts":[11],"refusal":"no"}"#, false),
             (#"{"revision":10,"inRollout":true,"rollouts":[11],"unready":true}"#, false),
-            // Released subscribers do not name their rollouts.
-            (#"{"revision":10,"inRollout":true}"#, true),
-            (#"{"revision":9,"inRollout":true}"#, false), (#"{"revision":20}"#, false),
+            (#"{"revision":10,"inRollout":true}"#, false), (#"{"revision":20}"#, false),
         ])
     func applied(status: String, isComplete: Bool) {
         #expect(progress(["web/c/": status]).isComplete == isComplete)
     }
 
-    @Test("unread values keep a canary pending, but one of 0.9.0 only if no other has read them")
+    @Test("unread values keep a canary pending, and so does a status without rollouts")
     func unread() {
         let done: String = #"{"revision":10,"inRollout":true,"rollouts":[11]}"#
-        let released: String = #"{"revision":10,"inRollout":true,"rollouts":[11],"unread":[11]}"#
         let outdated: String = #"{"revision":10,"inRollout":true,"rollouts":[],"unread":[11]}"#
-        #expect(!progress(["a/c/": released]).isComplete)
-        #expect(progress(["a/c/": released, "b/c/": done]).isComplete)
+        #expect(!progress(["a/c/": outdated, "b/c/": done]).isComplete)
+        #expect(progress(["a/c/": #"{"inRollout":true}"#]).summary.contains("too old"))
         #expect(progress(["a/c/": outdated, "b/c/": done]).summary.contains("read again by: a;"))
     }
 
     @Test("a canary that leaves while it is unready is awaited until it is replaced")
     func replacement() {
-        let done: String = #"{"revision":10,"inRollout":true}"#
+        let done: String = #"{"revision":10,"inRollout":true,"rollouts":[11]}"#
         let first = progress([
-            "a/c/": done, "b/c/": #"{"revision":10,"inRollout":true,"unready":true}"#,
+            "a/c/": done,
+            "b/c/": #"{"revision":10,"inRollout":true,"rollouts":[11],"unready":true}"#,
         ])
         var second = progress(["a/c/": done])
         second.keepPending(of: first)
@@ -60,7 +58,7 @@ struct RolloutProgressTests {
 
     @Test("every reader of a subscriber must apply the values, and one that vanishes is awaited")
     func pending() {
-        let done: String = #"{"revision":10,"inRollout":true}"#
+        let done: String = #"{"revision":10,"inRollout":true,"rollouts":[11]}"#
         let earlier: RolloutProgress = progress([
             "a/c/": done, "b/c/": done,
             "b/c/ (Consul prefix)": #"{"revision":5,"reader":"Consul prefix"}"#,

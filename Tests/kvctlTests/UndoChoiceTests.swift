@@ -41,9 +41,6 @@ struct UndoChoiceTests {
             undos: [undo(.history, isLatest: true, left: 2)], canaryStart: 10, plain: .resume(old),
             resumed: .resume(old)),
         Row(undos: [undo(of: nil, isLatest: true)], plain: .unreadable, resumed: .unreadable),
-        Row(
-            undos: [undo(.resemblance, isLatest: true, left: 2)], plain: .partlyReverted(old),
-            resumed: .resume(old)),
         // Other changes have followed it.
         Row(undos: [undo(left: 2)], plain: .overtaken(old, undo(left: 2)), resumed: .resume(old)),
         Row(undos: [undo()], plain: .revertLatest, resumed: .resume(old), staleMarkers: [1]),

@@ -112,8 +112,8 @@ extension KVClient {
         return await addingOrigin(to: sighting)
     }
 
-    /// Asks a member when it started and whether it was restored. etcd and releases before 0.8.0 do
-    /// not say. Returns nil without a response, so that a copy does not pass for one of those.
+    /// Asks a member when it started and whether it was restored. etcd does not say. Returns nil
+    /// without a response, so that a copy does not pass for etcd.
     private func addingOrigin(to member: ClusterAffinity.Sighting) async -> ClusterAffinity
         .Sighting?
     {

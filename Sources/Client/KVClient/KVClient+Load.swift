@@ -4,7 +4,7 @@ import EtcdWire
 extension KVClient {
     /// The status of the member at an endpoint, with its load by client in `report.clients`.
     ///
-    /// Needs the root role when authentication is enabled. etcd and older members return a plain
+    /// Needs the root role when authentication is enabled. etcd returns a plain
     /// status, whose report has no `clientMemoryLimitBytes`.
     public func statusWithClients(
         at endpoint: Int

@@ -6,8 +6,7 @@ import MartletTextDecoding
 /// The provider's cache file: a `ConfigurationCache` with a second line for each document.
 ///
 /// Its payload is `@CREATE_REVISION complete|redacted`, and then the newer value in base64 if there
-/// is one. Earlier releases skip it, because it is neither a string nor base64. They also skip
-/// the line of the origin, whose payload is `!CLUSTER_ID REVISION`, and those of the omissions:
+/// is one. The line of the origin has the payload `!CLUSTER_ID REVISION`. The omissions have
 /// `?REVISION` for the empty key, and `?` for each key that lacks secrets.
 struct ProviderCache {
     struct Entry {

@@ -29,11 +29,7 @@ extension ServiceInstance {
         let ids: [String] = nodeChecks.map(\.id)
         let copies: Set<ExactText> = Set((nodeShare?.checkIDs ?? ids).map(\.exact))
         instance.checks.removeAll { copies.contains($0.id.exact) }
-        var own: Status = nodeShare?.ownStatus ?? status
-        // Releases up to 0.5.0 do not mark their copies, or tell whose maintenance mode it is.
-        if nodeShare == nil, instance.checks.count < checks.count, status != .maintenance {
-            own = instance.checks.map(\.status).max() ?? .passing
-        }
+        let own: Status = nodeShare?.ownStatus ?? status
         instance.checks += nodeChecks
         instance.nodeShare = ids.isEmpty ? nil : NodeShare(checkIDs: ids, ownStatus: own)
         instance.status = nodeChecks.reduce(own) {

@@ -5,14 +5,13 @@ import MartletTextDecoding
 ///
 /// Overrides are stored by ID, and the first node to register gets the plain ID. kvctl, the web UI and
 /// that node's agent therefore record whose it is while it has an override. Other agents leave it free.
-/// Readers need no change, which matters because released ones would undo an override that they do
-/// not recognize.
 package enum OverrideOwner {
     /// Like an override's key, an owner's has no lease and no second slash.
     package static func prefix(_ keys: InstanceKeys) -> String { keys.prefix + ".owner:" }
 
     package static func key(service: String, id: String, _ keys: InstanceKeys) -> String {
-        prefix(keys) + PercentEncoding.encode(service.utf8, reserving: "%:".utf8.contains) + ":" + id
+        prefix(keys) + PercentEncoding.encode(service.utf8, reserving: "%:".utf8.contains) + ":"
+            + id
     }
 
     package static func value(_ node: String) -> [UInt8] {

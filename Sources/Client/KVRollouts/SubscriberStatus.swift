@@ -22,13 +22,13 @@ public struct SubscriberStatus: Equatable, Sendable {
     package var reader: String = ""
     /// Whether `range` is known to be one key.
     var isKey: Bool = false
-    /// The record revisions of the rollouts that it has applied. Released subscribers omit them.
+    /// The record revisions of the rollouts that it has applied.
     var appliedRollouts: [Int64]?
     /// The record revisions of the rollouts that alter nothing for its program, whether or not they
-    /// select it. Subscribers before 0.9.0 omit them.
+    /// select it.
     package var unaffectedBy: [Int64]?
     /// Those of the rollouts that select it, and change a setting that its program has yet to read
-    /// again. From 0.10.0 on, these do not count as applied.
+    /// again. These do not count as applied.
     package var unreadRollouts: [Int64] = []
     /// The staged keys without an effect so far, in the other rollouts that select it.
     var unusedKeys: [[UInt8]] = []
@@ -59,13 +59,14 @@ public struct SubscriberStatus: Equatable, Sendable {
 
     /// Whether the subscriber runs with a rollout's staged values.
     ///
-    /// - Parameters:
-    ///   - rollout: the mod revision of the rollout's record.
-    ///   - stagedAt: the newest mod revision of the staged values that the subscriber reads.
-    package func hasApplied(rollout: Int64, stagedAt: Int64) -> Bool {
-        guard isInRollout, failureReason.isEmpty else { return false }
-        return appliedRollouts?.contains(rollout) ?? (revision >= stagedAt)
+    /// - Parameter rollout: the mod revision of the rollout's record.
+    package func hasApplied(rollout: Int64) -> Bool {
+        isInRollout && failureReason.isEmpty && appliedRollouts?.contains(rollout) == true
+            && !unreadRollouts.contains(rollout)
     }
+
+    /// Whether it has staged values but does not say which, so that it stays pending.
+    package var isTooOld: Bool { isInRollout && appliedRollouts == nil }
 
     /// The key that stores the status.
     var key: [UInt8] {

@@ -4,7 +4,7 @@ import FoundationEssentials
 package struct Application: Sendable {
     package typealias Prefix = Data
 
-    /// An instance's status, on its lease. Release 0.5.0 writes the fields up to `reason`.
+    /// An instance's status, on its lease. An unreadable one has no optional fields.
     package struct Instance: Codable, Equatable, Sendable {
         /// An instance is `updating` while it has a turn.
         package enum State: String, Codable, Sendable {
@@ -134,7 +134,7 @@ package struct Application: Sendable {
     /// The proven version that a new instance starts with; nil for the newest values.
     package func startingPoint(of prefix: Prefix) -> Proven? {
         let provenRevision: Int64 = proven[prefix]?.record.revision ?? 0
-        // Instances of 0.5.0 record only their failures.
+        // A failure that 0.5.0 has stored comes without a proven version.
         if let failure, failure.prefixes == nil,
             failure.goodRevision >= provenRevision, stopReason != nil
         {

@@ -4,7 +4,7 @@ import EtcdWire
 ///
 /// The client marks its `SnapshotRequest`, so that the download itself does not count. After it has
 /// verified and synced the file, it sends a `StatusRequest` with the same mark. The mark is a field
-/// that neither message has in etcd, so etcd and members of 0.9.0 ignore it.
+/// that neither message has in etcd, so etcd ignores it.
 package enum BackupConfirmation {
     /// In a `StatusRequest`, field 1000 requests the list of clients.
     private static let field: UInt32 = 1_001

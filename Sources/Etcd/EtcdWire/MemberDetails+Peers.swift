@@ -16,7 +16,7 @@ extension MemberDetails {
         /// The age of the oldest committed entry that is not yet on the peer's disk.
         public var lagMicroseconds: UInt64?
         /// Whether the peer is the leader, or has responded to it within an election timeout. A
-        /// follower learns this once a second. Nil without a leader, or under one before 0.7.0.
+        /// follower learns this once a second. Nil without a leader.
         public var isHeardByLeader: Bool?
         /// Whether the peer votes. `MemberList` also shows a voter that is still catching up as one.
         public var isVoter: Bool = false

@@ -191,7 +191,7 @@ enum FlagTable {
                 revision mode. 0 retains everything while space allows.
                 """)),
         Flag(
-            "change-history-days", older: ["kept-changes-days"], .history, .number,
+            "change-history-days", .history, .number,
             defaultValue: "90",
             .supported(
                 """

@@ -88,8 +88,7 @@ struct ChainVerifier: Sendable {
         guard path.count - 1 <= anchor.pathLimit else {
             throw .invalid(anchor.facts, reason: "path length constraint exceeded")
         }
-        // For compatibility with earlier releases, ignore the usage of a root, and of CAs listed
-        // along with their root.
+        // Ignore the usage of a root, and of CAs listed along with their root.
         if try !checkLineage(of: anchor) { try checkPurpose(of: anchor) }
     }
 

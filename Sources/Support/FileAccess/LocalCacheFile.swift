@@ -8,8 +8,7 @@ import MartletJSONCoding
 
 /// A client's last known state, for starting while no server is reachable.
 ///
-/// Each line holds a key as a JSON string, a space, and a payload without newlines. Released
-/// versions read and write this format.
+/// Each line holds a key as a JSON string, a space, and a payload without newlines.
 package struct LocalCacheFile: Sendable {
     /// One line.
     package typealias Record = (key: String, payload: [UInt8])

@@ -32,7 +32,7 @@ const keysRead = 10000;
  */
 
 /**
- * @param {unknown} prefixes Of a status or a failure. Release 0.5.0 lists none.
+ * @param {unknown} prefixes Of a status or a failure. A failure that 0.5.0 has stored lists none.
  * @param {Uint8Array} prefix
  */
 const lists = (prefixes, prefix) => !Array.isArray(prefixes) || prefixes.includes(toBase64(prefix));
@@ -85,7 +85,7 @@ export function unseenApplications() {
  */
 export function stopCauseOf({ instances, failure, stop }) {
   if (stop) return stop;
-  // Only running instances of 0.8.0 or later record that. A failure stays in the store while its fix is spreading.
+  // Only running instances record that. A failure stays in the store while its fix is spreading.
   if (instances.length > 0 && !instances.some(({ reason }) => reason)) return undefined;
   const cause = failure ?? instances.find(({ state }) => state === 'stopped');
   return cause && `${cause.instance ?? cause.name}: ${cause.reason}`;

@@ -177,7 +177,7 @@ class ClientLoad {
 
   #record(id, status) {
     if (status.clientMemoryLimitBytes === undefined) {
-      this.#reports.set(id, { problem: 'does not report its load (an older release or etcd)' });
+      this.#reports.set(id, { problem: 'does not report its load (it may be etcd)' });
       return;
     }
     const time = performance.now();

@@ -15,7 +15,7 @@ import { concat, isEqual, listedKeys, startsWith } from './bytes.js';
 const counterpart = (key, own, other) => concat(other, key.subarray(own.length));
 
 /**
- * An instance of `kvctl run --app` records the order of its prefixes, from release 0.9.0 on.
+ * An instance of `kvctl run --app` records the order of its prefixes.
  * @param {Uint8Array} key
  * @param {{prefixes: string[], options?: {prefixes: string[]}}} instance
  * @param {number} revision

@@ -57,11 +57,8 @@ export const reads = ({ range, isKey }, key) => (isKey ? isEqual(key, range) : s
  * @returns {boolean}
  */
 export function hasApplied(report, { revision, values }) {
-  const own = values.filter(({ key }) => reads(report, key));
-  if (own.length === 0 || !report.inRollout || report.refusal) return false;
-  // Early releases do not list their rollouts.
-  return Array.isArray(report.rollouts) ? report.rollouts.includes(Number(revision))
-    : own.every((staged) => report.revision >= Number(staged.mod_revision));
+  return values.some(({ key }) => reads(report, key)) && Boolean(report.inRollout) && !report.refusal &&
+    Array.isArray(report.rollouts) && report.rollouts.includes(Number(revision));
 }
 
 /**

@@ -46,26 +46,9 @@ struct AuthCommand: AsyncParsableCommand {
         @OptionGroup var globals: GlobalOptions
 
         func run() async throws {
-            var version: UInt64?
-            try await globals.change(
-                "Authentication Disabled", check: AuthCommand.check
-            ) { client throws(KVClientError) in
-                let header: Etcd.ResponseHeader = try await client.authDisable()
-                for index in client.endpoints.indices {
-                    guard let status = try? await client.status(at: index) else { continue }
-                    // Neither etcd nor the earlier releases report a cluster version.
-                    version = status.report.clusterVersion
-                    break
-                }
-                return header
-            }
-            let needed = UInt64(ClusterVersionRecord.versionWithTokenRevocation)
-            if let version, version < needed {
-                Output.printError(
-                    """
-                    warning: existing tokens work again after `auth enable`; invalidating them \
-                    needs cluster version \(needed), but it is \(version) (see `kvctl doctor`)
-                    """)
+            try await globals.change("Authentication Disabled", check: AuthCommand.check) {
+                client throws(KVClientError) in
+                try await client.authDisable()
             }
         }
     }

@@ -44,8 +44,8 @@ struct LeaderContact {
         return status.report.peers.first { $0.id == member && $0.isHeardByLeader == true }
     }
 
-    /// Whether the cluster has any sign of life from a member. If the leader's view is unknown, as
-    /// with an older release, the responder's own connection to that member counts.
+    /// Whether the cluster has any sign of life from a member. If the leader's view is unknown, the
+    /// responder's own connection to that member counts.
     func isRunning(_ member: UInt64) -> Bool {
         if heard(member) != nil || status?.leader == member { return true }
         let peer: MemberDetails.Peer? = status?.report.peers.first { $0.id == member }

@@ -167,7 +167,7 @@ extension Diagnosis {
                 let budget = response.report.memoryBudgetBytes,
                 let quota = SpaceReport(response.status).quotaBytes, quota > budget
             else { return nil }
-            // The member has subtracted this from `budget`. Older releases have no such setting.
+            // The member has subtracted this from `budget`.
             let clients: String? = response.report.clientMemoryLimitBytes.map {
                 " beside the client memory budget of \(Printer.size(Int64(clamping: $0)))"
             }

@@ -1,16 +1,25 @@
 import EtcdWire
+import MartletRelease
 
 extension Diagnosis {
     /// The members that run an older release than others, or serve an older version of the etcd
     /// API.
     var versions: [Finding] {
-        // Every member reports its API version, but etcd and the first release report no release.
+        // Every member reports its API version, but etcd reports no release.
         let releases: [(MemberState, String)] = responding.compactMap { member, response in
             response.report.version.map { (member, $0) }
         }
         let served: [(MemberState, String)] = responding.map {
             ($0.state, $0.response.status.version)
         }
+        let oldest: String = Release.oldestPeer
+        let unsupported: [Finding] = releases.filter { Self.isOlder($0.1, oldest) }.map {
+            Finding(
+                check: .versions, verdict: .wrong, member: $0.name,
+                text: "runs release \($1), which is not supported beside \(Release.version); "
+                    + Release.upgradePath)
+        }
+        guard unsupported.isEmpty else { return unsupported }
         for (versions, isRelease) in [(releases, true), (served, false)] {
             guard let newest: String = versions.map(\.1).max(by: Self.isOlder) else { continue }
             let outdated: [(MemberState, String)] = versions.filter { Self.isOlder($0.1, newest) }

@@ -186,7 +186,7 @@ struct Diagnosis {
     /// Each member's own verdict, by which it also sends its clients away.
     private var progress: [Finding] {
         let wrong: [Finding] = healthProblems(.progress)
-        // An older member, or one without a leader, gives no verdict. Its failed read is reported.
+        // etcd, or a member without a leader, gives no verdict. Its failed read is reported.
         let silent: [MemberState] = responding.filter { $0.response.readFailure != nil }.map(
             \.state)
         return summary(.progress, wrong, silent: silent, "all responding members are up to date")

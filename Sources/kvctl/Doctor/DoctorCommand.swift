@@ -13,8 +13,8 @@ struct DoctorCommand: AsyncParsableCommand {
             member and the command to run. It queries every listed member, needs no leader and \
             changes nothing.
 
-            Exits with 0 if the cluster is healthy, otherwise with 1. Data that an older member \
-            or etcd does not report is "unknown", which is not a failure. Neither is the \
+            Exits with 0 if the cluster is healthy, otherwise with 1. Data that a member \
+            does not report is "unknown", which is not a failure. Neither is the \
             "warning" for a rolling change that has stopped or stalled.
 
               kvctl doctor

@@ -11,7 +11,7 @@ struct Finding: Equatable {
         case ok, wrong
         /// Something outside the cluster needs attention. The cluster is healthy, so this is not a failure.
         case warning
-        /// An older member or etcd does not report the data. This is not a failure.
+        /// The member does not report the data, as with etcd. This is not a failure.
         case unknown
     }
 

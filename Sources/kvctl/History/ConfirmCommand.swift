@@ -21,12 +21,6 @@ struct ConfirmCommand: AsyncParsableCommand {
     @Flag(help: "Revert the change now.")
     var revert: Bool = false
 
-    /// The former name of `--revert`.
-    @Flag(help: .hidden)
-    var takeBack: Bool = false
-
-    private var reverts: Bool { revert || takeBack }
-
     @OptionGroup var reason: ReasonOption
 
     @OptionGroup var globals: GlobalOptions
@@ -34,7 +28,7 @@ struct ConfirmCommand: AsyncParsableCommand {
     func run() async throws {
         let client = try globals.makeClient(reason: reason)
         guard let id else {
-            guard !reverts else {
+            guard !revert else {
                 throw CommandFailure.usage(
                     "--revert requires an ID; kvctl confirm lists the pending changes")
             }
@@ -42,7 +36,7 @@ struct ConfirmCommand: AsyncParsableCommand {
         }
         do {
             try await writing(check: "kvctl confirm") { () throws(KVClientError) in
-                if reverts {
+                if revert {
                     _ = try await client.leaseRevoke(id.id)
                 } else {
                     try await client.cancelLastWill(of: id.id)
@@ -52,14 +46,14 @@ struct ConfirmCommand: AsyncParsableCommand {
             throw await Self.explained(error, id, client, globals.printer)
         }
         // Revoking is only cleanup, and would delete attached keys. The lease expires anyway.
-        if !reverts, (try? await client.leaseTimeToLive(id.id, keys: true))?.keys.isEmpty == true {
+        if !revert, (try? await client.leaseTimeToLive(id.id, keys: true))?.keys.isEmpty == true {
             _ = try? await client.leaseRevoke(id.id)
         }
-        // Scripts match the JSON value, so it keeps its released spelling.
-        let outcome = reverts ? "taken back" : "confirmed"
+        // Scripts match this JSON value.
+        let outcome = revert ? "taken back" : "confirmed"
         Output.write(
             globals.printer.result(
-                reverts ? "reverted" : outcome,
+                revert ? "reverted" : outcome,
                 [("lease", .string(LeaseText.hex(id.id))), ("outcome", .string(outcome))]))
     }
 

@@ -38,11 +38,7 @@ struct HistoryCommand: AsyncParsableCommand {
 
         @OptionGroup var globals: GlobalOptions
 
-        func run() async throws { try await Self.show(key, isPrefix: prefix, globals) }
-
-        static func show(_ key: String, isPrefix prefix: Bool, _ globals: GlobalOptions)
-            async throws
-        {
+        func run() async throws {
             let client = try globals.makeClient()
             let subtree = Subtree(text: key, isKey: !prefix)
             let (ranges, _) = try await HistoryReader.readable(subtree.ranges, by: client)

@@ -14,28 +14,17 @@ extension HistoryCommand {
                 For a secret that was stored by mistake: overwrite or delete the key, purge it, and \
                 then compact. Purging affects all members, includes values staged by rollouts, and \
                 cannot be reverted. With authentication enabled, it needs the root role and is \
-                audited. Without KEY, this command shows the history of the key "purge".
+                audited.
                 """)
 
         @Argument(help: "The key.")
-        var key: String?
-
-        /// For `kvctl history purge --prefix`, which shows the keys under `purge/`.
-        @Flag(help: .private)
-        var prefix = false
+        var key: String
 
         @OptionGroup var reason: ReasonOption
 
         @OptionGroup var globals: GlobalOptions
 
-        func validate() throws {
-            guard key == nil || !prefix else {
-                throw ValidationError("history purge takes one key, not a prefix")
-            }
-        }
-
         func run() async throws {
-            guard let key else { return try await Show.show("purge", isPrefix: prefix, globals) }
             let client = try globals.makeClient(reason: reason)
             // Read first, so that no error can follow a purge that has taken effect.
             let hasValue = try await client.get(key.rawBytes) != nil

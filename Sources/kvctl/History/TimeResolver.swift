@@ -49,8 +49,7 @@ struct TimeResolver {
         }
     }
 
-    /// The first whole second within history. Found by bisection, which released servers support
-    /// too.
+    /// The first whole second within history. Found by bisection.
     private func historyStart(after time: UInt64) async throws -> UInt64? {
         let end = TimeText.now / 1_000 + 2
         var low = time / 1_000

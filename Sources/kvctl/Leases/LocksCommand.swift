@@ -180,11 +180,7 @@ extension Printer {
             return tables.flatMap { $1.isEmpty ? [] : columns($0.map { $0.uppercased() }, $1) }
         }
         let objects: [JSON] = tables.flatMap { own, rows in
-            // Released scripts expect a Consul lock's fields in every object.
-            let absent: [(String, JSON)] = names.filter { !own.contains($0) }.map {
-                ($0, .string(""))
-            }
-            return rows.map { JSON.object(Array(zip(own, $0.map(JSON.string))) + absent) }
+            rows.map { JSON.object(Array(zip(own, $0.map(JSON.string)))) }
         }
         return jsonLine(.array(objects))
     }

@@ -24,17 +24,16 @@ struct RolloutProgress: Equatable {
     var exposed: Set<String> = []
     /// The selected subscribers that have yet to read their changed settings again.
     private var idle: Set<String> = []
+    private var tooOld: Set<String> = []
     /// The number of selected readers when a wait began.
     private var firstCount: Int = 0
 
     /// Only subscribers that read one of the staged keys count.
     init(_ entry: Rollouts.Entry, _ reports: [SubscriberStatus]) {
         let rollout: Rollout = entry.rollout
-        let staged = entry.values.map { (key: Rollouts.stableKey($0), revision: $0.modRevision) }
-        var untested: [Data] = staged.map(\.key)
-        for report in reports {
-            guard let stagedAt = staged.filter({ report.reads($0.key) }).map(\.revision).max()
-            else { continue }
+        let staged: [Data] = entry.values.map(Rollouts.stableKey)
+        var untested: [Data] = staged
+        for report in reports where staged.contains(where: report.reads) {
             let reader = Reader(name: report.subscriber.name, label: report.label)
             let isAffected: Bool = report.unaffectedBy?.contains(entry.revision) == false
             guard rollout.target.includes(report.subscriber, salt: rollout.salt) else {
@@ -42,8 +41,9 @@ struct RolloutProgress: Equatable {
                 continue
             }
             if report.unreadRollouts.contains(entry.revision) { idle.insert(reader.name) }
+            if report.isTooOld { tooOld.insert(reader.name) }
             untested.removeAll { report.uses($0, of: entry.revision) }
-            let hasApplied: Bool = report.hasApplied(rollout: entry.revision, stagedAt: stagedAt)
+            let hasApplied: Bool = report.hasApplied(rollout: entry.revision)
             if report.isStarting || hasApplied && report.isUnready {
                 pending.insert(reader)
                 unready.insert(reader)
@@ -53,11 +53,7 @@ struct RolloutProgress: Equatable {
                 pending.insert(reader)
             }
         }
-        if untested.count < staged.count {
-            exposed = []
-            // A subscriber of 0.9.0 reports unread values as applied.
-            idle.formIntersection(pending.map(\.name))
-        }
+        if untested.count < staged.count { exposed = [] }
         if selectedCount > 0 { untestedKeys = untested }
         firstCount = applied.count + pending.count
     }
@@ -81,7 +77,7 @@ struct RolloutProgress: Equatable {
 
     /// A rollout that reaches nobody has proved nothing. Nor has one that affects only others, or
     /// whose values no program has read.
-    var isComplete: Bool { pending.isEmpty && !applied.isEmpty && exposed.isEmpty && idle.isEmpty }
+    var isComplete: Bool { pending.isEmpty && !applied.isEmpty && exposed.isEmpty }
 
     var selectedCount: Int { Set(applied.union(pending).map(\.name)).count }
 
@@ -100,6 +96,9 @@ struct RolloutProgress: Equatable {
 
     /// What the selected subscribers cannot test; nil if there is nothing.
     var gap: String? {
+        guard tooOld.isEmpty else {
+            return "too old; restart it with this release: \(Self.list(Array(tooOld)))"
+        }
         guard idle.isEmpty else {
             return "a changed setting has not been read again by: \(Self.list(Array(idle))); send "
                 + "it requests, or restart it if it reads that setting only at its start"

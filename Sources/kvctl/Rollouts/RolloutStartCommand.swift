@@ -52,10 +52,6 @@ extension RolloutCommand {
         @Flag(help: "Continue if a subscriber fails to apply the values.")
         var continueOnFailure: Bool = false
 
-        /// The former name of `--continue-on-failure`.
-        @Flag(help: .hidden)
-        var goOn: Bool = false
-
         @OptionGroup var files: FileTreeOptions
 
         @OptionGroup var reason: ReasonOption
@@ -89,7 +85,7 @@ extension RolloutCommand {
             var rollout = Rollout(
                 prefix: origin == nil ? prefix.rawBytes : DirectoryPrefix(prefix.rawBytes).bytes,
                 target: target, salt: String(UInt64.random(in: 0 ... .max), radix: 36))
-            rollout.stopsOnFailure = !(continueOnFailure || goOn)
+            rollout.stopsOnFailure = !continueOnFailure
             rollout.reason = reason.text
             try await rollouts.checkNoOverlap(rollout.prefix)
             let changes: [ImportPlan.Change] =

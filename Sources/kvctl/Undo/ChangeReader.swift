@@ -17,11 +17,7 @@ struct ChangeReader {
         let note: Etcd.ChangeNote? = try await client.changeNote(at: revision)
         let records: [Etcd.ChangeRecord]
         if let note, !note.automatic {
-            let revisions: Set<Int64> =
-                note.hasIdentity
-                ? try await batches(of: note, around: revision)
-                : try await UnidentifiedChanges.batches(of: note, around: revision, client)
-            records = try await manualRecords(of: revisions)
+            records = try await manualRecords(of: batches(of: note, around: revision))
         } else if let events = try await events(at: revision) {
             records = events
         } else {

@@ -9,8 +9,6 @@ struct UndoChoice: Equatable {
         case canaryIsNewer
         /// The latest change may be an unfinished undo, of a change that cannot be read.
         case unreadable
-        /// The latest change reverts a part of this one, perhaps on purpose.
-        case partlyReverted(StoredChange)
         /// Other changes have followed the interrupted undo of this one.
         case overtaken(StoredChange, UnfinishedUndo)
     }
@@ -39,7 +37,6 @@ struct UndoChoice: Equatable {
             let lacksOnlyItsResult: Bool = undo.evidence == .marker && undo.hasSameScope
             return undo.isPending || lacksOnlyItsResult ? .resume(change) : nil
         }
-        if undo.evidence == .resemblance { return .partlyReverted(change) }
         if undo.isLatest { return .resume(change) }
         return undo.isPending ? .overtaken(change, undo) : nil
     }

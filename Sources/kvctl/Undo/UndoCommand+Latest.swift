@@ -80,12 +80,6 @@ extension UndoCommand {
             throw CommandFailure(
                 "\(latest.name) belongs to an undo that may be unfinished, of a change that you cannot "
                     + "read; nothing was changed. To revert that undo: \(command(for: latest))")
-        case .partlyReverted(let earlier):
-            throw CommandFailure(lines: [
-                "\(latest.name) reverts a part of \(earlier.name), and the change history does not say whether that was all that it should; nothing was changed",
-                "To revert the rest: \(command(for: earlier))",
-                "To take back \(latest.name) instead: \(command(for: latest))",
-            ])
         case .overtaken(let change, let undo):
             let suggest: (String) -> String = globals.connection.suggestion
             let scope: String = prefix.isEmpty ? "" : prefix.shellQuoted + " "

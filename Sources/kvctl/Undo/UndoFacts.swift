@@ -46,20 +46,18 @@ extension UndoFacts {
         var log = ChangeLog(
             reader.client, ranges: reader.subtree.ranges, from: latest.revisions.upperBound,
             keysOnly: true)
-        var unidentified = UnidentifiedUndos(reader, latest: latest, isExhaustive: isExhaustive)
         var seen: Set<Int64> = []
         for _ in 0..<(isExhaustive ? Int.max : Self.maxRevisions) {
             guard undos.last?.isPending != true, let records = try await log.nextRevision() else {
                 return
             }
-            let note: Etcd.ChangeNote = records[0].note
-            var found: UnfinishedUndo?
-            if note.identity.reverts > 0, seen.insert(note.identity.id).inserted {
-                found = try await undo(endingWith: records[0], reader, isExhaustive: isExhaustive)
-            } else if !note.hasIdentity, !note.automatic {
-                found = try await unidentified.read(records)
+            let identity: Etcd.ChangeIdentity = records[0].note.identity
+            if identity.reverts > 0, seen.insert(identity.id).inserted,
+                let found = try await undo(
+                    endingWith: records[0], reader, isExhaustive: isExhaustive)
+            {
+                undos.append(found)
             }
-            if let found { undos.append(found) }
         }
     }
 

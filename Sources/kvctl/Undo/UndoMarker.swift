@@ -22,7 +22,6 @@ struct UndoMarker {
     }
 
     /// The ID depends only on what is reverted, so a repeated command continues the same undo.
-    /// Release 0.6.0 leaves a lease with this ID too.
     init(of change: StoredChange, _ client: KVClient) {
         let keys: [UInt8] = change.records.flatMap { $0.kv.key + [0] }
         let digest = SHA256.hash(data: Array("undo of \(change.revisions)\n".utf8) + keys)

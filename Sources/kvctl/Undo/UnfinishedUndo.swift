@@ -7,8 +7,6 @@ struct UnfinishedUndo: Equatable {
         /// The change history has no last batch. The web UI sets no marker, and a full store grants
         /// none.
         case history
-        /// Records without an identity only look like a part of an undo.
-        case resemblance
     }
 
     /// The change that it reverts; nil if the caller cannot read all of that.
@@ -33,7 +31,7 @@ extension UnfinishedUndo {
     ) async throws {
         self.init(
             change: change, marker: marker, evidence: evidence,
-            isLatest: evidence == .resemblance || latest.isUndo(of: change, marker: marker),
+            isLatest: latest.isUndo(of: change, marker: marker),
             remainingCount: try await Reversal(of: change, laterChanges: .keep, reader).count,
             hasSameScope: UndoMarker(of: change, reader.client).lease == marker)
     }
@@ -41,9 +39,7 @@ extension UnfinishedUndo {
 
 extension StoredChange {
     fileprivate func isUndo(of change: StoredChange, marker: Int64) -> Bool {
-        guard let note, note.hasIdentity else {
-            return UnidentifiedChanges.isReversal(self, of: change)
-        }
+        guard let note, note.hasIdentity else { return false }
         return note.identity.id == marker
             || change.records.contains { $0.kv.modRevision == note.identity.reverts }
     }

@@ -19,6 +19,8 @@ struct WholeChange {
         }
         if try await !reader.mayReadSubtree() {
             unknownKeys = "keys that you may not read"
+        } else if let note = change?.note, !note.automatic, !note.hasIdentity {
+            unknownKeys = "other batches of that command, because its record does not identify them"
         } else {
             unknownKeys = change == nil ? "keys that the history no longer shows" : nil
         }

@@ -29,7 +29,7 @@ struct ReadingApplications {
         guard !state.instances.isEmpty else {
             return state.proven.keys.contains(where: values.hasKey(under:))
         }
-        // An instance of 0.5.0 does not record its prefixes.
+        // An instance with an unreadable status may read any key.
         let prefixes: Set<Data> = Set(state.statuses.flatMap { $0.prefixes ?? [Data()] })
         return prefixes.contains(where: values.hasKey(under:))
             || state.hasAbandonedChange && state.proven.keys.contains(where: values.hasKey(under:))

@@ -18,11 +18,11 @@ import Testing
     ).content.items
 
     @Test(
-        "an update reaches the check with that Consul ID or unambiguous legacy ID",
+        "an update reaches the check with that Consul ID",
         arguments: [
             ("service:a", [0]), ("service:b:1", [1]), ("service:b:2", [2]), ("service:c1:1", [3]),
-            ("own", [4]), ("disk", [5]), ("service:n1:2", [2]), ("service:c1", [3]),
-            ("service:c1:3", [5]), ("service:n1", []), ("service:c", []),
+            ("own", [4]), ("disk", [5]), ("service:n1:2", []), ("service:c1", []),
+            ("service:n1", []), ("service:c", []),
         ] as [(String, [Int])])
     func reports(id: String, passing: [Int]) async {
         let monitor = HealthMonitor(
@@ -34,9 +34,7 @@ import Testing
         let outcome = await monitor.report(CheckResult(.passing, ""), check: id)
         let checks = await monitor.state.flatMap(\.health.checks)
         #expect(checks.indices.filter { checks[$0].status == .passing } == passing)
-        let failure: HealthMonitor.ReportOutcome =
-            id == "service:n1" ? .ambiguous(["service:a", "service:b:1"]) : .unknown
-        #expect(outcome == (passing.isEmpty ? failure : .accepted))
+        #expect(outcome == (passing.isEmpty ? .unknown : .accepted))
         await monitor.stop()
     }
 

@@ -75,17 +75,15 @@ struct ReleasedInterfaceTests {
         }
     }
 
-    @available(*, deprecated)
     private func judge(_ error: KVClientError) -> Bool {
         switch error.kind {
         case .invalidEndpoint, .unreachable, .timedOut, .outcomeUnknown, .invalidAnswer, .cancelled:
-            error.mayPass
+            error.isRetryable
         case .refused: false
         }
     }
 
     @Test("the released API compiles, and its value types behave as before")
-    @available(*, deprecated)
     func values() async throws {
         let client = KVClient(
             KVClientConfiguration(

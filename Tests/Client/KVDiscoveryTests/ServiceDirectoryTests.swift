@@ -71,18 +71,6 @@ import Testing
         }
     }
 
-    @Test("an earlier release's unmarked copy counts unless the node's record has that check")
-    func unmarkedCopy() {
-        let value: String =
-            #"{"Addr":"h:1","node":"n","nodeAddress":"h","status":"critical","checks":[{"id":"disk","status":"critical"}]}"#
-        var directory = ServiceDirectory()
-        _ = directory.take(
-            .state([pair("/services/.critical/web/1", value), node(nil).kv], revision: 1))
-        #expect(directory.instances(of: "web").map(\.status) == [.critical])
-        _ = directory.take(.changes([node("passing")], revision: 2))
-        #expect(directory.instances(of: "web").map(\.status) == [.passing])
-    }
-
     @Test("applying an update returns the services that changed")
     func changes() {
         var directory = ServiceDirectory()

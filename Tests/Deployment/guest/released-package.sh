@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes the package of 0.5.0 with that release's own script and units.
+# Makes the package of 0.10.0 with that release's own script and units.
 #   released-package.sh OUT [PROGRAMS]
 # A plain build is much faster than the release build, but needs the Swift libraries in OUT/runtime.tar.
 set -euo pipefail
@@ -7,7 +7,7 @@ out=$1 programs=${2-}
 cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
 source=$(mktemp -d)
 trap 'rm -rf "$source"' EXIT
-git archive 40d0898 | tar -xC "$source"
+git archive 51ddaf73 | tar -xC "$source"
 if [ -z "$programs" ]; then
     for program in kvserver kvctl kvagent; do swift build -c release --product "$program" --package-path "$source"; done
     programs=$source/.build/release

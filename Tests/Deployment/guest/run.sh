@@ -4,7 +4,7 @@
 # PACKAGES is a directory with the output of Scripts/package.sh.
 # MARTLET_TEST_GUEST names the directory for disks and logs (default: .build-guest).
 # Its path must be short, without commas.
-# MARTLET_TEST_RELEASED names a directory with the programs of 0.5.0; otherwise they are built.
+# MARTLET_TEST_RELEASED names a directory with the programs of 0.10.0; otherwise they are built.
 set -euo pipefail
 case ${1-} in -h | --help) sed -n '2,/^set/s/^# //p' "$0"; exit ;; esac
 usage() { sed -n '2,/^set/s/^# //p' "$0" >&2; exit 64; }

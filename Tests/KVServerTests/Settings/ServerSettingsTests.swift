@@ -231,7 +231,7 @@ struct ReleasedServerFlagsTests {
             "--initial-cluster-token=a", "--initial-cluster-state=existing",
             "--heartbeat-interval=50", "--election-timeout=2000", "--snapshot-count=5",
             "--max-request-bytes=5", "--max-txn-ops=5", "--quota-backend-bytes=5",
-            "--idle-poll=0", "--log-level=warn", "--log-format=json", "--kept-changes-days=7",
+            "--idle-poll=0", "--log-level=warn", "--log-format=json", "--change-history-days=7",
         ])
     func parse(flag: String) throws {
         let parts = flag.split(separator: "=", maxSplits: 1).map(String.init)

@@ -101,9 +101,10 @@ struct UndoTests {
     func namesAndHints() async throws {
         let harness = try await KvctlHarness()
         _ = try harness.kvctl("txn", input: "\nput purge one\nput purge/a two\nput /shop/a 1\n\n\n")
-        #expect(try harness.kvctl("history", "purge").output.hasSuffix("+ one\n"))
-        #expect(try harness.kvctl("history", "purge", "--prefix").output.contains("+ two\n"))
-        #expect(try harness.kvctl("history", "--prefix", "purge").output.contains("+ two\n"))
+        #expect(try harness.kvctl("history", "purge").code == 2)
+        #expect(try harness.kvctl("history", "show", "purge").output.hasSuffix("+ one\n"))
+        #expect(
+            try harness.kvctl("history", "show", "--prefix", "purge").output.contains("+ two\n"))
         for command in [
             "get shop/ --prefix", "del shop/ --prefix", "ls shop", "tree shop", "blame shop/",
             "history shop/ --prefix", "diff shop/ --from 1", "rollback shop/ --to 1", "undo shop/",

@@ -117,7 +117,7 @@ struct GuideTests {
             async let _: Void = web.run()
             #expect(try await Tally().useClosures(client, web) == 6)
             #expect(try await Tally().usePart(client, web) == 10)
-            #expect(try await useOwnProtocols(client, web) == 10)
+            #expect(try await useOwnProtocols(client, web) == 3)
             let pair = try #require(try await client.get("/services/web/1"))
             try await Tally().move(pair, client)
             #expect(try await client.get("moved")?.value == pair.value)

@@ -22,14 +22,14 @@ struct RecoveryCommandTests {
 
     @Test(
         "undo reverts exactly one command's change",
-        arguments: ["batches", "held_version", "applications", "borrowed_id"])
+        arguments: ["batches", "unidentified", "applications", "borrowed_id"])
     func identity(scenario: String) throws {
         try PythonScript.check("recovery/identity.py", [scenario, PythonScript.programs])
     }
 
     @Test(
         "a printed command spares what others have written",
-        arguments: ["applications", "rollouts", "keys", "space", "unidentified"])
+        arguments: ["applications", "rollouts", "keys", "space"])
     func advice(group: String) throws {
         try PythonScript.check("recovery/advice.py", [group, PythonScript.programs])
     }

@@ -211,7 +211,7 @@ package struct DNSZone: Sendable {
             !$0.node.isEmpty
         }
         guard instances.isEmpty else {
-            // Earlier releases and other clients do not record the node's address.
+            // Other clients do not record the node's address.
             let addresses: [String] = instances.map(\.nodeAddress).filter { !$0.isEmpty }
             return resolve(hosts: addresses.isEmpty ? instances.map(\.host) : addresses, kind)
         }

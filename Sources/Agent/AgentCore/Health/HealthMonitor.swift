@@ -230,7 +230,8 @@ package actor HealthMonitor {
         for (_, check) in ownChecks(of: place) {
             reservedDescriptors +=
                 DescriptorShares.descriptors(for: check.probe) * (isIndexed ? 1 : -1)
-            for id in Set([check.id.exact, check.legacyID.exact]) where check.ttl != nil {
+            if check.ttl != nil {
+                let id: ExactText = check.id.exact
                 if isIndexed {
                     ttlChecks[id, default: []].append((place, check))
                 } else {
@@ -308,7 +309,7 @@ package actor HealthMonitor {
             defer { noteChange(of: place) }
             for (index, check) in ownChecks(of: place) where ids.contains(check.id) {
                 services[place]?.health.noteRegistration(ofCheck: index, at: .now)
-                services[place]?.reports[check.legacyID] = .now
+                services[place]?.reports[check.stableID] = .now
                 noteTTLState(of: check, of: place)
             }
         }
@@ -349,7 +350,7 @@ package actor HealthMonitor {
         while true {
             try? await Task.sleep(until: since + limit, clock: .continuous)
             guard !Task.isCancelled else { return }
-            if let report = services[place]?.reports[check.legacyID], report > since {
+            if let report = services[place]?.reports[check.stableID], report > since {
                 since = report
                 continue
             }
@@ -369,20 +370,17 @@ package actor HealthMonitor {
     /// Records a result for the one TTL check that `id` names.
     package func report(_ result: CheckResult, check id: String) async -> ReportOutcome {
         var matches: [(place: QualifiedID, check: CheckDefinition)] = ttlChecks[id.exact] ?? []
-        let copies = matches.filter { $0.check.isShared && $0.check.id == id }
+        let copies = matches.filter(\.check.isShared)
         matches.removeAll { $0.check.isShared }
         for (place, check) in copies {
-            services[place]?.reports[check.legacyID] = .now
+            services[place]?.reports[check.stableID] = .now
             await record(result, check, of: place, isReport: true)
         }
         if !copies.isEmpty, matches.isEmpty { return .accepted }
-        let candidates = [
-            matches.filter { $0.check.id == id }, matches.filter { $0.check.legacyID == id },
-        ]
-        guard let (place, check) = candidates.first(where: { $0.count == 1 })?.first else {
+        guard matches.count == 1, let (place, check) = matches.first else {
             return matches.isEmpty ? .unknown : .ambiguous(matches.map(\.check.id).sorted())
         }
-        services[place]?.reports[check.legacyID] = .now
+        services[place]?.reports[check.stableID] = .now
         await record(result, check, of: place, isReport: true)
         return .accepted
     }

@@ -55,11 +55,11 @@ package struct ServiceHealth: Sendable {
         _ definition: ServiceDefinition, at now: ContinuousClock.Instant
     ) {
         let known = Dictionary(
-            zip(self.definition.checks, checks).map { ($0.legacyID, ($0.probe, $1)) },
+            zip(self.definition.checks, checks).map { ($0.stableID, ($0.probe, $1)) },
             uniquingKeysWith: { first, _ in first })
         self.definition = definition
         checks = definition.checks.map { check in
-            guard let (probe, health) = known[check.legacyID] else {
+            guard let (probe, health) = known[check.stableID] else {
                 return CheckHealth(check, at: now)
             }
             return probe == check.probe ? health : health.renewed()

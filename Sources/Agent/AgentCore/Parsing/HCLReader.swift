@@ -142,7 +142,7 @@ struct HCLReader: TextScanner {
             case "{": depth += 1
             case "}": depth -= 1
             case "\"": quoteCount += 1
-            // Released versions decode escapes here, and an unclosed `${` is plain text to them.
+            // Stored definitions can have escapes here, and an unclosed `${` as plain text.
             case "\\": return nil
             default: if text[index].isNewline { return nil }
             }

@@ -22,11 +22,11 @@ extension CheckDefinition {
     ) throws(DefinitionError) {
         let alias = try Self.aliasedService(&object)
         let (probe, kind) = try Self.probe(&object, alias: alias)
-        let legacyDefault = Self.legacyID(service: service.id, number: number)
+        let stableDefault = Self.stableID(service: service.id, number: number)
         let id = try object.nonEmptyString("id", "check_id")
         let name = try object.nonEmptyString("name")
-        self.init(id: id ?? defaultID ?? name ?? legacyDefault, name: name ?? kind, probe: probe)
-        if id == nil { legacyDefaultID = legacyDefault }
+        self.init(id: id ?? defaultID ?? name ?? stableDefault, name: name ?? kind, probe: probe)
+        if id == nil { stableDefaultID = stableDefault }
         aliasedService = alias
         notes = try object.string("notes") ?? ""
         if case .command = probe { timeout = Self.defaultScriptTimeout }

@@ -62,11 +62,11 @@ package struct CheckDefinition: Hashable, Sendable {
 
     /// The check ID, which identifies the check on this node.
     package var id: String
-    /// The ID that released versions gave the check. Services without an `id` share theirs, but
+    /// The ID under which the check keeps its state. Services without an `id` share theirs, but
     /// within a service it does not change when a check is appended.
-    package var legacyID: String { legacyDefaultID ?? id }
+    package var stableID: String { stableDefaultID ?? id }
     /// Nil if the ID is explicit.
-    var legacyDefaultID: String?
+    var stableDefaultID: String?
     /// The display name.
     package var name: String
     package var probe: Probe
@@ -107,8 +107,8 @@ package struct CheckDefinition: Hashable, Sendable {
         package init() {}
     }
 
-    /// The ID that released versions gave a service's `number`th check.
-    static func legacyID(service: String, number: Int) -> String {
+    /// The default `stableID` of a service's `number`th check.
+    static func stableID(service: String, number: Int) -> String {
         "service:\(service)" + (number == 1 ? "" : ":\(number)")
     }
 

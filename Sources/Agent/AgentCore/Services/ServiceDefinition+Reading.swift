@@ -83,7 +83,7 @@ extension ServiceDefinition {
         return PercentEncoding.encode(id.utf8) { $0 <= 0x20 || "/.%\u{7f}".utf8.contains($0) }
     }
 
-    /// Released versions ignored this setting, so entries in another form are still accepted.
+    /// Stored definitions can have entries in another form, which are ignored.
     private static func taggedAddresses(
         _ node: DocumentNode?
     ) -> [String: ServiceInstance.TaggedAddress] {

@@ -64,7 +64,7 @@ extension ServiceDefinition {
         }
     }
 
-    /// Prefers Consul's ID to the ID in the store and to the name, which released versions accept.
+    /// Prefers Consul's ID to the ID in the store and to the name.
     static func index(of id: String, in services: [ServiceDefinition]) -> Int? {
         services.firstIndex { $0.localID.exact == id.exact }
             ?? services.firstIndex { $0.id == id || $0.name == id }
@@ -73,9 +73,9 @@ extension ServiceDefinition {
     /// Appends a check. Its default IDs depend on the service and on its position.
     private mutating func attach(_ check: CheckDefinition) {
         var check = check
-        if let provisional = check.legacyDefaultID {
-            let defaultID = CheckDefinition.legacyID(service: id, number: checks.count + 1)
-            check.legacyDefaultID = defaultID
+        if let provisional = check.stableDefaultID {
+            let defaultID = CheckDefinition.stableID(service: id, number: checks.count + 1)
+            check.stableDefaultID = defaultID
             if check.id == provisional { check.id = defaultID }
         }
         checks.append(check)
@@ -99,7 +99,7 @@ extension CheckDefinition {
     fileprivate var shared: CheckDefinition {
         var copy = self
         copy.isShared = true
-        copy.legacyDefaultID = nil
+        copy.stableDefaultID = nil
         return copy
     }
 }

@@ -8,8 +8,7 @@ import Synchronization
 
 /// Keeps each template's `EmptyServiceGuard` across a restart of the agent.
 ///
-/// A file is an `InstanceCache`. The results of calls have the call before their keys, so earlier
-/// releases skip them.
+/// A file is an `InstanceCache`. The results of calls have the call before their keys.
 final class GuardedInstanceFiles: Sendable {
     /// The average rate of writes stays below this.
     private static let maxBytesPerSecond: Int = 20_000

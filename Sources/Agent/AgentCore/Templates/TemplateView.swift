@@ -323,8 +323,8 @@ final class TemplateView: TemplateData {
 
 extension MartletTemplateFunctions.ServiceInstance {
     fileprivate init(_ instance: KVDiscovery.ServiceInstance, on node: ServiceNode) {
-        // A file's service without an ID keeps the node name. Templates written for released
-        // versions use it as a unique server name, which the service name is not.
+        // A file's service without an ID keeps the node name. Templates use it as a unique server
+        // name, which the service name is not.
         let keepsID = instance.localID.isEmpty || instance.id == instance.node
         self.init(
             service: instance.service, id: keepsID ? instance.id : instance.localID,

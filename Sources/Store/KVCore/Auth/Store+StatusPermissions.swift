@@ -3,8 +3,8 @@ import EtcdWire
 /// The additional permission for a subscriber's status, `martlet/instances/NAME/RANGE`. A status
 /// passes or fails the canaries of its range, so its writer must be allowed to read that range.
 ///
-/// A member checks this before it proposes, because members of earlier releases must apply the same
-/// entries.
+/// A member checks this before it proposes, because stored entries without the permission must
+/// still replay.
 extension Store {
     /// Checks a request that is about to become an entry. A malformed one is rejected elsewhere.
     public func checkStatusWrites(

@@ -61,7 +61,7 @@ extension Store {
         WireWriter.appendBool(3, more, to: &out)
         WireWriter.appendInt64(4, changeHistoryStart, to: &out)
         if request.time > 0 {
-            // Released clients treat -1, like 0, as unknown.
+            // -1 tells an ambiguous time from an unknown one, which is 0.
             let isAmbiguous = extensionState.history.times.isAmbiguous(at: request.time, now: now)
             WireWriter.appendInt64(
                 5, isAmbiguous ? -1 : revision(at: request.time, now: now), to: &out)

@@ -73,13 +73,8 @@ def within(old, new):
     return old == new
 
 
-# The help lists these under their new names. ReleasedCommandLineTests and the tests of the server's settings
-# check that the old names are still accepted.
-RENAMED = {
-    "--go-on": "--continue-on-failure",
-    "--kept-changes-days": "--change-history-days",
-    "--take-back": "--revert",
-}
+# CHANGELOG.md has the upgrade step for each of these.
+REMOVED = {"--kept-changes-days"}
 
 
 def missing_options(directory, record):
@@ -89,7 +84,7 @@ def missing_options(directory, record):
         program, *words = command.split()
         text = subprocess.check_output([f"{directory}/{program}", *words, "--help"], text=True)
         offered = set(re.findall(r"[\w-]+", text))
-        yield from (f"{command} {option}" for option in options.split() if RENAMED.get(option, option) not in offered)
+        yield from (f"{command} {option}" for option in options.split() if option not in offered | REMOVED)
 
 
 def main():

@@ -119,7 +119,6 @@ IMPORT, PROMOTE = "import new --prefix {p} --no-atomic", "rollout promote {p} --
 HALF_UNDONE = [IMPORT, interrupted("undo {p}")]
 HALF = OLD | {"k8": "new", "k9": "new"}
 FOLLOWED = [*HALF_UNDONE, "put {p}later 1", "undo {p}"]
-PART_UNDONE = [IMPORT, "undo {p}k1", "undo {p}"]
 TABLE = {
     "applications": [
         Row("FailedChange", [instance, ROTATE, CRASH, STOPPED], UNDO, ROTATED),
@@ -164,14 +163,8 @@ TABLE = {
         Row("Printer+Space", ["put {p}large --file large", "space"], r"del p\d+/large", OLD),
         Row("Printer+Space", ["space"], r"compaction \d+", OLD),
     ],
-    "unidentified": [
-        Row("UndoCommand+Latest", PART_UNDONE, f"(?<=rest: kvctl ){UNDO}", OLD),
-        Row("UndoCommand+Latest", PART_UNDONE, f"(?<=instead: kvctl ){UNDO}", NEW),
-        Row("UndoCommand+Latest", FOLLOWED, r"undo \S+ --resume", OLD | {"later": "1"}),
-    ],
 }
-FLAGS = {"space": ["--quota-backend-bytes=1000000", "--auto-compaction-retention=0"],
-         "unidentified": ["--max-cluster-version=7"]}
+FLAGS = {"space": ["--quota-backend-bytes=1000000", "--auto-compaction-retention=0"]}
 
 printing = {file.stem for file in SOURCES.rglob("*.swift")
             if file.parent.name != "Doctor" and ADVICE.search(file.read_text())}

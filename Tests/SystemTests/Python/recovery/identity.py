@@ -64,15 +64,13 @@ def batches(martlet):
     assert not store.call("lease/leases").get("leases")
 
 
-def held_version(martlet):
-    store = start(martlet, "--max-cluster-version=7")
-    first = import_in_batches(martlet, store)
-    assert "identity" not in str(store.call("memory/changes"))
-    kvctl(martlet, "undo app/b")
-    assert values(store) == [["new"], ["old"], ["new"]]
-    assert kvctl(martlet, "undo", 1).count("kvctl undo --revision") == 2
-    kvctl(martlet, f"undo --revision {first}")
-    assert values(store) == [["old"]] * 3
+def unidentified(martlet):
+    store = start(martlet)
+    for key in "app/a", "app/b":
+        store.api.call("POST", "/v3/kv/put", {"key": encoded(key), "value": encoded("1")},
+                       {"Grpc-Metadata-martlet-reason": "why"})
+    assert "may be partial" in kvctl(martlet, "undo")
+    assert store.read("app/") == {"a": "1"}
 
 
 def applications(martlet):
@@ -121,4 +119,4 @@ def borrowed_id(martlet):
 
 # Without a terminal, no command asks.
 os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
-run_scenario(batches, held_version, applications, borrowed_id, starts_store=False)
+run_scenario(batches, unidentified, applications, borrowed_id, starts_store=False)

@@ -92,7 +92,7 @@ struct CatalogEntry: Sendable {
     /// The node's checks, as the directory has applied them to the instance.
     var nodeChecks: [ServiceInstance.Check] { node.agentChecks + instance.checks.filter(isOfNode) }
 
-    /// Released versions have no checks in their node records.
+    /// Whether an instance's check is a copy of one of its node's.
     private func isOfNode(_ check: ServiceInstance.Check) -> Bool {
         check.id == ServiceInstance.Check.nodeMaintenanceID
             || node.record.checks.contains { $0.id == check.id }

@@ -155,7 +155,7 @@ struct CatalogQuery: Hashable, Sendable {
         return list(
             nodes.lazy.flatMap { node -> [JSON] in
                 let entries = view.entries(on: node)
-                // Without a record, or with that of an earlier release, only copies tell of maintenance.
+                // Without a record, only copies tell of maintenance.
                 var seen: Set<String> = []
                 let own: [ServiceInstance.Check] =
                     (node.agentChecks + node.record.checks + entries.flatMap(\.nodeChecks)).filter {

@@ -76,8 +76,8 @@ struct KVSnapshot: Sendable {
 
 /// Reads and writes Consul's keys in the store.
 ///
-/// An agent's user may lack permission for the lock records, which early releases did not have. A
-/// denied request that uses no session is therefore repeated without them.
+/// An agent's user may lack permission for the lock records. A denied request that uses no session
+/// is therefore repeated without them.
 struct KVStore: Sendable {
     /// Where and when a series of requests reads.
     private struct Cursor {
