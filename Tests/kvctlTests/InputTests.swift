@@ -56,7 +56,7 @@ struct InputTests {
     func missing() throws {
         for arguments in [["--prefix"], ["", "--prefix"], ["--from-key"], []] {
             let error = #expect(throws: (any Error).self) { try DeleteCommand.parse(arguments) }
-            #expect(error.map { DeleteCommand.message(for: $0) }?.contains("del --all") == true)
+            #expect(error.map { DeleteCommand.message(for: $0) }?.contains("write --all") == true)
         }
         let request = try DeleteCommand.parse(["--all"]).request
         #expect(request.key == .init([0]) && request.rangeEnd == .init([0]))

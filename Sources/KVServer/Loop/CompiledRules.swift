@@ -26,12 +26,6 @@ struct CompiledRules {
             do throws(InvalidRuleError) {
                 let rule = if let rule = known[text] { rule } else { try ValidationRule(text) }
                 compiled[text] = rule
-                // Older members cannot parse an extended rule, and all members must reach the same
-                // verdict.
-                guard stored.allowsExtendedRules || !rule.isExtended else {
-                    faults.append("\(key): the rule needs cluster version 6")
-                    continue
-                }
                 rules.append((prefix, rule))
             } catch {
                 faults.append("\(key): \(error)")
@@ -48,10 +42,6 @@ struct CompiledRules {
         guard key.isReservedKey else { return key }
         return key.starts(with: ReservedKeys.newValues)
             ? key.dropFirst(ReservedKeys.newValues.count) : nil
-    }
-
-    @Sendable static func isExtendedRule(_ text: ArraySlice<UInt8>) -> Bool {
-        (try? ValidationRule(Array(text)))?.isExtended == true
     }
 
     func validationError(of value: ArraySlice<UInt8>, under key: ArraySlice<UInt8>) -> EtcdError? {

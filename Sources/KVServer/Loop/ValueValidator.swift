@@ -41,8 +41,7 @@ final class ValueValidator: @unchecked Sendable {
     var checks: ValueChecks {
         ValueChecks(
             applies: { [unowned self] in applies(to: $0) },
-            revision: { [unowned self] in revision },
-            isExtendedRule: CompiledRules.isExtendedRule)
+            revision: { [unowned self] in revision })
     }
 
     private func applies(to key: ArraySlice<UInt8>) -> Bool {

@@ -7,8 +7,8 @@ enum JoinInquiry {
     /// The outcome of an inquiry.
     enum Reply: Equatable, Sendable {
         case response(PeerJoin.Response)
-        /// The peer closed the connection without responding. Release `00d0c9c` does this, and so
-        /// do a proxy without its member, and a member that is about to start listening.
+        /// The peer closed the connection without responding. A proxy without its member does this,
+        /// and so does a member that is about to start listening.
         case closed
         /// One side has rejected the other's certificate.
         case certificateRejected(reason: String)

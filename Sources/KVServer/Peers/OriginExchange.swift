@@ -9,8 +9,7 @@ import NIOCore
 
 /// A member's `RestoreOrigin`, sent on a separate peer connection.
 ///
-/// Layout: the record, then the sender's clock u64. The response is one zero byte. Releases up to
-/// 0.8.0 close the connection instead.
+/// Layout: the record, then the sender's clock u64. The response is one zero byte.
 struct OriginNotice: Equatable, Sendable {
     static let response: [UInt8] = [0]
     private static let clockBytes: Int = 8

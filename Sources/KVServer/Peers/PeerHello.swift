@@ -9,8 +9,8 @@ import NIOCore
 /// Layout, little-endian: magic (8 bytes), lowest and highest protocol version u16 each, link kind
 /// u8, cluster id u64, sender id u64, receiver id u64, directory id 2 × u64, incarnation u64. Then
 /// follow the sender's capabilities u32, its peer URL with length u32, and its optional
-/// ``DirectoryRecord`` for the receiver. Release `00d0c9c` neither sends nor reads these last
-/// fields.
+/// ``DirectoryRecord`` for the receiver. A hello without them still decodes, so that its
+/// sender gets a refusal with a remedy.
 struct PeerHello: Equatable, Sendable {
     /// The purpose of a connection. Snapshots use a separate one, so that they never delay
     /// heartbeats.
@@ -30,7 +30,7 @@ struct PeerHello: Equatable, Sendable {
     var receiver: MemberID
     var directoryID: DirectoryID
     var incarnation: UInt64
-    var abilities = PeerFeatures.all
+    var capabilities = PeerCapabilities()
     /// The sender's peer URL; empty if it sent none.
     var url = ""
     /// The sender's record of the receiver's data directory.
@@ -47,7 +47,7 @@ struct PeerHello: Equatable, Sendable {
         ] {
             buffer.writeInteger(value, endianness: .little)
         }
-        buffer.writeInteger(abilities.rawValue, endianness: .little)
+        buffer.writeInteger(capabilities.bits, endianness: .little)
         buffer.writeInteger(UInt32(url.utf8.count), endianness: .little)
         buffer.writeString(url)
         if let record { buffer.writeBytes(record.encode()) }
@@ -92,8 +92,8 @@ struct PeerHello: Equatable, Sendable {
         receiver = numbers[2]
         directoryID = DirectoryID(high: numbers[3], low: numbers[4])
         incarnation = numbers[5]
-        abilities = PeerFeatures(
-            rawValue: frame.readInteger(endianness: .little, as: UInt32.self) ?? 0)
+        capabilities = PeerCapabilities(
+            bits: frame.readInteger(endianness: .little, as: UInt32.self) ?? 0)
         guard let length = frame.readInteger(endianness: .little, as: UInt32.self) else { return }
         guard let bytes = frame.readBytes(length: Int(length)),
             let url = String(validating: bytes, as: UTF8.self)
@@ -108,9 +108,8 @@ struct PeerHello: Equatable, Sendable {
 /// Layout: status u8 (0 welcome, 1 rejected, 2 removed from the cluster). A rejection continues
 /// with the reason in UTF-8. A welcome continues with the protocol version u16 and the responder's
 /// incarnation u64. Then follow its capabilities u32, its quota u64 and its optional
-/// ``DirectoryRecord`` for the receiver. Release `00d0c9c` neither sends nor reads these last
-/// fields. The highest byte of the capabilities is the responder's limit on the cluster version, or
-/// 0; earlier releases ignore it.
+/// ``DirectoryRecord`` for the receiver. The highest byte of the capabilities is the responder's
+/// limit on the cluster version, or 0.
 enum PeerWelcome: Equatable, Sendable {
     private static let limitShift: UInt32 = 24
 
@@ -128,8 +127,8 @@ enum PeerWelcome: Equatable, Sendable {
             buffer.writeInteger(version, endianness: .little)
             buffer.writeInteger(incarnation, endianness: .little)
             let limit: UInt32 = UInt32(profile.versionLimit ?? 0) << Self.limitShift
-            buffer.writeInteger(profile.features.rawValue | limit, endianness: .little)
-            buffer.writeInteger(profile.quotaBytes ?? 0, endianness: .little)
+            buffer.writeInteger(PeerCapabilities(of: profile).bits | limit, endianness: .little)
+            buffer.writeInteger(profile.quotaBytes, endianness: .little)
             if let record { buffer.writeBytes(record.encode()) }
         case .rejected(let reason):
             buffer.writeInteger(UInt8(1))
@@ -153,8 +152,8 @@ enum PeerWelcome: Equatable, Sendable {
             self = .welcome(
                 version: version, incarnation: incarnation,
                 profile: PeerProfile(
-                    features: PeerFeatures(rawValue: abilities % (1 << Self.limitShift)),
-                    quotaBytes: quota == 0 ? nil : quota,
+                    clusterVersion: PeerCapabilities(bits: abilities).clusterVersion,
+                    quotaBytes: quota,
                     versionLimit: limit == 0 ? nil : limit),
                 record: DirectoryRecord.decode(ArraySlice(frame.readableBytesView)))
         case 1: self = .rejected(reason: String(buffer: frame))

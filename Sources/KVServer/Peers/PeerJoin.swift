@@ -5,8 +5,7 @@ import MartletRaftCore
 /// A request for the cluster and member IDs that belong to some peer URLs. A member sends it when
 /// it has no data or suspects a duplicate bootstrap.
 ///
-/// Layout: magic (8 bytes), count u32, peer URLs × {length u32, UTF-8}. Release `00d0c9c` closes
-/// the connection instead of responding.
+/// Layout: magic (8 bytes), count u32, peer URLs × {length u32, UTF-8}.
 struct PeerJoin: Equatable, Sendable {
     private static let magic = Array("MARTJOIN".utf8)
 

@@ -234,9 +234,7 @@ final class PeerLink {
             logger.info("connected to peer")
             report(.connected(profile, incarnation: incarnation, record: record))
             echoSentAt = nil
-            if profile.features.contains(.echoes), let channel = self.channel {
-                sendEcho(on: channel)
-            }
+            if let channel = self.channel { sendEcho(on: channel) }
         case .rejected(let reason):
             if reason != lastRejection {
                 logger.error("the peer rejected this member: \(reason)")

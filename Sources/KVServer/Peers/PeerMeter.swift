@@ -30,9 +30,8 @@ struct PeerMeter {
     }
 }
 
-/// A ping that the peer's process sends back (`PeerFeatures.echoes`). A leader appends the members
-/// that it hears (count u32, IDs × u64), so that any member can tell an operator. Releases up to
-/// 0.6.0 append nothing, and ignore the list.
+/// A ping that the peer's process sends back. A leader appends the members
+/// that it hears (count u32, IDs × u64), so that any member can tell an operator.
 ///
 /// The kernel's own round-trip estimate is unsuitable: on a one-way connection it includes up to 40
 /// ms of delayed acknowledgement.

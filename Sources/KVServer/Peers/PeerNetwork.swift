@@ -2,6 +2,7 @@ import KVCore
 import Logging
 import MartletDurableLog
 import MartletRaftCore
+import MartletRelease
 import MartletReplica
 import MartletSocketTransport
 import NIOCore
@@ -175,9 +176,11 @@ final class PeerNetwork {
         let name = members.first { $0.id == peer }?.name ?? ""
         return """
             member \(String(peer, radix: 16)) ("\(name)") runs a release that does not support \
-            cluster version \(clusterVersion); upgrade it to the release that the other members run
+            cluster version \(requiredVersion); \(Release.upgradePath)
             """
     }
+
+    private var requiredVersion: UInt32 { max(clusterVersion, ClusterVersionRecord.minimumVersion) }
 
     /// Connects to added members and disconnects from removed ones.
     func membersChanged(_ status: MemberStatus) {
@@ -312,7 +315,7 @@ final class PeerNetwork {
                 but this is \(String(identity.memberID, radix: 16)); check the peer URLs
                 """
         }
-        guard hello.abilities.clusterVersion >= clusterVersion else {
+        guard hello.capabilities.clusterVersion >= requiredVersion else {
             return upgradeMessage(hello.sender)
         }
         if let record = hello.record, isContradicted(record) { return judge(record, in: hello) }

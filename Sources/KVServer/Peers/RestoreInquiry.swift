@@ -6,7 +6,7 @@ import NIOCore
 /// A request about a restore, sent on a separate peer connection.
 ///
 /// Layout: magic (8 bytes), kind u8, then the fields. The response is a `RestoreRecord`, or one
-/// zero byte for none. Older releases close the connection.
+/// zero byte for none.
 enum RestoreInquiry: Equatable, Sendable {
     /// Requests the receiver's record, and carries the sender's if it has one.
     case exchange(RestoreRecord?)

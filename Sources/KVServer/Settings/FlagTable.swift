@@ -176,7 +176,8 @@ enum FlagTable {
             .supported(
                 """
                 Keeps the cluster version from rising above this, so that an upgrade can be rolled \
-                back; 0 for no limit. One member's limit holds the cluster. Specific to Martlet.
+                back; at least 8, or 0 for no limit. One member's limit holds the cluster. \
+                Specific to Martlet.
                 """)),
 
         Flag(

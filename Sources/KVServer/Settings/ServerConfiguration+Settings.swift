@@ -1,5 +1,6 @@
 import KVCore
 import MartletDataDirectory
+import MartletRelease
 import MartletReplica
 import MartletSettings
 import MartletSocketTransport
@@ -204,6 +205,11 @@ extension ServerConfiguration {
         replica.placement = try placement(settings)
         let versionLimit: Int64 = try settings.number(
             "max-cluster-version", in: 0...Int64(ClusterVersionRecord.newestVersion))
+        if (1..<Int64(ClusterVersionRecord.minimumVersion)).contains(versionLimit) {
+            throw .settings(
+                "\(settings.source("max-cluster-version")) is below \(ClusterVersionRecord.minimumVersion), the lowest version that this release serves",
+                remedy: "remove it; to keep a way back, upgrade through \(Release.oldestPeer)")
+        }
         if versionLimit > 0 { replica.versionLimit = UInt8(versionLimit) }
         replica.maxTxnOperations = Int(try settings.number("max-txn-ops", in: 1...Int64.max))
         switch settings.number("quota-backend-bytes") {

@@ -243,7 +243,7 @@ final class Node: @unchecked Sendable {
     private func waitForDrain(until deadline: NIODeadline) {
         let status = replica.status
         // A leader without a reachable successor starts no transfer, and need not wait.
-        let isFree = status.isLeader ? !status.isTransferring : !status.isDrainingForwards
+        let isFree = !status.isLeader || !status.isTransferring
         guard (isFree && clients.isIdle) || .now() >= deadline else {
             loop.scheduleTask(in: .milliseconds(2)) { self.waitForDrain(until: deadline) }
             return

@@ -18,8 +18,6 @@ public struct MemberStatus: Sendable {
     public var isLeader: Bool
     /// Whether this member is the leader and is transferring its leadership.
     public var isTransferring: Bool
-    /// Whether peers may still be forwarding writes for a term that this member led.
-    public var isDrainingForwards: Bool = false
     /// Whether this member is not a voter.
     public var isLearner: Bool
     /// The index of the last log entry.

@@ -26,7 +26,6 @@ extension Replica {
             }
             node.core.step(.receive(raft), now: node.now)
         case .forward(let term, let envelopes):
-            guard !envelopes.isEmpty else { return succession.drained(term, by: peer) }
             writes.proposeForwarded(envelopes, term: term, from: peer, &node)
         case .forwardRejected(let rejection):
             writes.forwardsRejected(rejection, &node)

@@ -36,7 +36,6 @@ extension Replica {
             clusterID: node.identity.clusterID, id: node.id, leader: node.core.leader,
             term: node.core.term,
             isLeader: node.core.isLeader, isTransferring: node.core.isTransferring,
-            isDrainingForwards: succession.owesRejections(node),
             isLearner: !node.core.configuration.isVoter(node.id), lastIndex: node.core.lastIndex,
             commitIndex: node.core.commitIndex, appliedIndex: node.store.appliedIndex,
             pendingWrites: writes.pending.count, revision: node.store.revision,

@@ -23,11 +23,6 @@ extension Replica {
             guard request.kind != .hashKV else { return node.fail(request.id, error, detail: "") }
             return awaitRound(request)
         }
-        if node.store.revision == 1, request.kind.keyChangingEntry != nil,
-            versionManager.holdsFirstWrite(request, node)
-        {
-            return
-        }
         route(request)
     }
 
@@ -71,6 +66,10 @@ extension Replica {
             if corruption.isAlarmed, request.kind.dependsOnData {
                 throw RequestFailure(.corrupt, detail: corruption.detail(node))
             }
+            if !node.hasMinimumVersion, request.changesStore {
+                guard !node.isBehind else { throw node.lagRefusal }
+                return versionManager.gatedRequests.add(request, node)
+            }
             switch request.kind {
             case .put, .deleteRange, .txn, .compact, .leaseGrant, .leaseRevoke:
                 try writes.accept(request, &node, &reads)
@@ -93,19 +92,14 @@ extension Replica {
             case .changeMembership: try membership.acceptRecord(request, &node, &writes)
             case .member(let kind): try membership.acceptChange(request, kind, &node, &writes)
             case .moveLeader: try transfers.accept(request, &node, &preference)
-            case .alarm: try writes.acceptAlarm(request, &node, &reads, corruption, versionManager)
-            case .auth(.change): writes.acceptAuthChange(request, &node, &versionManager)
+            case .alarm: try writes.acceptAlarm(request, &node, &reads, corruption)
+            case .auth(.change): writes.acceptAuthChange(request, &node)
             case .auth(let call): reads.pending.add(request, .auth(call, body: request.body), node)
-            case .extensionRequest(.purge): try writes.acceptPurge(request, &node, &versionManager)
+            case .extensionRequest(.purge): try writes.acceptPurge(request, &node)
             case .extensionRequest(let call):
-                try writes.acceptExtension(request, call, &node, &reads, &versionManager)
+                try writes.acceptExtension(request, call, &node, &reads)
             }
         } catch {
-            guard error != .extendedRule else {
-                return versionManager.hold(
-                    request, untilVersion: ClusterVersionRecord.versionWithPurgeAndDocumentRules,
-                    otherwise: error.detail, node)
-            }
             node.effects.append(.fail(request.id, error))
         }
     }
@@ -192,14 +186,6 @@ extension Replica {
 
     mutating func serveGatedRequests() {
         guard versionManager.gatedRequests.count > 0 else { return }
-        for (request, rejection) in versionManager.gatedRequests.takeDue(
-            under: node.store.versionRecord.clusterVersion, now: node.now)
-        {
-            if let rejection {
-                node.effects.append(.fail(request.id, rejection))
-            } else {
-                route(request)
-            }
-        }
+        for request in versionManager.gatedRequests.takeDue(&node) { route(request) }
     }
 }

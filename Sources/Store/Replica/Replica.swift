@@ -235,7 +235,8 @@ public struct Replica: ~Copyable {
         var deadline = max(node.core.nextDeadline, staleDirectoryCheck.silentUntil)
         deadline = min(deadline, min(writes.nextDeadline(node), reads.nextDeadline))
         deadline = min(deadline, min(leases.nextDeadline(node), watches.nextDeadline(node)))
-        deadline = min(deadline, min(announcer.nextDeadline, versionManager.nextDeadline(node)))
+        deadline = min(
+            deadline, min(announcer.nextDeadline, versionManager.gatedRequests.nextDeadline(node)))
         deadline = min(deadline, min(corruption.nextDeadline, diskSpace.nextDeadline))
         deadline = min(deadline, min(reports.nextDeadline(node), retention.nextDeadline(node)))
         deadline = min(deadline, min(preference.nextDeadline, deferredWorkDeadline))

@@ -69,9 +69,11 @@ public struct ReplicaSettings: Sendable {
     public var changeRetentionMilliseconds: UInt64 = 90 * 86_400_000
     /// The interval at which the leader expires old change records.
     public var changeExpiryIntervalMicroseconds: Microseconds = 3_600_000_000
-    /// The highest cluster version that this member supports. It is lowered only to simulate an
-    /// older release.
+    /// The highest cluster version that this member supports. Only simulated upgrades lower it.
     public var supportedVersion = ClusterVersionRecord.newestVersion
+    /// The cluster version that every peer must support, and that writes wait for. Only simulated
+    /// upgrades lower it.
+    public var minimumVersion: UInt32 = ClusterVersionRecord.minimumVersion
     /// The cluster version beyond which this member does not let the cluster go, so that an upgrade
     /// can be rolled back. It does not lower a version that is already higher.
     public var versionLimit: UInt8?
@@ -84,28 +86,9 @@ public struct ReplicaSettings: Sendable {
 
     /// The profile that a member with these settings sends to its peers.
     public var profile: PeerProfile {
-        guard supportedVersion > ClusterVersionRecord.firstVersion else { return .first }
-        var abilities = PeerFeatures.all
-        if supportedVersion < ClusterVersionRecord.versionWithUsers {
-            abilities.remove(.supportsUsers)
-        }
-        if supportedVersion < ClusterVersionRecord.versionWithChangeHistory {
-            abilities.remove(.supportsChangeHistory)
-        }
-        if supportedVersion < ClusterVersionRecord.versionWithIndirectPermissions {
-            abilities.remove(.checksIndirectPermissions)
-        }
-        if supportedVersion < ClusterVersionRecord.versionWithPurgeAndDocumentRules {
-            abilities.subtract([.purgesAndValidatesDocuments, .supportsPlacement])
-        }
-        if supportedVersion < ClusterVersionRecord.versionWithTokenRevocation {
-            abilities.subtract([.revokesTokens, .supportsStepDown, .reportsApplied])
-        }
-        if supportedVersion < ClusterVersionRecord.versionWithChangeIdentity {
-            abilities.remove(.recordsChangeIdentity)
-        }
-        return PeerProfile(
-            features: abilities, quotaBytes: store.quotaBytes, versionLimit: versionLimit)
+        PeerProfile(
+            clusterVersion: supportedVersion, quotaBytes: store.quotaBytes,
+            versionLimit: versionLimit)
     }
 
     /// Raises the request timeout for a long election timeout. A round trip may take nearly that

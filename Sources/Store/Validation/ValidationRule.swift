@@ -30,15 +30,6 @@ public struct ValidationRule: Sendable {
     /// Whether the rule applies only to the key that equals its prefix.
     public var isExact: Bool = false
 
-    /// Whether the rule needs cluster version 6. Members of earlier versions cannot read it.
-    public var isExtended: Bool {
-        switch kind {
-        case .properties, .env, .yamlSchema: true
-        case .schema(let schema): isExact || schema.isExtended
-        case .json, .yaml, .boolean, .duration, .url, .integer, .number, .choice, .pattern: isExact
-        }
-    }
-
     /// Warnings about the parts of the rule's schema that have no effect, such as unknown keywords.
     public var warnings: [String] {
         switch kind {

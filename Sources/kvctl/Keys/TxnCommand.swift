@@ -3,7 +3,6 @@ import FoundationEssentials
 import KVClient
 import MartletClientCommand
 import MartletSettings
-import MartletTextDecoding
 
 /// `kvctl txn`.
 struct TxnCommand: AsyncParsableCommand {
@@ -11,8 +10,8 @@ struct TxnCommand: AsyncParsableCommand {
         commandName: "txn", abstract: "Run an atomic transaction.",
         discussion: """
             Reads three sections from stdin, each ended by an empty line: comparisons, operations \
-            on success and operations on failure. The input is UTF-8, with Windows or Unix line \
-            endings.
+            on success and operations on failure. Lines end in LF or CRLF, and values keep \
+            their bytes.
 
               kvctl txn <<'END'
               mod("flag") = "0"
@@ -98,11 +97,7 @@ struct TxnCommand: AsyncParsableCommand {
             guard !line.contains(0x0d) else {
                 throw .usage("stdin has a carriage return within a line; end lines with LF or CRLF")
             }
-            let decoded: [UInt8]
-            do { decoded = try TextEncoding.utf8.decode(line) } catch {
-                throw .usage(#"stdin: \#(error), and write other bytes as "\xff""#)
-            }
-            guard try text.take(String(rawBytes: decoded)), interactive else { continue }
+            guard try text.take(String(rawBytes: line)), interactive else { continue }
             if let next = TxnText.Part(rawValue: part.rawValue + 1) { Output.note(next.prompt) }
         }
         return text.request

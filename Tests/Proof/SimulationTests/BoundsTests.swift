@@ -24,8 +24,8 @@ struct BoundsTests {
     private let fixed = [
         // The replica sets these from the no-op entry.
         "raft.noOpByteCount", "raft.noOpDigest",
-        // This depends on each member's release, which simulated operators change.
-        "supportedVersion",
+        // These depend on each member's release, which simulated operators change.
+        "supportedVersion", "minimumVersion",
         // `Scenario.priorities` draws this for each member.
         "placement.leaderPriority",
         // Rejects a request before it touches any state; `LimitedUserTests` covers each kind.

@@ -114,23 +114,18 @@ struct OverloadCheckTests {
         try world.checkBackup(1 << 41, .failure(failure), at: follower)
     }
 
-    @Test("an older release excuses a lagging follower only if it leads", arguments: [true, false])
-    func sheddingWithOlderRelease(leads: Bool) {
+    @Test("a lagging follower must send its clients away")
+    func lateShedding() {
         let others: [Member] = world.members.filter { $0 !== leader }
-        others[0].process?.olderPeers = [leads ? leader.id : others[1].id]
         world.recordMajorityApplied(others[0], 1 << 40, by: leader.position)
         world.runUntil(world.now + 13_000_000)
-        #expect(world.violation?.check == (leads ? nil : "Shedding"))
+        #expect(world.violation?.check == "Shedding")
     }
 
-    @Test("a voter of an older release counts as applied only as far as its log reaches")
-    func majorityWithOlderRelease() {
-        let others: [Member] = world.members.filter { $0 !== leader }
+    @Test("a leader may report only an index that a majority has applied")
+    func falseMajority() {
         for member in world.members { member.highestApplied = member === leader ? .max : 0 }
-        leader.process?.olderPeers = [others[0].id]
         world.checkStaleness(of: PeerCodec.encode(.majorityApplied(1)), sentBy: leader)
-        #expect(world.violation == nil)
-        world.checkStaleness(of: PeerCodec.encode(.majorityApplied(1 << 40)), sentBy: leader)
         #expect(world.violation?.check == "MajorityApplied")
     }
 

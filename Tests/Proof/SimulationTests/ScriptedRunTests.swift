@@ -118,7 +118,7 @@ struct ScriptedRunTests {
     @Test("a member with a stale directory may reject a forwarded write, but not forward one")
     func refusal() throws {
         let (simulation, leader, victim) = try runWithStaleCopy()
-        let refusal = PeerMessage.forwardRejected(.init(sequences: [1], reason: nil))
+        let refusal = PeerMessage.forwardRejected(.init(sequences: [1], term: 1, isDiskFull: false))
         simulation.checkOutdated(victim, sending: PeerCodec.encode(refusal), to: leader.position)
         #expect(simulation.violation == nil)
         let forward = PeerMessage.forward(term: 1, envelopes: [])

@@ -21,7 +21,6 @@ struct RuleRevisionTests {
                 kind: .put, origin: Origin(member: 1, boot: 1, sequence: 99), time: 1,
                 extras: extras[...], body: encoded(putRequest("p/ab", "v").encode)[...]))
         #expect(result.error?.code == (version == 6 ? .aborted : nil))
-        #expect(member.store.storedValidationRules().allowsExtendedRules == (version == 6))
     }
 
     @Test("a put is rejected only if its key's rule is newer than the rules it was checked against")

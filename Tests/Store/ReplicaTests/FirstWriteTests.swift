@@ -29,15 +29,19 @@ struct FirstWriteTests {
         #expect(cluster.nodes.allSatisfy { $0.status!.changeHistoryBytes > 0 })
     }
 
-    @Test("the first write proceeds if the cluster version cannot rise", arguments: [true, false])
-    func withoutVersion(isAbsent: Bool) throws {
-        let cluster = try TestCluster(size: 3, seed: 8) {
-            if !isAbsent, $0.identity.memberID == 3 { $0.clusterVersion = 1 }
-        }
-        if isAbsent { cluster.crash(2) }
+    @Test("the minimum version needs only a majority, and the first write waits for it")
+    func absentMembers() throws {
+        let cluster = try TestCluster(size: 3, seed: 8)
+        for position in 1...2 { cluster.crash(position) }
+        let early = cluster.put("early", "v", on: 0)
+        cluster.run(microseconds: 2 * cluster.settings.requestTimeoutMicroseconds)
+        #expect(cluster.error(early) == .noLeader)
+        try cluster.start(1)
         let put = putWithReason(cluster)
-        cluster.run(microseconds: isAbsent ? 2_500_000 : 1_500_000)
+        cluster.run(microseconds: 2_500_000)
         #expect(cluster.succeeded(put))
-        #expect(cluster.nodes[0].status?.clusterVersion == ClusterVersionRecord.firstVersion)
+        let status = try #require(cluster.nodes[0].status)
+        #expect(status.clusterVersion == ClusterVersionRecord.minimumVersion)
+        #expect(status.revision == 2 && status.changeHistoryBytes > 0)
     }
 }

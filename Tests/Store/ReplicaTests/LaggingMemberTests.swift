@@ -128,16 +128,6 @@ struct LaggingMemberTests {
         #expect(cluster.nodes[follower].status?.revision == cluster.nodes[leader].status?.revision)
     }
 
-    @Test("under an older leader, a stalled disk counts")
-    func olderLeader() throws {
-        let (cluster, leader, follower) = try started { $0.supportedVersion = 6 }
-        cluster.diskFreeAt[follower] = cluster.now + 4 * second
-        write(350, on: leader, of: cluster)
-        #expect(cluster.nodes[follower].status?.isBehind == true)
-        write(250, on: leader, of: cluster)
-        #expect(cluster.nodes[follower].status?.isBehind == false)
-    }
-
     @Test("a restarted member that catches up promptly refuses nothing")
     func restart() throws {
         let (cluster, leader, follower) = try started()

@@ -134,22 +134,4 @@ struct LeaderPriorityTests {
         let pauses = zip(times, times.dropFirst()).map { ($1 - $0) / Self.timeout }
         #expect(pauses == [5, 10, 20, 40, 60, 60])
     }
-
-    @Test("a member of an older release is sent no placement messages")
-    func olderRelease() throws {
-        let cluster = try TestCluster(size: 3, seed: 1) { node in
-            if node.identity.memberID == 1 {
-                node.clusterVersion = ClusterVersionRecord.versionWithChangeHistory
-            }
-            if node.identity.memberID == 3 { node.placement.leaderPriority = 100 }
-        }
-        var receivers: Set<Int> = []
-        cluster.tap = { _, to, frame in
-            if case .placement? = try? PeerCodec.decode(frame, from: 1, to: 2) {
-                receivers.insert(to)
-            }
-        }
-        cluster.run(microseconds: 5 * Self.timeout)
-        #expect(receivers == [1, 2])
-    }
 }

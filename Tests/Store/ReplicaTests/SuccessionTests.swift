@@ -43,31 +43,21 @@ struct SuccessionTests {
         let transfer = try Transfer(seed: 71)
         let cluster = transfer.cluster
         #expect(cluster.succeeded(transfer.put))
-        #expect(cluster.nodes[transfer.former].status!.isDrainingForwards)
         cluster.cut = []
         for frame in transfer.delayed {
             cluster.deliver(.peerFrame(MemberID(transfer.follower + 1), frame), to: transfer.former)
         }
-        #expect(!cluster.nodes[transfer.former].status!.isDrainingForwards)
         cluster.run(microseconds: 200_000)
         #expect(cluster.nodes.allSatisfy { $0.status!.revision == 2 })
     }
 
-    @Test("the former leader does not wait long for a follower's last forwarded write")
-    func noMarker() throws {
-        let transfer = try Transfer(seed: 72)
-        let cluster = transfer.cluster
-        #expect(cluster.nodes[transfer.former].status!.isDrainingForwards)
-        cluster.run(microseconds: cluster.settings.raft.electionTimeoutMicroseconds)
-        #expect(!cluster.nodes[transfer.former].status!.isDrainingForwards)
-    }
-
-    @Test("a late rejection without a term, as the first release sends, does not repeat the write")
-    func refusalWithoutTerm() throws {
+    @Test("a late rejection of the first attempt does not repeat the write")
+    func lateRejection() throws {
         let cluster = try TestCluster(size: 3, seed: 73)
         cluster.run(microseconds: 500_000)
         let former = try #require(cluster.leaderPosition)
         let (follower, target) = ((former + 1) % 3, (former + 2) % 3)
+        let term = try #require(cluster.nodes[former].status?.term)
         var sequences: [UInt64] = []
         cluster.tap = { from, to, frame in
             guard case .forward(_, let entries)? = try? PeerCodec.decode(frame, from: 1, to: 2),
@@ -82,7 +72,8 @@ struct SuccessionTests {
         cluster.deliver(.transferLeadership(to: MemberID(target + 1)), to: former)
         cluster.run(microseconds: 30_000)
         try #require(sequences.count == 2)
-        let rejection = PeerMessage.forwardRejected(.init(sequences: [sequences[0]], reason: nil))
+        let rejection = PeerMessage.forwardRejected(
+            .init(sequences: [sequences[0]], term: term, isDiskFull: false))
         cluster.deliver(.peerFrame(MemberID(former + 1), PeerCodec.encode(rejection)), to: follower)
         cluster.run(microseconds: 200_000)
         #expect(cluster.nodes[target].status!.revision == 2)

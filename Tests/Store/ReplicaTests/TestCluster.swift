@@ -180,6 +180,7 @@ final class TestCluster {
     private func settings(of position: Int) -> ReplicaSettings {
         var settings = settings
         settings.supportedVersion = nodes[position].clusterVersion
+        settings.minimumVersion = nodes.map(\.clusterVersion).reduce(settings.minimumVersion, min)
         settings.store.quotaBytes = nodes[position].quotaBytes ?? settings.store.quotaBytes
         settings.placement = nodes[position].placement
         return settings

@@ -6,7 +6,7 @@ import Testing
 
 @testable import MartletReplica
 
-/// Members of the first release and newer ones in one cluster.
+/// Members of several cluster versions in one cluster, with a minimum version that admits them all.
 @Suite("Upgrades")
 struct UpgradeTests {
     private func cluster(
@@ -54,28 +54,6 @@ struct UpgradeTests {
             cluster.nodes.allSatisfy {
                 $0.status?.clusterVersion == ClusterVersionRecord.newestVersion
             })
-    }
-
-    @Test("a validation rule that an older member cannot read waits for its upgrade")
-    func extendedRule() throws {
-        let cluster = try cluster(seed: 3) {
-            if $0.identity.memberID == 2 { $0.clusterVersion = 5 }
-            $0.valueChecks = ValueChecks(
-                applies: { _ in false }, revision: { 1 },
-                isExtendedRule: { $0.elementsEqual("env".utf8) })
-        }
-        func failure(storing rule: String) throws -> RequestFailure? {
-            let put = cluster.put("martlet/rules/a", rule, on: 0)
-            cluster.run(microseconds: 3_000_000)
-            guard case .failure(let failure) = try #require(cluster.responses[put]) else {
-                return nil
-            }
-            return failure
-        }
-        #expect(try failure(storing: "json") == nil)
-        #expect(try failure(storing: "env") == .extendedRule)
-        try upgrade(1, of: cluster)
-        #expect(try failure(storing: "env") == nil)
     }
 
     @Test("the cluster version does not rise while a member is down")
@@ -177,7 +155,7 @@ struct UpgradeTests {
         #expect(sequences.count == 1)
         func refuse(in term: Term) {
             let rejection = PeerMessage.ForwardRejection(
-                sequences: sequences, reason: .init(term: term, isDiskFull: true))
+                sequences: sequences, term: term, isDiskFull: true)
             let frame = PeerCodec.encode(.forwardRejected(rejection))
             cluster.deliver(.peerFrame(MemberID(leader + 1), frame), to: 1 - leader)
         }

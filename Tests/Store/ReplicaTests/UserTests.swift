@@ -322,30 +322,4 @@ struct UserTests {
         }
         #expect(cluster.leaderPosition == leader)
     }
-
-    @Test("auth changes are rejected until every member supports cluster version 3")
-    func olderMember() throws {
-        let cluster = try TestCluster(size: 3, seed: 27) {
-            $0.clusterVersion = $0.identity.memberID == 2 ? 2 : 3
-        }
-        cluster.run(microseconds: 3_000_000)
-        // The request first waits for the cluster version, which a new cluster raises shortly after
-        // startup.
-        #expect(throws: RequestFailure.self) {
-            try cluster.run(.addRole([1]), microseconds: 2_100_000)
-        }
-        try cluster.run(.addRole([2]))
-        #expect(cluster.nodes.allSatisfy { $0.status?.clusterVersion == 2 })
-        cluster.crash(1)
-        cluster.nodes[1].clusterVersion = 3
-        try cluster.start(1)
-        cluster.run(microseconds: 1_500_000)
-        func roleNames(of node: TestCluster.Node) -> [[UInt8]]? {
-            let auth: AuthState? = node.running?.replica.auth
-            return auth?.roleNames
-        }
-        #expect(cluster.nodes.allSatisfy { roleNames(of: $0) == [[2]] })
-        try cluster.run(.addRole([1]))
-        #expect(cluster.nodes.allSatisfy { roleNames(of: $0) == [[1], [2]] })
-    }
 }

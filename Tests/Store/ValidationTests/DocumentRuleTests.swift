@@ -10,7 +10,7 @@ struct DocumentRuleTests {
     }
 
     @Test(
-        "rules that older members cannot read need cluster version 6",
+        "every kind of rule keeps its text",
         arguments: [
             "env", "properties", "yaml-schema {}", "exact json", "exact schema {}",
             "schema {\(draft7)}", #"schema {"unevaluatedItems": true}"#,
@@ -20,18 +20,15 @@ struct DocumentRuleTests {
             ##"schema {"$anchor": "a", "items": {"$ref": "#a"}}"##,
             #"schema {"$schema": "https://json-schema.org/draft/2020-12/schema", "note": 1}"#,
         ])
-    func extended(text: String) throws {
+    func roundTrip(text: String) throws {
         let rule = try ValidationRule(text)
-        #expect(rule.isExtended && rule.text == text)
+        #expect(rule.text == text)
     }
 
-    @Test("rules of earlier releases need no new cluster version, and give the same results")
-    func released() throws {
+    @Test("a schema has lookaround, unlike a pattern rule, and takes no YAML")
+    func dialects() throws {
         let schema = ##"schema {"$id": "a", "format": "regex", "items": {"$ref": "a#"}, "x-a": 1}"##
-        for text in ["json", "yaml", "integer 1..2", "pattern a", schema] {
-            #expect(try !ValidationRule(text).isExtended)
-        }
-        #expect(try fault(schema, #""(?=a)""#) != nil)
+        #expect(try fault(schema, #""(?=a)""#) == nil)
         #expect(try fault("schema {}", "a: 1") != nil)
         #expect(throws: InvalidRuleError.self) { try ValidationRule("pattern (?=a)") }
     }
@@ -103,7 +100,6 @@ struct DocumentRuleTests {
     @Test("a schema's pattern may have any number of groups")
     func groups() throws {
         let rule = #"schema {"pattern": "^\#(String(repeating: "(a)", count: 101))$"}"#
-        #expect(try ValidationRule(rule).isExtended)
         #expect(try fault(rule, "\"\(String(repeating: "a", count: 101))\"") == nil)
         #expect(try fault(rule, #""a""#) != nil)
     }

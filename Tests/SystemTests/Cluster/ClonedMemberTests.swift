@@ -84,20 +84,6 @@ struct ClonedMemberTests {
         #expect(cluster.isRunning(2))
     }
 
-    @Test("a clone does not lock out a member whose start is not recorded yet")
-    func unrecordedStart() async throws {
-        // Cluster version 1 has no reports, so the moment after a start lasts for the whole test.
-        let cluster = try await ProcessCluster.started(
-            size: 3, extraArguments: ["--max-cluster-version", "1"])
-        try await checkServing(cluster)
-        let clone = try startClone(try copyDirectory(of: cluster), of: cluster)
-        try await eventually("both peers reject the clone") {
-            clone.errors.ranges(of: "a copy of its data directory is running").count >= 2
-        }
-        try await checkServing(cluster)
-        #expect(clone.isRunning, "\(clone.errors)")
-    }
-
     @Test(
         "a clone of a running member is rejected without flooding the log, and the original keeps serving"
     )

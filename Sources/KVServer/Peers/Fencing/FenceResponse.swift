@@ -1,8 +1,7 @@
 import MartletByteCoding
 import MartletReplica
 
-/// The response to a `Fence`, which is sent on a separate peer connection. Releases without fencing
-/// close the connection instead.
+/// The response to a `Fence`, which is sent on a separate peer connection.
 ///
 /// Layout: kind u8, then the fields.
 enum FenceResponse: Equatable, Sendable {

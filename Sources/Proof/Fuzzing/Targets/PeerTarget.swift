@@ -271,8 +271,10 @@ enum PeerTraffic {
             let message = Message(from: 2, to: 1, term: 2, body: body)
             return [0] + PeerCodec.encode(.raft(message, entryBytes: []))
         }
-            + [nil, .init(term: 2, isDiskFull: true)].map { reason in
-                [0] + PeerCodec.encode(.forwardRejected(.init(sequences: [1, 2], reason: reason)))
+            + [false, true].map { isFull in
+                [0]
+                    + PeerCodec.encode(
+                        .forwardRejected(.init(sequences: [1, 2], term: 2, isDiskFull: isFull)))
             }
     }()
 

@@ -21,7 +21,7 @@ extension Exemption {
     private var ceilingPermille: Int {
         switch self {
         case .completenessOfDeposedLeader, .noExpiryWithClockJumps, .undecidedOrderSearch,
-            .watchEndedByOverload, .timeForDiskSpace, .timeForFirstWrite, .timeForLostForward,
+            .watchEndedByOverload, .timeForDiskSpace, .timeForLostForward,
             .timeForVerdict, .saturatedLink, .timeForCatchUp, .splitWithAssumedWrites,
             .timeForLargeResponse, .timeForDelayedFrames, .timeForQuotaRetries,
             .timeForLaggingWatch:
@@ -36,7 +36,7 @@ extension Exemption {
         case .progressOfShortTimeout, .progressOfNewMember, .progressUnderNewLeader,
             .lockKeyPossiblyGranted:
             70
-        case .rejectedProbe, .lagWithOlderRelease: 90
+        case .rejectedProbe: 90
         case .watchEndedByAlarm, .backupDuringAlarm, .splitWithoutWaiting: 110
         case .timestampAfterFastClock, .permissionsOfChangedLease, .failoverAfterSnapshot: 140
         case .probeOfDamagedDisk: 150

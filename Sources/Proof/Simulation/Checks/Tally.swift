@@ -42,8 +42,8 @@ public enum Exemption: Int, CaseIterable, Sendable {
     case undecidedOrderSearch, abortedRange, watchEndedByAlarm, watchEndedByOverload
     case failoverWithClockJumps, failoverWithCorruption, failoverAfterSnapshot
     case progressOfShortTimeout, progressOfNewMember, progressUnderNewLeader
-    case rejectedProbe, timeForDiskSpace, timeForFirstWrite, timeForLostForward, timeForVerdict
-    case saturatedLink, timeForCatchUp, lagWithOlderRelease, backupWithoutQuorum, backupDuringAlarm
+    case rejectedProbe, timeForDiskSpace, timeForLostForward, timeForVerdict
+    case saturatedLink, timeForCatchUp, backupWithoutQuorum, backupDuringAlarm
     case restorationWithCorruption, splitOfDifferentSources, splitWithoutWaiting
     case splitWithJoiners, splitWithAssumedWrites, timeForLargeResponse
     case lockKeyInDoubt, lockKeyPossiblyGranted, readUnderEarlierConfiguration, timeForDelayedFrames

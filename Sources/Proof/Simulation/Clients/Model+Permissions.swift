@@ -19,6 +19,12 @@ extension Model {
     func directNeeds(of envelope: Envelope) throws -> [Need]? {
         guard envelope.origin.sequence != 0 else { return nil }
         let body = Data(envelope.body)
+        // Such an entry is refused as not capable, whatever keys it has.
+        if envelope.kind == .confirmedCommit || envelope.kind == .will,
+            clusterVersion < ClusterVersionRecord.versionWithChangeHistory
+        {
+            return [.user]
+        }
         switch envelope.kind {
         case .put: return needs(try Etcdserverpb_PutRequest(serializedBytes: body))
         case .deleteRange: return needs(try Etcdserverpb_DeleteRangeRequest(serializedBytes: body))

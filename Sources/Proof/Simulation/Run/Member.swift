@@ -30,10 +30,6 @@ final class Member {
         var cancelledWrites: Set<SimulatedRequestID> = []
         /// The first unapplied index that a leader reported as the majority's, and when it did.
         var missing: (index: LogIndex, since: Microseconds)?
-        /// The peers whose last profile shows a release that exchanges no applied indexes.
-        var olderPeers: Set<MemberID> = []
-        /// When the process last followed such a peer, on its own clock.
-        var followedOlderAt: Microseconds?
         /// The last heartbeat that the network delivered, with the time on the process's clock.
         var heartbeat: (term: Term, connection: UInt64, time: Microseconds)?
         /// The peers that have had no chance to check the directory since a restart.

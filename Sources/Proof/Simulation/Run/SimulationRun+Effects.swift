@@ -307,11 +307,6 @@ extension SimulationRun {
             guard network.connection(position, peer) != nil else { return }
             introduce(peer, to: member)
             let profile: PeerProfile = settings(of: members[peer]).profile
-            if profile.features.contains(.reportsApplied) {
-                member.process?.olderPeers.remove(members[peer].id)
-            } else {
-                member.process?.olderPeers.insert(members[peer].id)
-            }
             deliver(.peerProfile(MemberID(peer + 1), profile), to: member)
             // A new link to the leader frees the windows of lost writes.
             if member.process?.replica.leader == members[peer].id {

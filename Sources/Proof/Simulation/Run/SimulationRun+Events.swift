@@ -163,9 +163,6 @@ extension SimulationRun {
             execute(effect, of: member)
         }
         guard member.process === process else { return }
-        if let leader = process.replica.leader, process.olderPeers.contains(leader) {
-            process.followedOlderAt = member.clock.local(at: now)
-        }
         if isTimer { checkShedding(of: member) }
         if phase != .faults, process.replica.isLeader { noteHealedLeader() }
         let deadline = member.clock.time(ofLocal: process.replica.nextDeadline)

@@ -108,7 +108,6 @@ extension SimulationRun {
             allowances: [
                 (.timeForCatchUp, catchUpMicroseconds), (.timeForDiskSpace, diskSpaceMicroseconds),
                 (.timeForVerdict, verdictMicroseconds),
-                (.timeForFirstWrite, firstWriteMicroseconds),
                 (.timeForLostForward, lostForwardMicroseconds),
             ])
         log("\(healed.map { "n\($0 + 1)" }) are healed; the rest stays broken")
@@ -138,17 +137,6 @@ extension SimulationRun {
         guard scenario.disk.fillsEveryMicroseconds > 0 else { return 0 }
         let timeout = scenario.settings.raft.electionTimeoutMicroseconds
         return 2 * scenario.settings.diskSpaceRetryMicroseconds + timeout * UInt64(members.count)
-    }
-
-    /// A cluster's first write waits for a cluster version, which cannot rise while a member is
-    /// down.
-    private var firstWriteMicroseconds: Microseconds {
-        let isNew: Bool = healed.contains { position in
-            guard let status = members[position].process?.replica.status else { return false }
-            return status.revision == 1
-                && status.clusterVersion == ClusterVersionRecord.firstVersion
-        }
-        return isNew ? scenario.settings.requestTimeoutMicroseconds / 2 : 0
     }
 
     /// A forwarded write that a link loses without breaking, which TCP never does, holds its share

@@ -32,28 +32,21 @@ extension SimulationRun {
     private func checkMajority(hasApplied index: LogIndex, accordingTo leader: Member) {
         guard let voters = leader.process?.replica.configuration else { return }
         Check.majorityApplied.decided()
-        guard !hasMajority(of: voters, applied: index, leader) else { return }
+        guard !hasMajority(of: voters, applied: index) else { return }
         // One event can make the leader report the index first, and change the voters afterwards.
         if let earlier = leader.configurationBeforeEvent,
-            hasMajority(of: earlier, applied: index, leader)
+            hasMajority(of: earlier, applied: index)
         {
             return
         }
         report("MajorityApplied", "no majority of \(voters.voters) has applied \(index)")
     }
 
-    private func hasMajority(of voters: Configuration, applied index: LogIndex, _ leader: Member)
+    private func hasMajority(of voters: Configuration, applied index: LogIndex)
         -> Bool
     {
         let count: Int = voters.voters.count { members[Int($0) - 1].highestApplied >= index }
-        guard count < voters.quorumSize else { return true }
-        // An older release reports no applied index, so its log stands in for it.
-        let assumed: Int = voters.voters.count { id in
-            let voter: Member = members[Int(id) - 1]
-            return voter.highestApplied < index && leader.process?.olderPeers.contains(id) == true
-                && min(voter.durableState.synced.last.index, leader.highestApplied) >= index
-        }
-        return Exemption.lagWithOlderRelease.applies(if: count + assumed >= voters.quorumSize)
+        return count >= voters.quorumSize
     }
 
     /// Records that a member is told the index that a majority has applied.
@@ -79,11 +72,6 @@ extension SimulationRun {
                 && !process.replica.isEnding($0.stream)
         }
         guard hasWatcher || !process.replica.isBehind else { return }
-        // Under an older leader only a stalled disk counts, until the member's next review.
-        let review: Microseconds = scenario.settings.raft.electionTimeoutMicroseconds / 2
-        let hasOlderLeader: Bool =
-            process.followedOlderAt.map { member.clock.local(at: now) < $0 + review } ?? false
-        if Exemption.lagWithOlderRelease.applies(if: hasOlderLeader) { return }
         report("Shedding", "n\(member.id) keeps its clients, although it still lacks \(index)")
     }
 

@@ -8,6 +8,9 @@ extension SimulationRun {
     func settings(of member: Member) -> ReplicaSettings {
         var settings = scenario.settings
         settings.supportedVersion = member.clusterVersion
+        if scenario.machine.upgradeEveryMicroseconds > 0 {
+            settings.minimumVersion = scenario.machine.olderClusterVersion
+        }
         settings.versionLimit = member.versionLimit
         settings.store.quotaBytes = member.quotaBytes ?? settings.store.quotaBytes
         settings.placement.leaderPriority = priority(of: member)
@@ -52,6 +55,8 @@ extension SimulationRun {
     /// member may be excluded, because the leader can miss the downgrade.
     func checkUpgraded(_ ids: [MemberID], _ rules: ClusterVersionRecord) throws(Violation) {
         Check.upgrades.decided()
+        // Every member supports the minimum, also one that has yet to start.
+        guard rules.clusterVersion > settings(of: members[0]).minimumVersion else { return }
         for id in ids where members[Int(id) - 1].highestVersionEver < rules.clusterVersion {
             throw Violation("Upgrades", "the cluster version rose beyond what n\(id) allows")
         }

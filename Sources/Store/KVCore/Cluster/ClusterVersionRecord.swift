@@ -5,7 +5,7 @@ import MartletByteCoding
 ///
 /// As the body of a `clusterVersion` entry, little-endian: version u32, quota u64.
 public struct ClusterVersionRecord: Equatable, Sendable {
-    /// The cluster version of release `00d0c9c`, used while any member may run that release.
+    /// The version in which a new cluster starts, and in which release `00d0c9c` has stored its data.
     public static let firstVersion: UInt32 = 1
     /// The first version with timestamped envelopes and a replicated cluster version and quota.
     public static let versionWithReplicatedQuota: UInt32 = 2
@@ -16,13 +16,14 @@ public struct ClusterVersionRecord: Equatable, Sendable {
     /// The first version in which apply checks the permissions of rollouts and of leases with a
     /// last will (`Store+IndirectPermissions`).
     public static let versionWithIndirectPermissions: UInt32 = 5
-    /// The first version with history purges, validation rules for one key, and the rule types and
-    /// JSON Schema drafts that release `71f2882` cannot read.
+    /// The first version with history purges, validation rules for one key, and the document rules.
     public static let versionWithPurgeAndDocumentRules: UInt32 = 6
     /// The first version in which disabling authentication invalidates all tokens.
     public static let versionWithTokenRevocation: UInt32 = 7
     /// The first version in which the change history records a `ChangeIdentity`.
     public static let versionWithChangeIdentity: UInt32 = 8
+    /// The lowest version at which this release accepts writes. It only replays the lower ones.
+    public static let minimumVersion: UInt32 = versionWithChangeIdentity
     /// The highest cluster version that this release supports.
     public static let newestVersion = versionWithChangeIdentity
 

@@ -15,18 +15,11 @@ public struct StoredValidationRules: Sendable {
     public var rules: [(prefix: [UInt8], text: [UInt8])] = []
     /// The revision at which a rule was last changed or deleted.
     public var revision: Int64 = 0
-    /// Whether the cluster version permits the rules that release `71f2882` cannot read.
-    public var allowsExtendedRules: Bool = false
 }
 
 extension Store {
     /// Whether any validation rule exists.
     @inlinable public var hasValidationRules: Bool { extensionState.hasRules }
-
-    /// Whether all members can read exact rules, document rules and older JSON Schema drafts.
-    public var allowsExtendedRules: Bool {
-        versionRecord.clusterVersion >= ClusterVersionRecord.versionWithPurgeAndDocumentRules
-    }
 
     /// A token that changes when a rule or retention setting changes, or the store is replaced.
     public var reservedKeysState: ReservedKeysState {
@@ -77,8 +70,7 @@ extension Store {
     /// Returns the unparsed validation rules.
     public func storedValidationRules() -> StoredValidationRules {
         var stored = StoredValidationRules(
-            revision: extensionState.reservedKeys.ruleDeletion,
-            allowsExtendedRules: allowsExtendedRules)
+            revision: extensionState.reservedKeys.ruleDeletion)
         guard supportsChangeHistory else { return stored }
         visit(below: ReservedKeys.rules) { prefix, version in
             stored.rules.append((prefix, version.withValue { [UInt8]($0) }))
@@ -131,7 +123,8 @@ extension Store {
     /// Returns the revision at which a rule that may apply to a key last changed, or nil if there
     /// is none.
     private func lastRuleChange(for key: ArraySlice<UInt8>) -> Int64? {
-        guard allowsExtendedRules else {
+        guard versionRecord.clusterVersion >= ClusterVersionRecord.versionWithPurgeAndDocumentRules
+        else {
             return extensionState.reservedKeys.ruleRevisions.entry(for: key)?.value
         }
         // The longest prefix may hold another key's exact rule, and apply does not read rules.

@@ -4,49 +4,13 @@ import MartletRaftCore
 /// The cluster version and the quota (`ClusterVersionRecord`), which the leader derives from the
 /// members' profiles.
 ///
-/// Invariant: the version only rises, and only to one that every member supports and allows.
+/// Invariant: the version only rises, and beyond the minimum only to one that every member supports
+/// and allows. New clusters, restores and old data start below the minimum.
 struct ClusterVersionManager: ~Copyable {
     /// The index and version of the last cluster version entry that this leader proposed.
     private var lastProposal: (index: LogIndex, version: UInt32) = (0, 0)
-    /// Requests that wait for a newer cluster version.
+    /// The writes that wait for the minimum version.
     var gatedRequests = VersionGatedRequests()
-    /// The time until which a new cluster's first writes wait for its version. Nil before the first
-    /// write.
-    private var firstWritesDeadline: Microseconds?
-
-    func nextDeadline(_ node: borrowing NodeState) -> Microseconds {
-        gatedRequests.count > 0
-            ? gatedRequests.nextDeadline(
-                under: node.store.versionRecord.clusterVersion, now: node.now) : .max
-    }
-
-    /// Holds a request until the cluster version reaches `version`, or fails it after a short wait.
-    mutating func hold(
-        _ request: ClientRequest, untilVersion version: UInt32, otherwise detail: String,
-        _ node: borrowing NodeState
-    ) {
-        let deadline = min(
-            node.now + VersionGatedRequests.maxWaitMicroseconds, node.deadline(of: request).time)
-        gatedRequests.add(
-            request, for: version, otherwise: failure(needing: version, detail, node),
-            during: node.now...max(deadline, node.now))
-    }
-
-    /// The failure of a request that needs a higher cluster version. `detail` applies unless an
-    /// operator holds the version.
-    func failure(needing version: UInt32, _ detail: String, _ node: borrowing NodeState)
-        -> RequestFailure
-    {
-        guard let limit = limit(node), limit < version else {
-            return RequestFailure(.notCapable, detail: detail)
-        }
-        return RequestFailure(
-            .notCapable,
-            detail: """
-                this needs cluster version \(version), but a member has --max-cluster-version \
-                \(limit); to finalize the upgrade, restart the members without that setting
-                """)
-    }
 
     /// The lowest limit that this member or another member has set.
     func limit(_ node: borrowing NodeState) -> UInt32? {
@@ -55,26 +19,6 @@ struct ClusterVersionManager: ~Copyable {
             limits.append(node.peerProfiles[member]?.versionLimit)
         }
         return limits.compactMap { $0 }.min().map(UInt32.init)
-    }
-
-    /// Holds the first writes of a new cluster, and returns whether it holds this one.
-    ///
-    /// A new cluster starts at version 1 and raises it shortly after it starts serving. A write in
-    /// between would lose its author and reason, and be missing from the change history. The write
-    /// does not wait if a member is known to be too old.
-    mutating func holdsFirstWrite(_ request: ClientRequest, _ node: borrowing NodeState) -> Bool {
-        let version = ClusterVersionRecord.versionWithChangeHistory
-        guard node.store.versionRecord.clusterVersion == ClusterVersionRecord.firstVersion,
-            node.settings.supportedVersion >= version, (limit(node) ?? .max) >= version,
-            node.peerProfiles.values.allSatisfy({ $0.features.clusterVersion >= version })
-        else { return false }
-        let end = firstWritesDeadline ?? node.now + VersionGatedRequests.maxWaitMicroseconds
-        firstWritesDeadline = end
-        guard node.now < end else { return false }
-        // Leave half of the request's time for the write itself.
-        let deadline = min(end, (node.now + node.deadline(of: request).time) / 2)
-        gatedRequests.add(request, for: version, otherwise: nil, during: node.now...deadline)
-        return true
     }
 
     /// Proposes a new cluster version or quota if the members' profiles call for one.
@@ -97,14 +41,14 @@ struct ClusterVersionManager: ~Copyable {
     }
 
     /// Returns the newest version that all members support and allow. A disconnected member may
-    /// run any release, so it keeps the version from rising.
+    /// support only the minimum, so it keeps the version from rising further.
     private func commonVersion(_ node: borrowing NodeState) -> UInt32 {
-        let current = node.store.versionRecord.clusterVersion
+        let current = max(node.store.versionRecord.clusterVersion, node.settings.minimumVersion)
         guard current < node.settings.supportedVersion else { return current }
         var common = min(node.settings.supportedVersion, limit(node) ?? .max)
         for member in node.core.configuration.members where member != node.id {
             guard node.connectedPeers.contains(member) else { return current }
-            common = min(common, (node.peerProfiles[member] ?? .first).features.clusterVersion)
+            common = min(common, node.peerProfiles[member]?.clusterVersion ?? current)
         }
         return max(common, current)
     }
@@ -132,9 +76,9 @@ struct ClusterVersionManager: ~Copyable {
     /// not.
     func canFollow(_ peer: MemberID, _ node: borrowing NodeState) -> Bool {
         let version = max(
-            node.store.versionRecord.clusterVersion,
+            node.store.versionRecord.clusterVersion, node.settings.minimumVersion,
             lastProposal.index > node.store.appliedIndex ? lastProposal.version : 0)
-        return node.peerProfiles[peer].map { $0.features.clusterVersion >= version } ?? true
+        return node.peerProfiles[peer].map { $0.clusterVersion >= version } ?? true
     }
 
     /// Initializes a new leader from the last timestamp and any unapplied cluster version in its

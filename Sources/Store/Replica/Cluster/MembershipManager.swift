@@ -88,11 +88,6 @@ struct MembershipManager: ~Copyable {
                     .noLeader,
                     detail: "a membership change needs a leader; check that a majority is running")
             }
-            guard node.peerProfiles[leader]?.features.contains(.changesMembers) ?? false else {
-                throw RequestFailure(
-                    .notCapable,
-                    detail: "the leader runs an older release; upgrade it or transfer leadership")
-            }
             let call = PeerMessage.MemberRequest(
                 boot: node.boot, sequence: sequence, kind: kind, body: request.body)
             node.effects.append(

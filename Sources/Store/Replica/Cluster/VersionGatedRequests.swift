@@ -1,51 +1,69 @@
+import EtcdWire
+import KVCore
 import MartletRaftCore
 
-/// Requests that need a higher cluster version. They wait briefly before they are rejected, because
-/// a new cluster raises its version just after startup.
+/// The writes that wait for the minimum cluster version, which a leader proposes as soon as it is
+/// elected. An earlier write would lose its author and reason, or be refused by apply.
 struct VersionGatedRequests: ~Copyable {
     private struct Item {
         let request: ClientRequest
-        let version: UInt32
-        /// The failure at the deadline, or nil if the request then proceeds under the older
-        /// version.
-        let failure: RequestFailure?
         let since: Microseconds
         let deadline: Microseconds
     }
-
-    static let maxWaitMicroseconds: Microseconds = 2_000_000
 
     private var items: [Item] = []
 
     var count: Int { items.count }
 
-    /// Returns when the next request is due under this cluster version.
-    func nextDeadline(under version: UInt32, now: Microseconds) -> Microseconds {
-        items.reduce(.max) { min($0, $1.version <= version ? now : $1.deadline) }
+    func nextDeadline(_ node: borrowing NodeState) -> Microseconds {
+        guard !items.isEmpty else { return .max }
+        return node.hasMinimumVersion ? node.now : items.reduce(.max) { min($0, $1.deadline) }
     }
 
-    mutating func add(
-        _ request: ClientRequest, for version: UInt32, otherwise rejection: RequestFailure?,
-        during wait: ClosedRange<Microseconds>
-    ) {
+    mutating func add(_ request: ClientRequest, _ node: borrowing NodeState) {
         items.append(
-            Item(
-                request: request, version: version, failure: rejection, since: wait.lowerBound,
-                deadline: wait.upperBound))
+            Item(request: request, since: node.now, deadline: node.deadline(of: request).time))
     }
 
     mutating func cancel(_ request: RequestID) { items.removeAll { $0.request.id == request } }
 
-    /// Removes and returns the requests that can now proceed or must be rejected.
-    mutating func takeDue(
-        under version: UInt32, now: Microseconds
-    ) -> [(request: ClientRequest, refusal: RequestFailure?)] {
-        let due = items.filter { $0.version <= version || $0.deadline <= now }
-        items.removeAll { $0.version <= version || $0.deadline <= now }
-        return due.map { item in
-            var request = item.request
+    /// Fails the requests whose time is up, and returns those that can now proceed.
+    mutating func takeDue(_ node: inout NodeState) -> [ClientRequest] {
+        let now: Microseconds = node.now
+        for item in items where item.deadline <= now {
+            node.fail(
+                item.request.id, .noLeader,
+                detail: "the cluster has yet to start, so nothing was written; check that a "
+                    + "majority of the members is running and can reach each other")
+        }
+        items.removeAll { $0.deadline <= now }
+        guard node.hasMinimumVersion else { return [] }
+        defer { items = [] }
+        return items.map { item in
+            var request: ClientRequest = item.request
             request.waitedMicroseconds += now - item.since
-            return (request, item.version <= version ? nil : item.failure)
+            return request
+        }
+    }
+}
+
+extension NodeState {
+    var hasMinimumVersion: Bool { store.versionRecord.clusterVersion >= settings.minimumVersion }
+}
+
+extension ClientRequest {
+    /// Whether it changes the store. Changes of the membership do not count.
+    var changesStore: Bool {
+        switch kind {
+        case .put, .deleteRange, .compact, .leaseGrant, .leaseRevoke, .auth(.change),
+            .extensionRequest(.purge):
+            true
+        case .txn: (try? TxnRequest(decoding: body[...]))?.isReadOnly == false
+        case .alarm: ((try? AlarmRequest(decoding: body[...]))?.action ?? .get) != .get
+        case .extensionRequest(let call): call.entry != nil
+        case .range, .leaseKeepAlive, .leaseTimeToLive, .leaseLeases, .memberList, .hashKV,
+            .barrier, .probe, .changeMembership, .member, .moveLeader, .auth:
+            false
         }
     }
 }

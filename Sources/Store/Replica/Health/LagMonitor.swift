@@ -39,13 +39,9 @@ struct LagMonitor: ~Copyable {
         let voters: Configuration = node.core.configuration
         var applied: [LogIndex] = voters.isVoter(node.id) ? [node.store.appliedIndex] : []
         var lagging: [MemberID] = []
-        for (peer, match) in node.core.peerMatches {
-            // An older release reports nothing, and is assumed to apply as fast as this member.
-            var index: LogIndex = min(match, node.store.appliedIndex)
-            if node.reportsApplied(peer) {
-                index = reported[peer] ?? 0
-                if index < node.core.commitIndex { lagging.append(peer) }
-            }
+        for (peer, _) in node.core.peerMatches {
+            let index: LogIndex = reported[peer] ?? 0
+            if index < node.core.commitIndex { lagging.append(peer) }
             if voters.isVoter(peer) { applied.append(index) }
         }
         let majority: LogIndex = applied.sorted().dropLast(voters.quorumSize - 1).last ?? 0
@@ -80,9 +76,7 @@ struct LagMonitor: ~Copyable {
         // The newest overdue index stands for the earlier ones.
         missing.removeFirst(max(0, overdue - 1))
         let leader: MemberID? = node.core.isLeader ? nil : node.core.leader
-        let hasOlderLeader: Bool =
-            leader.flatMap { node.peerProfiles[$0] }?.features.contains(.reportsApplied) == false
-        if hasOlderLeader ? node.isDiskStalled : overdue > 0 { behindUntil = node.now + timeout }
+        if overdue > 0 { behindUntil = node.now + timeout }
 
         let isActive: Bool = node.core.isLeader || !missing.isEmpty || node.now < behindUntil
         nextDeadline = isActive ? node.now + timeout / Self.reviewsPerElectionTimeout : .max
@@ -100,10 +94,6 @@ struct LagMonitor: ~Copyable {
 }
 
 extension NodeState {
-    fileprivate func reportsApplied(_ peer: MemberID) -> Bool {
-        peerProfiles[peer]?.features.contains(.reportsApplied) == true
-    }
-
     /// The failure of a request that this member has not executed, because it is behind.
     var lagRefusal: RequestFailure {
         let cause: String =

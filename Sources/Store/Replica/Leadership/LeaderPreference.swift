@@ -50,11 +50,7 @@ struct LeaderPreference: ~Copyable {
 
     mutating func peerConnected(_ peer: MemberID, _ node: inout NodeState) {
         healthySince[peer] = nil
-        if node.announcesPlacement(to: peer) {
-            announce(to: peer, &node)
-        } else {
-            node.placements.announcements[peer] = nil  // The peer was downgraded.
-        }
+        announce(to: peer, &node)
         peersChanged(&node)
     }
 
@@ -136,7 +132,7 @@ struct LeaderPreference: ~Copyable {
             node.usesPriorities ? node.now + timeout / Self.reviewsPerElectionTimeout : .max
         if canLead(node) != announced.canLead || node.now >= announced.time + timeout {
             announced = (canLead(node), node.now)
-            for peer in node.core.configuration.members where node.announcesPlacement(to: peer) {
+            for peer in node.core.configuration.members where node.connectedPeers.contains(peer) {
                 announce(to: peer, &node)
             }
         }
@@ -211,10 +207,5 @@ extension NodeState {
             || core.configuration.members.contains {
                 placements.priority(of: $0) != MemberPlacement.defaultPriority
             }
-    }
-
-    /// Whether the peer supports the `placement` and `leaderHold` messages.
-    func announcesPlacement(to peer: MemberID) -> Bool {
-        peerProfiles[peer]?.features.contains(.supportsPlacement) == true
     }
 }

@@ -34,10 +34,8 @@ struct LeadershipTransfers: ~Copyable {
             return node.respond(request.id, [])
         }
         // This arrives before `timeoutNow`, because both use the same connection.
-        if node.announcesPlacement(to: target) {
-            let hold: [UInt8] = PeerCodec.encode(.leaderHold(node.core.term + 1))
-            node.effects.append(.sendPeer(to: target, frame: hold))
-        }
+        let hold: [UInt8] = PeerCodec.encode(.leaderHold(node.core.term + 1))
+        node.effects.append(.sendPeer(to: target, frame: hold))
         node.core.step(.transferLeadership(to: target), now: node.now)
         moves.append((request.id, target))
     }

@@ -86,10 +86,9 @@ struct LeaseManager: ~Copyable {
         guard let leader = node.core.leader, node.canForward else { return }
         // Always send the user, because the leader may have enabled authentication before this
         // member has.
-        let knowsUsers = node.peerProfiles[leader]?.features.contains(.supportsUsers) ?? false
         let call = PeerMessage.LeaseRequest(
             context: context, purpose: read.purpose, lease: read.lease,
-            principal: knowsUsers ? read.principal : nil)
+            principal: read.principal)
         node.effects.append(.sendPeer(to: leader, frame: PeerCodec.encode(.leaseRequest(call))))
     }
 

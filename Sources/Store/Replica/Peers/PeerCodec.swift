@@ -18,12 +18,11 @@ package enum PeerCodec {
         case readIndexRequest = 10
         case readIndexResponse = 11
         case forward = 32
-        case forwardRejected = 33
         case leaseRequest = 34
         case leaseResponse = 35
         case memberRequest = 36
         case memberRejected = 37
-        case forwardRejectedWithReason = 38
+        case forwardRejected = 38
         case snapshotRequest = 39
         case leaseRequestByUser = 40
         case placement = 41
@@ -49,13 +48,9 @@ package enum PeerCodec {
             frame.append(littleEndian: UInt32(envelopes.count))
             for envelope in envelopes { frame.append(lengthPrefixed: envelope) }
         case .forwardRejected(let rejection):
-            if let reason = rejection.reason {
-                frame.append(Tag.forwardRejectedWithReason.rawValue)
-                frame.append(littleEndian: reason.term)
-                frame.append(reason.isDiskFull)
-            } else {
-                frame.append(Tag.forwardRejected.rawValue)
-            }
+            frame.append(Tag.forwardRejected.rawValue)
+            frame.append(littleEndian: rejection.term)
+            frame.append(rejection.isDiskFull)
             frame.append(littleEndian: UInt32(rejection.sequences.count))
             for sequence in rejection.sequences { frame.append(littleEndian: sequence) }
         case .leaseRequest(let call):
@@ -250,12 +245,7 @@ package enum PeerCodec {
         case .steppedDown: return .steppedDown(try reader.number())
         case .majorityApplied: return .majorityApplied(try reader.number())
         case .applied: return .applied(try reader.number())
-        case .forwardRejected: return .forwardRejected(try decodeRejection(&reader, reason: nil))
-        case .forwardRejectedWithReason:
-            let term = try reader.number()
-            let isDiskFull = try reader.bool()
-            return .forwardRejected(
-                try decodeRejection(&reader, reason: .init(term: term, isDiskFull: isDiskFull)))
+        case .forwardRejected: return .forwardRejected(try decodeRejection(&reader))
         case .leaseRequest, .leaseRequestByUser:
             let context = try reader.integer(UInt64.self)
             guard
@@ -345,7 +335,7 @@ package enum PeerCodec {
             let isKnown = try reader.bool()
             let index = try reader.number()
             return .readIndexResponse(context: context, index: isKnown ? index : nil)
-        case .forward, .forwardRejected, .forwardRejectedWithReason, .leaseRequest,
+        case .forward, .forwardRejected, .leaseRequest,
             .leaseRequestByUser,
             .leaseResponse,
             .memberRequest, .memberRejected, .snapshotRequest, .placement, .leaderHold,
@@ -394,13 +384,15 @@ package enum PeerCodec {
             commitIndex: commitIndex, round: round)
     }
 
-    private static func decodeRejection(
-        _ reader: inout ByteReader, reason: PeerMessage.ForwardRejection.Reason?
-    ) throws(MalformedBytes) -> PeerMessage.ForwardRejection {
+    private static func decodeRejection(_ reader: inout ByteReader) throws(MalformedBytes)
+        -> PeerMessage.ForwardRejection
+    {
+        let term: Term = try reader.number()
+        let isDiskFull: Bool = try reader.bool()
         let sequences = try reader.list(elementBytes: 8) { reader throws(MalformedBytes) in
             try reader.integer(UInt64.self)
         }
-        return .init(sequences: sequences, reason: reason)
+        return .init(sequences: sequences, term: term, isDiskFull: isDiskFull)
     }
 
     /// Returns the configuration in an entry, or nil if it is another kind of entry.

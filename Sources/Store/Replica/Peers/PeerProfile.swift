@@ -1,19 +1,16 @@
-/// The features and quota that a member reports when a peer connects to it.
+/// What a member reports about itself when a peer connects to it.
 public struct PeerProfile: Equatable, Sendable {
-    /// The features that the member supports.
-    public var features: PeerFeatures
-    /// The member's configured quota, or nil if it does not report one.
-    public var quotaBytes: UInt64?
+    /// The highest cluster version that the member supports.
+    public var clusterVersion: UInt32
+    /// The member's configured quota.
+    public var quotaBytes: UInt64
     /// The cluster version beyond which the member does not let the cluster go, if any.
     public var versionLimit: UInt8?
 
     /// Creates a profile.
-    public init(features: PeerFeatures, quotaBytes: UInt64?, versionLimit: UInt8? = nil) {
-        self.features = features
+    public init(clusterVersion: UInt32, quotaBytes: UInt64, versionLimit: UInt8? = nil) {
+        self.clusterVersion = clusterVersion
         self.quotaBytes = quotaBytes
         self.versionLimit = versionLimit
     }
-
-    /// The profile of the first release (`00d0c9c`), which reports nothing.
-    public static let first = PeerProfile(features: [], quotaBytes: nil)
 }

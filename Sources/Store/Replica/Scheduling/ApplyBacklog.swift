@@ -3,8 +3,8 @@ import MartletRaftCore
 
 /// The bulk writes in a leader's log that it has not applied, by the member that they came from.
 ///
-/// Members limit their own writes, but stop counting a write at its deadline, and older releases do
-/// not limit them at all. The limit is per member, so that forwarded writes cannot starve.
+/// Members limit their own writes, but stop counting a write at its deadline. The
+/// limit is per member, so that forwarded writes cannot starve.
 struct ApplyBacklog: ~Copyable {
     private var entries: [(index: LogIndex, origin: MemberID, work: Int)] = []
 

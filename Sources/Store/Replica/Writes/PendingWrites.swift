@@ -19,9 +19,6 @@ struct PendingWrite {
     var mayBeInSnapshot: Bool = false
     /// Whether a leader has rejected the write.
     var wasRejected: Bool = false
-    /// Whether the write is being retried because its term ended, rather than because of a
-    /// rejection.
-    var wasRetriedAfterTermEnd: Bool = false
     /// The peer URLs of a member to be added, which identify that member in the response.
     var addedURLs: [String]?
 

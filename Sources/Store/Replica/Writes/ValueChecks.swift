@@ -6,34 +6,18 @@ import KVCore
 public struct ValueChecks: Sendable {
     let applies: @Sendable (_ key: ArraySlice<UInt8>) -> Bool
     let revision: @Sendable () -> Int64
-    let isExtendedRule: @Sendable (_ text: ArraySlice<UInt8>) -> Bool
 
     /// Creates the checks from the shell's callbacks.
     ///
     /// - Parameters:
     ///   - applies: Whether the values of a key need validation.
     ///   - revision: The revision of the rules that the shell has loaded.
-    ///   - isExtendedRule: Whether a rule needs cluster version 6.
     public init(
         applies: @escaping @Sendable (_ key: ArraySlice<UInt8>) -> Bool,
-        revision: @escaping @Sendable () -> Int64,
-        isExtendedRule: @escaping @Sendable (_ text: ArraySlice<UInt8>) -> Bool = { _ in false }
+        revision: @escaping @Sendable () -> Int64
     ) {
         self.applies = applies
         self.revision = revision
-        self.isExtendedRule = isExtendedRule
-    }
-
-    /// Whether a request stores a rule that needs cluster version 6, in any branch.
-    func storesExtendedRule(_ request: TxnRequest) -> Bool {
-        var isFound = false
-        request.forEachWrite { write in
-            guard case .put(let put) = write, put.key.starts(with: ReservedKeys.rules) else {
-                return
-            }
-            isFound = isFound || isExtendedRule(put.value)
-        }
-        return isFound
     }
 
     func appliesToValue(of request: TxnRequest) -> Bool {
@@ -84,15 +68,6 @@ extension RequestFailure {
         redactedMessage =
             "martlet: \(String(decoding: put.key, as: UTF8.self)): validation rejected the value"
     }
-
-    /// The failure for a rule that needs cluster version 6. The request first waits briefly for
-    /// that version.
-    static let extendedRule = RequestFailure(
-        .notCapable,
-        detail: """
-            this rule needs cluster version 6, and a member runs an older release or is unreachable; \
-            upgrade all members
-            """)
 }
 
 extension Store {

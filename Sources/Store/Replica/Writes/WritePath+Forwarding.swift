@@ -95,11 +95,9 @@ extension WritePath {
             rejected.append(envelope.origin.sequence)
         }
         guard !rejected.isEmpty else { return }
-        var rejection = PeerMessage.ForwardRejection(sequences: rejected, reason: nil)
-        if node.peerProfiles[peer]?.features.contains(.supportsClusterVersion) ?? false {
-            let leads = node.core.isLeader && node.core.term == term && !node.core.isTransferring
-            rejection.reason = .init(term: term, isDiskFull: leads && node.log.isDiskFull)
-        }
+        let leads = node.core.isLeader && node.core.term == term && !node.core.isTransferring
+        let rejection = PeerMessage.ForwardRejection(
+            sequences: rejected, term: term, isDiskFull: leads && node.log.isDiskFull)
         node.effects.append(
             .sendPeer(to: peer, frame: PeerCodec.encode(.forwardRejected(rejection))))
     }
@@ -110,11 +108,11 @@ extension WritePath {
         _ rejection: PeerMessage.ForwardRejection, _ node: inout NodeState
     ) {
         for sequence in rejection.sequences {
-            // A rejection without a term may refer to the attempt of an earlier term.
-            guard let write = pending[sequence], let sentTerm = write.sentTerm, write.entry != nil,
-                rejection.reason.map({ $0.term == sentTerm }) ?? !write.wasRetriedAfterTermEnd
+            // A late rejection can refer to the attempt of an earlier term.
+            guard let write = pending[sequence], write.sentTerm == rejection.term,
+                write.entry != nil
             else { continue }
-            if rejection.reason?.isDiskFull ?? false {
+            if rejection.isDiskFull {
                 pending.remove(sequence).map {
                     node.fail(
                         $0.request, .noSpace,
@@ -142,10 +140,7 @@ extension WritePath {
                 _ = pending.remove(sequence)
                 failUnknown(write, &node)
             } else {
-                pending.update(sequence) {
-                    $0.sentTerm = nil
-                    $0.wasRetriedAfterTermEnd = true
-                }
+                pending.update(sequence) { $0.sentTerm = nil }
                 retryAt = node.now
             }
         }

@@ -105,9 +105,6 @@ struct WritePath: ~Copyable {
         guard !request.isValidated, let valueChecks,
             request.isRevalidation || node.store.allows(transaction, to: request.principal)
         else { return propose(kind, body, for: request, &node) }
-        if !node.store.allowsExtendedRules, valueChecks.storesExtendedRule(transaction) {
-            throw .extendedRule
-        }
         guard !valueChecks.appliesToValue(of: transaction) else {
             return node.effects.append(.validate(request.held(since: node.now)))
         }

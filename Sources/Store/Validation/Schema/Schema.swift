@@ -12,8 +12,6 @@ struct Schema: Sendable {
     /// root.
     let parts: [[Keyword]]
     let draft: SchemaDraft
-    /// Whether the schema needs cluster version 6.
-    let isExtended: Bool
     /// Whether validation must track which properties and elements were evaluated.
     let hasUnevaluated: Bool
     /// Warnings about the parts of the schema that have no effect.

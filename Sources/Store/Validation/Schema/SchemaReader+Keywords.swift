@@ -23,7 +23,6 @@ extension SchemaReader {
             ("unevaluatedProperties", ValueTypes.object), ("unevaluatedItems", .array),
         ] {
             guard let node = object[name] else { continue }
-            isExtended = true
             hasUnevaluated = true
             keywords.append(.unevaluated(type, try readPart(node)))
         }
@@ -43,7 +42,6 @@ extension SchemaReader {
             instructionsLeft = left
             return pattern
         }
-        isExtended = true
         return try Pattern(text, syntax: .schema, at: offset, instructionsLeft: &instructionsLeft)
     }
 
@@ -166,10 +164,7 @@ extension SchemaReader {
     private mutating func format(_ node: JSONNode) throws(ValidationError) -> TextFormat? {
         let name = String(decoding: try node.string(), as: UTF8.self)
         let quoted = MessageText.quoted(name.utf8)
-        if let format = TextFormat(rawValue: name), format.firstDraft <= draft {
-            if format.isExtended { isExtended = true }
-            return format
-        }
+        if let format = TextFormat(rawValue: name), format.firstDraft <= draft { return format }
         guard declaresDraft, draft < .draft7 || !TextFormat.unsupported.contains(name) else {
             let known = TextFormat.allCases.map(\.rawValue).joined(separator: ", ")
             throw ValidationError(

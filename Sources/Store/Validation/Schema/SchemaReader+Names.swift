@@ -6,12 +6,8 @@ extension SchemaReader {
     private static let annotations: Set<String> = [
         "$schema", "$id", "$comment", "$anchor", "$defs", "definitions", "title", "description",
         "default", "examples", "deprecated", "readOnly", "writeOnly", "contentEncoding",
-        "contentMediaType", "contentSchema",
-    ]
-
-    /// Annotations that cluster version 5 does not accept. The last four are for editors.
-    private static let newerAnnotations: Set<String> = [
-        "$dynamicAnchor", "$recursiveAnchor", "$vocabulary",
+        "contentMediaType", "contentSchema", "$dynamicAnchor", "$recursiveAnchor", "$vocabulary",
+        // These are for editors.
         "markdownDescription", "deprecationMessage", "enumDescriptions", "defaultSnippets",
     ]
 
@@ -56,9 +52,7 @@ extension SchemaReader {
             if Self.annotations.contains(name) || name == draft.idKeyword || name.hasPrefix("x-") {
                 continue
             }
-            if Self.newerAnnotations.contains(name) {
-                isExtended = true
-            } else if let drafts = SchemaDraft.keywords[name] {
+            if let drafts = SchemaDraft.keywords[name] {
                 guard !drafts.contains(draft) else { continue }
                 let other = draft < drafts.lowerBound ? drafts.lowerBound : drafts.upperBound
                 let successor = draft > other ? Self.successors[name].map { "\($0), or " } : nil

@@ -44,7 +44,6 @@ extension SchemaReader {
             references.anchors[SchemaReferences.Anchor(resourceOffset: offset, name: name)] = node
         }
         let isRoot = node.range == root.range
-        if !isRoot, node[draft.idKeyword] != nil { isExtended = true }
         if let idNode = node[draft.idKeyword], case .string(let id) = idNode.content {
             let (path, fragment) = URIReference.split(id)
             if !path.isEmpty {
@@ -87,7 +86,6 @@ extension SchemaReader {
             let reference = references.all[index]
             index += 1
             let target = try target(of: reference)
-            if partsByOffset[target.node.range.lowerBound] == nil { isExtended = true }
             references.base = target.resource
             let part = try readPart(target.node)
             // The unevaluated keywords depend on all others, and stay last.
@@ -110,7 +108,6 @@ extension SchemaReader {
         if fragment.isEmpty || fragment.first == UInt8(ascii: "/") {
             found = follow(pointer: fragment, in: resource)
         } else {
-            isExtended = true
             let anchor = SchemaReferences.Anchor(
                 resourceOffset: resource.node.range.lowerBound, name: fragment)
             found = references.anchors[anchor].map { ($0, resource) }
@@ -123,7 +120,6 @@ extension SchemaReader {
             throw ValidationError("the reference does not point to a schema", at: offset)
         }
         guard reference.keyword != "$ref" else { return found }
-        isExtended = true
         // The outermost resource with the anchor takes precedence. That is known in advance only
         // if it is the root, or the only one.
         let candidates = references.dynamicAnchors[fragment] ?? []
@@ -143,7 +139,7 @@ extension SchemaReader {
     private mutating func locate(
         _ text: [UInt8], from base: SchemaReferences.Resource, at offset: Int
     ) throws(ValidationError) -> (SchemaReferences.Resource, [UInt8]) {
-        // Cluster version 5 removes the root's $id as a literal prefix, and then expects a "#".
+        // Stored rules can have the root's $id as a literal prefix of a "#".
         if draft == .draft2020, base.node.range == root.range {
             var rest = text[...]
             if case .string(let id)? = root["$id"]?.content, rest.starts(with: id) {
@@ -151,7 +147,6 @@ extension SchemaReader {
             }
             if rest.first == UInt8(ascii: "#") { return (base, Array(rest.dropFirst())) }
         }
-        isExtended = true
         let (path, fragment) = URIReference.split(text)
         guard !path.isEmpty else { return (base, fragment) }
         guard base.uri.count <= ValidationLimits.uriBytes,

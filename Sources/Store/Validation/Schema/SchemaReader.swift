@@ -2,9 +2,6 @@ import MartletJSONCoding
 
 /// Compiles a `Schema` from its JSON. An assertion that cannot be enforced is rejected by name,
 /// because a rule that accepts more than it declares is worse than none.
-///
-/// Members of cluster version 5 and earlier read a subset of draft 2020-12. Within that subset,
-/// verdicts and step counts must never change. Anything beyond it sets `isExtended`.
 struct SchemaReader {
     /// The maximum number of warnings for one schema.
     private static let maxWarnings: Int = 100
@@ -19,7 +16,6 @@ struct SchemaReader {
     private(set) var partsByOffset: [Int: Schema.Part] = [:]
     var references: SchemaReferences
     var instructionsLeft: Int = ValidationLimits.patternInstructions
-    var isExtended: Bool
     var hasUnevaluated: Bool = false
     /// The unknown keywords, each with the keyword that it resembles, if any.
     var unknownNames: [String: String?] = [:]
@@ -33,7 +29,7 @@ struct SchemaReader {
         try reader.rejectCycles()
         return Schema(
             text: Array(text[root.range]), parts: reader.parts, draft: reader.draft,
-            isExtended: reader.isExtended, hasUnevaluated: reader.hasUnevaluated,
+            hasUnevaluated: reader.hasUnevaluated,
             warnings: reader.warnings.map {
                 "\(root.path(to: $0.offset)): \($0.reason)"
             })
@@ -44,7 +40,6 @@ struct SchemaReader {
         let declared = try root["$schema"].map(Self.draft)
         draft = declared ?? .draft2020
         declaresDraft = declared != nil
-        isExtended = draft != .draft2020
         references = SchemaReferences(root: root)
     }
 
@@ -89,7 +84,6 @@ struct SchemaReader {
 
     /// Records a warning about a construct that has no effect according to the specification.
     mutating func warn(_ reason: String, at node: JSONNode) {
-        isExtended = true
         guard warnings.count < Self.maxWarnings, !warnings.contains(where: { $0.reason == reason })
         else { return }
         warnings.append(ValidationError(reason, at: node.range.lowerBound))

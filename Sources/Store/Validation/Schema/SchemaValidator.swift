@@ -90,7 +90,7 @@ struct SchemaValidator {
 
     mutating func isExpression(_ text: [UInt8]) throws(Stop) -> Bool {
         do throws(StepBudget.Exhausted) {
-            return try steps.isExpression(text, syntax: schema.isExtended ? .schema : .re2)
+            return try steps.isExpression(text, syntax: .schema)
         } catch {
             throw .tooManySteps
         }

@@ -25,16 +25,6 @@ enum TextFormat: String, Sendable, CaseIterable {
         }
     }
 
-    /// Whether the format needs cluster version 6.
-    var isExtended: Bool {
-        switch self {
-        case .date, .time, .dateTime, .email, .hostname, .ipv4, .ipv6, .uri, .uuid, .regex: false
-        case .duration, .iri, .uriReference, .iriReference, .uriTemplate, .jsonPointer,
-            .relativeJSONPointer:
-            true
-        }
-    }
-
     /// A description of the format with an example, worded to follow "expected".
     var example: String {
         switch self {

@@ -151,7 +151,6 @@ def unconfirmed(shell):
 def piped_text(shell):
     shell.run(r"printf '\xef\xbb\xbf\r\nput ä 💡\r\n\r\n' | kvctl txn")
     assert shell.run("kvctl get ä --print-value-only") == "💡\n"
-    shell.refuses(r"printf '\nput a caf\xe9\n' | kvctl txn", 2, "not UTF-8")
     shell.refuses(r"printf '\rput a b\r\r' | kvctl txn", 2, "LF or CRLF")
     for command in "txn", "user add ann":
         shell.refuses(f"echo secret | iconv -t UTF-16 | kvctl {command}", 2, "UTF-16")
