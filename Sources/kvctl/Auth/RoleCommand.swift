@@ -97,7 +97,7 @@ struct RoleCommand: AsyncParsableCommand {
         @OptionGroup var globals: GlobalOptions
 
         func validate() throws {
-            try everything.check(keys.key, usage: "role grant-permission ROLE TYPE --all")
+            try everything.check(keys.key)
         }
 
         func run() async throws {
@@ -124,7 +124,7 @@ struct RoleCommand: AsyncParsableCommand {
         @OptionGroup var globals: GlobalOptions
 
         func validate() throws {
-            try everything.check(keys.key, usage: "role revoke-permission ROLE --all")
+            try everything.check(keys.key)
         }
 
         func run() async throws {

@@ -88,7 +88,7 @@ struct HistoryCommand: AsyncParsableCommand {
         @OptionGroup var globals: GlobalOptions
 
         func validate() throws {
-            if prefix != nil || stop { try everything.check(prefix, usage: "history keep --all") }
+            if prefix != nil || stop { try everything.check(prefix) }
             guard RetainedVersions.allowed.contains(versions) else {
                 throw ValidationError(
                     "--versions must be from \(RetainedVersions.allowed.lowerBound) to "

@@ -93,7 +93,7 @@ struct RollbackCommand: AsyncParsableCommand {
 
     @OptionGroup var globals: GlobalOptions
 
-    func validate() throws { try everything.check(key, usage: "rollback --all --to TIME") }
+    func validate() throws { try everything.check(key) }
 
     func run() async throws {
         let client = try globals.makeClient(reason: change.reason)

@@ -16,8 +16,8 @@ struct UnconfirmedChanges: Sendable {
 
     private(set) var byKey: [Data: Change] = [:]
 
-    /// Empty on a server without confirmed commits. The server omits the changes that the user may
-    /// not read completely.
+    /// Empty on a server without confirmed commits. The server omits the keys that the user may not
+    /// read.
     init(in ranges: [KeyRange], _ client: KVClient) async throws(KVClientError) {
         func isCovered(_ key: Data) -> Bool { ranges.contains { $0.contains([UInt8](key)) } }
         let wills: [Etcd.PendingWill]

@@ -90,7 +90,7 @@ struct ImportCommand: AsyncParsableCommand {
 
     func validate() throws {
         _ = try origin()
-        try everything.check(prefix, usage: "import DIRECTORY --all")
+        try everything.check(prefix)
         guard prune || !force else { throw ValidationError("--force requires --prune") }
         guard dryRun || !exitCode else { throw ValidationError("--exit-code requires --dry-run") }
         guard dryRun || deployedBy == nil else {
@@ -256,8 +256,9 @@ struct ImportCommand: AsyncParsableCommand {
         _ plan: ImportPlan, _ writer: ImportWriter
     ) async throws -> [ImportPlan.Change] {
         guard let first = plan.changes.first else { return [] }
+        // A comparison reports a difference of any size.
         let isAllowed = atomicity.allowsBatches(
-            byDefault: plan.changes.allSatisfy { $0.kind == .new })
+            byDefault: exitCode || plan.changes.allSatisfy { $0.kind == .new })
         var changeset = Changeset(plan.changes, allowsBatches: isAllowed) {
             $0.key.count + $0.byteCount
         }

@@ -16,12 +16,14 @@ struct UnmatchedExclusions {
     /// What the patterns are relative to, and what it contains.
     private let source: (name: String, item: String)
     /// What a mistaken pattern may begin with, as a whole or from one of its slashes on.
-    private let roots: [(text: [UInt8], isPath: Bool)]
+    private let roots: [[UInt8]]
+    /// A directory's exclusions, such as `tmp/`, often name what lies above it too.
+    private var ignoresAncestors: Bool = false
 
     init(prefix: [UInt8], destination: [UInt8]) {
         self.destination = destination
         source = (String(rawBytes: prefix).shellQuoted, "key")
-        roots = [(prefix, false), (destination, false)]
+        roots = [prefix, destination]
     }
 
     init(directory: String, destination: [UInt8]) {
@@ -30,7 +32,8 @@ struct UnmatchedExclusions {
         let resolved = FileIO.withPath(directory.rawBytes) { realpath($0, nil) }
         defer { free(resolved) }
         let paths = [directory, resolved.map { String(rawCString: $0) }].compactMap(\.self)
-        roots = [(destination, false)] + paths.map { ($0.rawBytes + [KeyPathMapping.slash], true) }
+        roots = [destination] + paths.map { $0.rawBytes + [KeyPathMapping.slash] }
+        ignoresAncestors = true
     }
 
     /// Fails for a mistaken pattern, and notes one that matches no stored key either.
@@ -54,23 +57,21 @@ struct UnmatchedExclusions {
 
     private func matchesWithRoot(_ pattern: PathPattern, _ keys: [[UInt8]]) -> Bool {
         let slash: UInt8 = KeyPathMapping.slash
-        return roots.contains { root, isPath in
+        return roots.contains { root in
             // A prefix such as `app.` ends within the first name of its keys.
             let partialName = Array(
                 root.suffix(from: root.lastIndex(of: slash).map { $0 + 1 } ?? 0))
             let directories = root.dropLast(partialName.count).split(separator: slash)
                 .filter { !$0.elementsEqual(".".utf8) }.map(Array.init)
-            // A name such as `tmp` means any directory of that name, and not one above the source.
-            if isPath, !pattern.isAnchored, pattern.covers(path: directories + [[0]]) {
-                return false
-            }
             return (0...directories.count).dropFirst(partialName.isEmpty ? 1 : 0).contains {
                 depth in
-                keys.contains {
+                func covers(_ key: [UInt8]) -> Bool {
                     pattern.covers(
                         path: directories.suffix(depth)
-                            + KeyPathMapping.path(ofKey: partialName + $0))
+                            + KeyPathMapping.path(ofKey: partialName + key))
                 }
+                // A pattern that would cover any key at all was not written for one of them.
+                return keys.contains(where: covers) && !(ignoresAncestors && covers([0x01]))
             }
         }
     }

@@ -7,9 +7,7 @@ struct AllKeysOption: ParsableArguments {
     var all: Bool = false
 
     /// Requires either a key or `--all`.
-    ///
-    /// - Parameter usage: the command for all keys, without `kvctl`.
-    func check(_ key: String?, usage: String) throws(ValidationError) {
+    func check(_ key: String?) throws(ValidationError) {
         switch (all, key?.isEmpty ?? true) {
         case (true, true), (false, false): return
         case (true, false):
@@ -18,7 +16,7 @@ struct AllKeysOption: ParsableArguments {
         case (false, true):
             throw ValidationError(
                 "the key or prefix is missing or empty; check for an unset variable. For all keys "
-                    + "of the store, run: kvctl \(usage)")
+                    + "of the store, write --all in its place")
         }
     }
 }

@@ -1,7 +1,9 @@
 import ArgumentParser
+import Glibc
 import KVClient
 import MartletClientCommand
 import MartletJSONCoding
+import MartletSettings
 
 /// The flags that every command takes.
 struct GlobalOptions: ParsableArguments {
@@ -30,9 +32,22 @@ struct GlobalOptions: ParsableArguments {
     func makeClient(
         endpoints: [Endpoint]? = nil, reason: ReasonOption? = nil
     ) throws(KVClientError) -> KVClient {
-        try connection.makeClient(endpoints: endpoints, program: "kvctl", reason: reason?.text) {
+        exportProfile()
+        return try connection.makeClient(
+            endpoints: endpoints, program: "kvctl", reason: reason?.text
+        ) {
             Output.printError($0)
         }
+    }
+
+    /// Passes `--profile` on to the commands that kvctl runs, so that a job does not lock in one
+    /// cluster and write to another. A pipe has no real path, and can be read only once.
+    private func exportProfile() {
+        guard let name = connection.profile else { return }
+        let path =
+            name.contains("/") ? FileIO.withPath(name.rawBytes) { realpath($0, nil) } : strdup(name)
+        defer { free(path) }
+        if let path { setenv("MARTLET_PROFILE", path, 1) }
     }
 
     var writeOut: OutputFormat { OutputFormat(rawValue: output.format.rawValue) ?? .simple }

@@ -33,15 +33,15 @@ struct DeleteCommand: AsyncParsableCommand {
     @OptionGroup var globals: GlobalOptions
 
     func validate() throws {
-        try everything.check(range.key, usage: "del --all")
+        try everything.check(range.key)
         if isRange, range.rangeEnd?.isEmpty ?? true {
             throw ValidationError(
                 "--range needs the start and the end of the range; check for an unset variable")
         }
-        if let end = range.rangeEnd, !isRange {
+        if range.rangeEnd != nil, !isRange {
             throw ValidationError(
                 "del takes one key, so run it once for each. To delete all keys from the first up to "
-                    + "the second, run: kvctl del \(range.key.shellQuoted) \(end.shellQuoted) --range"
+                    + "the second, add --range"
             )
         }
     }

@@ -68,7 +68,7 @@ extension RolloutCommand {
                 throw ValidationError(
                     "give exactly one of a value, --file, --from and --from-prefix")
             }
-            try everything.check(prefix, usage: "rollout start --all --from DIRECTORY --to TARGET")
+            try everything.check(prefix)
             guard origin != nil || files.exclude.isEmpty else {
                 throw ValidationError("--exclude requires --from or --from-prefix")
             }

@@ -77,7 +77,7 @@ struct RulesCommand: AsyncParsableCommand {
         var rule: [String] { everything.all && !first.isEmpty ? [first] + rest : rest }
 
         func validate() throws {
-            try everything.check(prefix, usage: "rules set --all RULE")
+            try everything.check(prefix)
             if rule.isEmpty {
                 throw ValidationError("the rule is missing; give it after the prefix")
             }
@@ -287,7 +287,7 @@ struct RulesCommand: AsyncParsableCommand {
 
         @OptionGroup var globals: GlobalOptions
 
-        func validate() throws { try everything.check(prefix, usage: "rules del --all") }
+        func validate() throws { try everything.check(prefix) }
 
         func run() async throws {
             let client = try globals.makeClient(reason: reason)

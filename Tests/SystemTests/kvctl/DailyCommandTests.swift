@@ -12,7 +12,7 @@ struct DailyCommandTests {
         "the obvious command is safe",
         arguments: [
             "empty_variables", "failed_pipes", "permanent_keys", "exclusions", "unconfirmed",
-            "piped_text", "etcdctl_flags",
+            "drift", "piped_text", "etcdctl_flags",
         ])
     func safeDefaults(name: String) throws {
         try PythonScript.check("commands/safe_defaults.py", [name, PythonScript.programs])

@@ -53,15 +53,21 @@ private struct WillEncoder: Sendable {
         filter = StagedValueFilter(permissions, .everything)
     }
 
-    /// Returns whether the user may read the will's unconfirmed changes and run its transaction.
+    /// A user sees the part of a confirmed commit that they may read, because it will revert those
+    /// keys. They see a last will only if they may read all of it and run its transaction.
     func mayShow(_ will: LastWill, _ leasedKeys: TreeView<LeaseOrder>) -> Bool {
         guard let permissions else { return true }
-        let mayRead: Bool = will.changes.allSatisfy {
-            permissions.allow(.read, key: $0.key[...]) && filter?.hides(key: $0.key) != true
+        guard let transaction = will.transaction else {
+            return will.changes.isEmpty || will.changes.contains { mayRead($0.key[...]) }
         }
-        guard mayRead, let transaction = will.transaction else { return mayRead }
+        guard will.changes.allSatisfy({ mayRead($0.key[...]) }) else { return false }
         return (try? permissions.check(TxnRequest(decoding: transaction[...]), in: leasedKeys))
             != nil
+    }
+
+    private func mayRead(_ key: ArraySlice<UInt8>) -> Bool {
+        permissions.map { $0.allow(.read, key: key) && filter?.hides(key: Array(key)) != true }
+            ?? true
     }
 
     func mayShow(_ will: EndedWill) -> Bool {
@@ -73,12 +79,13 @@ private struct WillEncoder: Sendable {
         WireWriter.appendInt64(1, lease, to: &out)
         will.note.append(2, to: &out)
         WireWriter.appendInt64(3, leases[lease]?.grantedSeconds ?? 0, to: &out)
-        for change in will.changes.prefix(Self.namedKeys) {
+        let changes = will.changes.lazy.filter { mayRead($0.key[...]) }
+        for change in changes.prefix(Self.namedKeys) {
             WireWriter.appendPresentBytes(4, change.key[...], to: &out)
         }
-        WireWriter.appendInt64(5, Int64(will.changes.count), to: &out)
+        WireWriter.appendInt64(5, Int64(changes.count), to: &out)
         WireWriter.appendBool(6, will.transaction != nil, to: &out)
-        for effect in effects {
+        for effect in effects where effect.isConditional || mayRead(effect.key) {
             let field = WireWriter.beginMessage(7, to: &out)
             WireWriter.appendEnum(1, effect.kind.rawValue, to: &out)
             WireWriter.appendPresentBytes(2, effect.key, to: &out)

@@ -79,6 +79,9 @@ def profiles(production):
     kvctl(production, "get flag", MARTLET_PROFILE="staging", MARTLET_ENDPOINTS=tap.url.replace(HOST, "localhost"))
     assert kvctl(production, "--profile staging get --prefix --keys-only").split() == ["flag", "option", "variable"]
     assert kvctl(production, "get --prefix") == ""
+    job = f"--profile staging lock job -- {production.programs}/kvctl get flag"
+    assert kvctl(production, job).split() == ["flag", "1"]
+    assert "different clusters" in kvctl(production, job, 2, MARTLET_ENDPOINTS=production.endpoint)
 
     os.environ["XDG_CONFIG_HOME"] = str(Path.cwd())
     staging.start_agent("agent", endpoint=tap.url)

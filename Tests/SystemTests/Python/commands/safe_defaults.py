@@ -57,7 +57,7 @@ def empty_variables(shell):
         assert shell.state() != before, everything
     for line, advice in [
         ("del a --all", "omit it"), ("undo ''", "omit it"), ("lock '' -- true", "name is empty"),
-        ("del a c", "kvctl del a c --range"), ("del a '' --range", "unset variable"), ("del '' c --range", "unset"),
+        ("del a c", "add --range"), ("del a '' --range", "unset variable"), ("del '' c --range", "unset"),
         ("txn <<<$'\\ndel a c'", "--range"), ("txn <<<$'\\ndel a --dry-run'", "no dry run"),
         ("txn <<<$'\\nput a 2 --ttl 1m'", "--lease"), ("txn <<<$'\\ndel a --confirm-within 1m'", "kvctl txn"),
         ("user add deploy:$UNSET", "--no-password"), ("user add deploy --new-user-password ''", "--no-password"),
@@ -108,14 +108,14 @@ def exclusions(shell):
     for directory, pattern in [
         ("repo/config", "/shop/prod/db/"), ("repo/config", "prod/db"), ("repo/config/", "config/db/"),
         ("./repo/config", "./repo/config/db/*"), ("repo/config", "$PWD/repo/config/db"),
-        ("repo/config", "config/workers"), ("repo/config", "**/config/db/"), ("repo/config", "**/prod/**"),
+        ("repo/config", "config/workers"), ("repo/config", "**/config/db/"),
     ]:
         shell.refuses(f'kvctl import {directory} --prefix /shop/prod/ --prune --exclude "{pattern}"', 1, "relative")
     shell.refuses("cd repo/config && kvctl import . --prefix /shop/prod --prune --exclude config/db/", 1, "relative")
-    # These name no key, although directories above the source have such names.
-    harmless = "--exclude '*.md' --exclude repo --exclude '**/config/**'"
+    # These name no key, although directories above the source or the prefix have such names.
+    harmless = "--exclude '*.md' --exclude 'repo/*' --exclude prod/ --exclude '**/config/**'"
     output = shell.run(f"kvctl import repo/config --prefix /shop/prod/ --prune --exclude db/ {harmless}")
-    assert output.count("matches no file") == 3, output
+    assert output.count("matches no file") == 4, output
     assert shell.read("/shop/prod/") == {"workers": "8", "db/password": "precious"}
 
 
@@ -147,6 +147,26 @@ def unconfirmed(shell):
     shell.run(f"{trial} && kvctl import new --prefix c/ --prune")
     assert shell.read("c/") == new
 
+    # A user who may read only a part of the pending change sees that part, and no other key.
+    files("both", {"c/k00": "7", "other/secret": "7"})
+    files("own", {"k00": "7"})
+    trial = confirmation("import both --all")
+    shell.run("kvctl user add root:x; kvctl user add team:x; kvctl role add team; kvctl user grant-role team team")
+    shell.run("kvctl role grant-permission team readwrite c/ --prefix && kvctl auth enable")
+    listed = shell.run("kvctl --user team:x confirm")
+    assert "c/k00" in listed and "secret" not in listed, listed
+    assert "1 changed" in shell.run("kvctl --user team:x import own --prefix c/")
+    shell.run(f"{trial} --revert --user root:x && kvctl auth disable --user root:x")
+    assert shell.read("c/")["k00"] == "7" and not shell.read("other/")
+
+
+def drift(shell):
+    for directory in "old", "new":
+        files(directory, {f"k{number}": directory for number in range(200)})
+    shell.run("kvctl import old --prefix c/")
+    shell.refuses("kvctl import new --prefix c/ --dry-run", 1, "--no-atomic")
+    shell.refuses("kvctl import new --prefix c/ --dry-run --exit-code", 5, "200 changed")
+
 
 def piped_text(shell):
     shell.run(r"printf '\xef\xbb\xbf\r\nput ä 💡\r\n\r\n' | kvctl txn")
@@ -171,4 +191,5 @@ def etcdctl_flags(shell):
 
 
 if __name__ == "__main__":
-    run_scenario(empty_variables, failed_pipes, permanent_keys, exclusions, unconfirmed, piped_text, etcdctl_flags, kind=Shell)
+    run_scenario(empty_variables, failed_pipes, permanent_keys, exclusions, unconfirmed, drift, piped_text,
+                 etcdctl_flags, kind=Shell)
