@@ -6,14 +6,16 @@ extension Scenario {
     enum Focus: CaseIterable {
         case lostForwards, failedTransfers, splitStateChecks, resyncs, roleChanges, watchCatchUp
         case membershipDuringApply, removalOfLeader, resetsOfStalledLog
-        case slowTransfers, damagedFiles
+        case slowTransfers, damagedFiles, overtakenSnapshots
 
-        /// One seed in four has a focus. None of them is steady, single-key or has many keys.
+        /// About one seed in four has a focus. None of them is steady, single-key or has many keys.
         init?(seed: UInt64) {
             if seed % 20 == 3 {
                 self = seed % 40 == 3 ? .slowTransfers : .damagedFiles
+            } else if seed % 40 == 18 {
+                self = .overtakenSnapshots
             } else if seed % 5 == 2 {
-                let others: [Focus] = Self.allCases.dropLast(2)
+                let others: [Focus] = Self.allCases.dropLast(3)
                 self = others[Int(seed / 5 % UInt64(others.count))]
             } else {
                 return nil
@@ -95,6 +97,12 @@ extension Scenario {
             settings.snapshotEntries = 10
             network.snapshotMicroseconds = 1_500_000...4_000_000
             machine.transferEveryMicroseconds = 700_000
+        case .overtakenSnapshots:
+            // The leader's snapshot arrives while a follower still writes an older one.
+            leaveFollowersBehind()
+            settings.snapshotEntries = 5
+            network.faultEveryMicroseconds = 1_000_000
+            disk.snapshotMicroseconds = 500...3_000_000
         case .damagedFiles:
             // No member restarts, so each can repair its files from memory.
             leaveFollowersBehind()
