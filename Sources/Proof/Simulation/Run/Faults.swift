@@ -199,6 +199,8 @@ extension SimulationRun {
     /// Corrupts a sector on a member's disk, provided that a quorum stays intact.
     private func corruptSector(_ member: Member) {
         let damaged = members.count { $0.isDamaged }
+        // A targeted fault can request a removal, after which the majority needs this member.
+        guard clients.membershipRequests.values.allSatisfy({ $0 < now }) else { return }
         guard scenario.machine.membershipEveryMicroseconds == 0, !member.isDamaged,
             damaged + 1 <= (scenario.members - 1) / 2, isMajorityIntact(without: member),
             faults.random.chance(500),
