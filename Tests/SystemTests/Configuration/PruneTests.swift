@@ -53,13 +53,15 @@ struct PruneTests {
         for (folder, prefix, message) in [
             ("empty", "app", "no key under app/ has a file"),
             ("other", "app", "no key under app/ has a file"), ("few", "app", "most keys"),
-            ("all", "", "names no directory"), ("broken", "app", "could not be read"),
+            ("broken", "app", "could not be read"),
             ("missing", "app", "cannot read"),
         ] {
             let result = try harness.kvctl(
                 "import", harness.path(folder), "--prefix", prefix, "--prune")
             #expect(result.code == 1 && result.errors.contains(message), "\(result.errors)")
         }
+        let everything = try harness.kvctl("import", harness.path("all"), "--all", "--prune")
+        #expect(everything.code == 1 && everything.errors.contains("names no directory"))
         let partial = try harness.kvctl(
             "import", harness.path("broken"), "--prefix", "new", "--atomic")
         #expect(partial.code == 1 && partial.errors.contains("nothing was written"))
@@ -78,13 +80,14 @@ struct PruneTests {
             cd "$DIR"; mkdir in; echo 1 >in/kept; echo 1 >in/old; $KVCTL import in --prefix app
             rm in/old; head -c 20000 /dev/zero >in/new
             """)
-        let failed = try harness.kvctl("import", harness.path("in"), "--prefix", "app", "--prune")
+        let failed = try harness.kvctl(
+            "import", harness.path("in"), "--prefix", "app", "--prune", "--no-atomic")
         #expect(failed.code == 1 && failed.errors.contains("0 deleted"), "\(failed.errors)")
         #expect(try await keys("app/", harness) == ["app/kept", "app/old"])
         _ = try harness.script(
             """
             cd "$DIR"; head -c 6000 /dev/zero | tee in/new >in/more
-            $KVCTL import in --prefix app --prune
+            $KVCTL import in --prefix app --prune --no-atomic
             """)
         #expect(try await keys("app/", harness) == ["app/kept", "app/more", "app/new"])
     }

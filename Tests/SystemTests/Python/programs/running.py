@@ -95,13 +95,15 @@ def refusals(martlet: Martlet) -> None:
     write_profile(endpoints="127.0.0.1:1", user="a", password="first")
     root(martlet, "put secret 1", "auth enable")
     assert wait_for(lambda: "other endpoints" in martlet.log("service") and not pairs(martlet, "/app/"))
-    assert api.get("kv/secret").status != 200 and "--consul-token-file" in martlet.log("a")
+    assert api.get("kv/secret").status != 200
     Path("profile").chmod(0o644)
     assert wait_for(lambda: "chmod 600" in martlet.log("service"))
     pki.install("profile", b"password sesame")
     assert wait_for(lambda: "profile is invalid" in martlet.log("service")) and "sesame" not in martlet.log("service")
     write_profile(endpoints=martlet.endpoint, user="a", password="first")
     assert wait_for(lambda: pairs(martlet, "/app/"))
+    assert wait_for(lambda: api.get("kv/secret").status != 200 and "--consul-token-file" in martlet.log("a"))
+    assert api.get("kv/secret").status != 200
 
 
 def node_record(martlet: Martlet) -> None:

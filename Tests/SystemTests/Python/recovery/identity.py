@@ -30,7 +30,7 @@ def import_in_batches(martlet, store):
     for name in NAMES:
         Path("new", name).parent.mkdir(parents=True, exist_ok=True)
         Path("new", name).write_text("new")
-    kvctl(martlet, "import new --prefix app/ -m deploy")
+    kvctl(martlet, "import new --prefix app/ -m deploy --no-atomic")
     return int(before) + 1
 
 
