@@ -1,5 +1,4 @@
-/// etcd settings that are rejected rather than ignored, because an operator who sets one relies on
-/// it.
+/// Settings that are rejected rather than ignored, because an operator who sets one relies on it.
 extension FlagTable {
     static let rejected: [Flag] = [
         Flag("host-whitelist", .security, .list, defaultValue: "*", withoutHostCheck),
@@ -15,6 +14,9 @@ extension FlagTable {
         Flag("discovery-password", .cluster, .text, withoutDiscovery),
         Flag("proxy", .cluster, .text, defaultValue: "off", withoutProxy),
         Flag("force-new-cluster", .cluster, .toggle, defaultValue: "false", withoutForce),
+        Flag(
+            "kept-changes-days", .history, .text,
+            .rejected("it was renamed", remedy: "write change-history-days")),
     ]
 
     private static let withoutHostCheck = Flag.Effect.rejected(

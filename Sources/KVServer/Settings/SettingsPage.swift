@@ -24,7 +24,7 @@ enum SettingsPage {
         lines += grouped { if case .none = $0.effect { true } else { false } }
         lines += [
             "", "## Rejected settings", "",
-            "Ignoring these etcd settings would silently drop a protection or feature, so they are "
+            "Ignoring these settings would silently drop a protection or feature, so they are "
                 + "errors. Empty values, `false` and etcd's defaults are accepted.", "",
             "| Setting | Reason |", "|---|---|",
         ]

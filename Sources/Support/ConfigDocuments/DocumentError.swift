@@ -28,5 +28,16 @@ package struct DocumentError: Error, Equatable, Sendable, CustomStringConvertibl
         self.init(line: error.line, reason)
     }
 
+    package static func noBreakSpace(line: Int) -> DocumentError {
+        DocumentError(line: line, "\(NoBreakSpaces.cause); \(NoBreakSpaces.remedy)")
+    }
+
+    /// Points out a no-break space in the faulty line, because nobody can see it there.
+    package func notingNoBreakSpace(in text: [UInt8]) -> DocumentError {
+        let lines = text.split(separator: 0x0a, maxSplits: line, omittingEmptySubsequences: false)
+        guard lines.prefix(line).last?.contains("\u{a0}".utf8) == true else { return self }
+        return DocumentError(line: line, "\(reason); the line has a no-break space (U+00A0)")
+    }
+
     package var description: String { "line \(line): \(reason)" }
 }

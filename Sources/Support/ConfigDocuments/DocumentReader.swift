@@ -23,6 +23,16 @@ package enum DocumentReader {
         encoding: TextEncoding? = nil, isPartial: Bool = false
     ) throws(DocumentError) -> [DocumentSection] {
         let text = try DocumentText.decode(bytes, as: encoding)
+        do {
+            return try sections(in: text, as: format, named: name, isPartial: isPartial)
+        } catch {
+            throw format == .yaml ? error : error.notingNoBreakSpace(in: text)
+        }
+    }
+
+    private static func sections(
+        in text: [UInt8], as format: DocumentFormat, named name: String, isPartial: Bool
+    ) throws(DocumentError) -> [DocumentSection] {
         let convention: FileFamily.Convention = FileFamily.convention(of: name)
         switch format {
         case .properties:
@@ -61,7 +71,8 @@ package enum DocumentReader {
 
     /// Reads a TOML file.
     package static func toml(_ bytes: [UInt8]) throws(DocumentError) -> DocumentNode {
-        try TOMLReader.parse(DocumentText.decode(bytes))
+        let text: [UInt8] = try DocumentText.decode(bytes)
+        do { return try TOMLReader.parse(text) } catch { throw error.notingNoBreakSpace(in: text) }
     }
 
     /// The documents of a YAML stream with aliases resolved, without the empty ones that a leading
@@ -154,16 +165,13 @@ package enum DocumentReader {
                 if !(root.isNull && root.text == "") { documents.append(root) }
             }
         } catch {
-            throw NoBreakSpaces.line(causing: error, in: text).map(noBreakSpace)
+            throw NoBreakSpaces.line(causing: error, in: text).map(DocumentError.noBreakSpace)
                 ?? DocumentError(error)
         }
         if text.contains(0xa0), let line = documents.lazy.compactMap(NoBreakSpaces.line).first {
-            throw noBreakSpace(line: line)
+            throw .noBreakSpace(line: line)
         }
         return documents
     }
 
-    private static func noBreakSpace(line: Int) -> DocumentError {
-        DocumentError(line: line, "\(NoBreakSpaces.cause); \(NoBreakSpaces.remedy)")
-    }
 }

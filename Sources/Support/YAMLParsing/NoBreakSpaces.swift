@@ -33,6 +33,8 @@ package enum NoBreakSpaces {
 
     private static func hasOneAsSeparator(_ text: ArraySlice<UInt8>) -> Bool {
         text.starts(with: "\u{a0}".utf8) || text.starts(with: "-\u{a0}".utf8)
-            || text.contains(":\u{a0}".utf8) || text.contains("\u{a0}#".utf8)
+            || text.contains("\u{a0}#".utf8)
+            // French has such a space on both sides of a colon.
+            || text.replacing("\u{a0}:".utf8, with: []).contains(":\u{a0}".utf8)
     }
 }

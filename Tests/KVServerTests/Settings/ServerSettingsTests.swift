@@ -97,6 +97,7 @@ struct ServerSettingsTests {
         #expect(try rejection(["--initial-cluster", ""]).contains("is empty"))
         #expect(try rejection(["--max-cluster-version", ""]).contains("is empty"))
         #expect(try rejection(["--max-cluster-version", "7"]).contains("is below 8"))
+        #expect(try rejection(["--kept-changes-days", "0"]).contains("change-history-days"))
         #expect(try rejection(["--quota-backend-bytes=8GiB"]).contains("a unit: 8589934592"))
     }
 

@@ -94,6 +94,12 @@ struct DocumentRuleTests {
         #expect(fault.hasPrefix(start), "\(fault)")
     }
 
+    @Test("the yaml rule refuses the no-break spaces that programs refuse")
+    func noBreakSpaces() throws {
+        #expect(try fault("yaml", "db:\n\u{a0}\u{a0}port: 1\n")?.contains("no-break") == true)
+        #expect(try fault("yaml", "a: Prix\u{a0}:\u{a0}10\u{a0}EUR\n") == nil)
+    }
+
     @Test("a .env file may refer to the application's environment")
     func references() throws { #expect(try fault("env", "A=${HOME}/a\n") == nil) }
 

@@ -146,6 +146,7 @@ struct DocumentReaderTests {
             (.yaml, "a:\n\u{a0}\u{a0}b: 1", 2, "no-break"),
             (.yaml, "a:\n  b:\u{a0}1\n  c: 2", 2, "no-break"),
             (.yaml, "a:\n  b:\u{a0}1", 2, "no-break"), (.yaml, "a:\n  -\u{a0}1", 2, "no-break"),
+            (.json, "{\n\"a\":\u{a0}1}", 2, "no-break"), (.toml, "a =\u{a0}1", 1, "no-break"),
             (.json, "{\"a\": 1,\n\"a\": 2}", 2, "duplicate property"),
             (.properties, "a=1\\\n C:\\users", 2, "hexadecimal"),
             (.properties, "\na=\\ud83d", 2, "surrogate"),

@@ -89,6 +89,36 @@ struct ReleasedDataTests {
         }
     }
 
+    @Test("three members of 0.4.0 are upgraded together", .needs(.xz), .alone)
+    func upgradedTogether() async throws {
+        let cluster = try ProcessCluster(
+            size: 3, extraArguments: ["--initial-cluster-state", "existing"],
+            peerPorts: [22_401, 22_411, 22_421])
+        try unpack("1967df7/three.tar.xz", to: cluster.directory)
+        for position in 0..<3 {
+            let name = "n\(position + 1)"
+            try FileManager.default.moveItem(
+                atPath: cluster.directory.appendingPathComponent(name).path,
+                toPath: cluster.dataDirectory(position))
+            var arguments = cluster.arguments(position)
+            arguments[1] = name
+            try cluster.start(position, arguments)
+        }
+        try await eventually("a write succeeds") {
+            try cluster.control("--user=alice:apw", "put", "app/new", "3").code == 0
+        }
+        for position in 0..<3 {
+            let values = try cluster.control(
+                "--user=alice:apw", "get", "app/", "--prefix", "--print-value-only", on: position)
+            #expect(values.output == "2\n3\n目录\n", "\(values)")
+        }
+        let invalid = try cluster.control("--user=root:pw", "put", "cfg/n", "11")
+        #expect(invalid.code == 1 && invalid.errors.contains("the rule for cfg/"), "\(invalid)")
+        let lease = try cluster.control(
+            "--user=root:pw", "lease", "timetolive", "2eafab30aa0eb9d8", "--keys")
+        #expect(lease.output.contains("held"), "\(lease)")
+    }
+
     @Test("a downloaded snapshot verifies", arguments: ["00d0c9c"])
     func snapshot(version: String) throws {
         let file = Self.folder.appendingPathComponent("\(version)/single.snap").path

@@ -86,7 +86,12 @@ extension DocumentNode {
         } catch {
             let line = bytes.prefix(error.offset).count { $0 == 0x0a } + 1
             let place = error.path.isEmpty ? "" : "\(error.path): "
-            throw DefinitionError(line: line, cause: place + error.reason)
+            let fault = DocumentError(line: line, place + error.reason).notingNoBreakSpace(
+                in: bytes)
+            let isYAML: Bool = bytes.first { $0 > 0x20 }.map("{[".utf8.contains) == false
+            throw DefinitionError(
+                line: line, cause: fault.reason,
+                remedy: isYAML ? "if the file holds YAML, rename it to .yaml" : "")
         }
         do { return try convert(root) } catch { throw fault(error) }
     }

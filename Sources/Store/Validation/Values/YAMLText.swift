@@ -7,6 +7,7 @@ enum YAMLText {
     static func check(_ value: [UInt8]) -> InvalidValueError? {
         let text: [UInt8]
         do { text = try DocumentText.decode(value) } catch { return InvalidValueError(error) }
+        if let fault = noBreakSpace(in: text) { return InvalidValueError(fault) }
         var reader = YAMLTreeReader(text, maxDepth: ValidationLimits.valueDepth, mode: .validate)
         do throws(YAMLError) {
             while try reader.nextDocument() != nil {}
@@ -16,6 +17,21 @@ enum YAMLText {
                 position: TextPosition(line: error.line, column: error.column),
                 reason: reason(for: error)
             )
+        }
+    }
+
+    /// The programs that read the value refuse these too. Finding one needs the document's tree.
+    private static func noBreakSpace(in text: [UInt8]) -> DocumentError? {
+        guard text.contains(0xa0), text.contains("\u{a0}".utf8),
+            YAMLSize.line(
+                exceeding: ValidationLimits.nodes, in: text, maxDepth: DocumentReader.maxDepth)
+                == nil
+        else { return nil }
+        do {
+            _ = try DocumentReader.yamlDocuments(text)
+            return nil
+        } catch {
+            return error == .noBreakSpace(line: error.line) ? error : nil
         }
     }
 
