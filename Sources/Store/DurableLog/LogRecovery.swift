@@ -349,7 +349,11 @@ private struct Scan {
         }
         throw .corrupt(
             file: SegmentName.file(number), offset: 0,
-            reason: "it has lost its header, which was synced before the next segment was created")
+            reason: """
+                it has lost its header, which was synced before the next segment was created (if \
+                0.10.0 was stopped just after its start, and nobody has touched the file, the data is \
+                whole: run 0.10.0 until it answers a request, and upgrade again)
+                """)
     }
 
     /// Throws if a valid batch in this region proves that the preceding invalid data had been
