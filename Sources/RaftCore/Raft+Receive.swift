@@ -21,7 +21,11 @@ extension Raft {
             break
         }
         if message.term > term {
+            let due: Microseconds = role == .leader ? .max : electionDeadline
             becomeFollower(term: message.term, leader: nil, now: now)
+            // Only a vote that it grants postpones a member's campaign. Candidates that cannot win
+            // would otherwise keep the member with the newest log from ever starting one.
+            if case .voteRequest = message.body { electionDeadline = min(electionDeadline, due) }
         } else if message.term < term {
             respondToStale(message)
             return

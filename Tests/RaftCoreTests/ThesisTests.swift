@@ -248,6 +248,19 @@ struct ThesisTests {
             answering.contains { cluster[$0].isLeader }, "the transfer must not wait for a timeout")
     }
 
+    @Test("3.4: only a vote that it grants postpones a member's own campaign")
+    func rejectedVote() {
+        var cluster = elected(voters: 3)
+        cluster.pass(3_000_000)
+        let due = cluster[2].nextDeadline
+        let stale = Message.VoteRequest(lastIndex: 0, lastTerm: 0, isTransfer: false)
+        cluster.deliverOne(Message(from: 3, to: 2, term: 2, body: .voteRequest(stale)))
+        #expect(cluster[2].term == 2 && cluster[2].nextDeadline == due)
+        let current = Message.VoteRequest(lastIndex: 1, lastTerm: 1, isTransfer: false)
+        cluster.deliverOne(Message(from: 3, to: 2, term: 3, body: .voteRequest(current)))
+        #expect(cluster[2].nextDeadline > cluster.now)
+    }
+
     @Test("4.2.2: a member that an uncommitted entry removes campaigns, without counting itself")
     func removedCandidate() {
         var cluster = elected(voters: 2)
