@@ -43,10 +43,12 @@ struct UnconfirmedChanges: Sendable {
     {
         let first = byKey.filter(matters).min { $0.key.lexicographicallyPrecedes($1.key) }
         guard let (key, change) = first else { return }
-        let command = globals.connection.suggestion("kvctl confirm \(LeaseText.hex(change.lease))")
+        let commands: [String] = ["", " --revert"].map {
+            globals.connection.suggestion("kvctl confirm \(LeaseText.hex(change.lease))\($0)")
+        }
         throw CommandFailure(
             "\(String(rawBytes: key).shellQuoted) has an unconfirmed "
                 + "\(change.isDeletion ? "deletion" : "change"), so nothing was written; first run "
-                + "\(command), or \(command) --revert")
+                + "\(commands[0]), or \(commands[1])")
     }
 }

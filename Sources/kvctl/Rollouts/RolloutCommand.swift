@@ -216,12 +216,12 @@ struct RolloutCommand: AsyncParsableCommand {
                 return
             }
             guard requireApplied else { return }
-            let command: String = globals.connection.suggestion(
-                "kvctl rollout promote \(prefix.shellQuoted)")
+            let commands: [String] = ["--wait", "--no-require-applied"].map {
+                globals.connection.suggestion("kvctl rollout promote \(prefix.shellQuoted) \($0)")
+            }
             throw CommandFailure(
                 "cannot promote: \(failure ?? wait.progress.summary). To wait for the subscribers, "
-                    + "run: \(command) --wait. To promote untested values, run: \(command) "
-                    + "--no-require-applied")
+                    + "run: \(commands[0]). To promote untested values, run: \(commands[1])")
         }
 
         func run() async throws {

@@ -423,8 +423,9 @@ extension ReleasedDataTests {
     }
 
     @Test(
-        "an interrupted undo is completed, and a lock keeps its holder", .needs(.curl, .xz),
-        arguments: ["74afe57e", "4d9cc6de", "f781ecea", "51ddaf73"])
+        "an undo that 0.6.0 began is completed by its revision, and a lock keeps its holder",
+        .needs(.curl, .xz),
+        arguments: ["3b482b6", "74afe57e", "4d9cc6de", "f781ecea", "51ddaf73"])
     func interruptedCommands(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try await startSingle(version, in: cluster)
@@ -433,7 +434,7 @@ extension ReleasedDataTests {
             try cluster.control(user, "get", "--prefix", "--count-only", "bulk").output
         }
         #expect(try countKeys() == "128\n")
-        let undo = try cluster.control(user, "undo", "bulk", "--yes")
+        let undo = try cluster.control(user, "undo", "bulk", "--revision=599", "--yes")
         #expect(undo.code == 0, "\(undo)")
         #expect(try countKeys() == "140\n")
         let locks = try cluster.control(user, "locks", "locks/report")

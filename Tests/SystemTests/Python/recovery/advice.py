@@ -134,7 +134,8 @@ TABLE = {
         Row("FailedChange", [canary, START, WAIT + "{p}"], ABORT, OLD),
         Row("Rollouts", [canary, START, WAIT + "{p}", "rollout promote {p}"], r"rollout widen \S+ --to \d+%", OLD, 1),
         Row("Rollouts", [START, START], ABORT, OLD),
-        Row("RolloutCommand", [START, "rollout promote {p}"], r"rollout promote \S+ --no-require-applied", NEW),
+        Row("RolloutCommand", ["rollout start {p} --from one --to 100%", "rollout promote {p}"],
+            r"rollout promote \S+ --no-require-applied", K1),
         Row("Rollouts", [START, "rollout widen {p} --to 1%"], ABORT, OLD),
         Row("Rollouts", [draft, "rollout promote {p}"], ABORT, OLD),
         Row("UndoCommand+Latest", ["put {p}k1 new", START, "undo {p}"], ABORT, K1),
@@ -180,6 +181,7 @@ with Martlet(programs) as martlet:
     relay = InterruptingRelay(martlet.programs / "kvctl", martlet.members["store"])
     files = {f"new/{name}": value for name, value in NEW.items()}
     files |= {"both/application-test.yml": "v: crash", "both/application-prod.yml": "v: rotated"}
+    files["one/k1"] = "new"
     files["large"] = "x" * 900_000
     for name, value in files.items():
         Path(name).parent.mkdir(exist_ok=True)
