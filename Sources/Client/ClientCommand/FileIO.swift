@@ -69,6 +69,13 @@ package enum FileIO {
             error.isTooLarge ? "\(error.path) is larger than \(maximumBytes) bytes" : "\(error)")
     }
 
+    /// The absolute path without symbolic links; nil if it names no file.
+    package static func realPath(_ path: [UInt8]) -> [UInt8]? {
+        guard let real = withPath(path, { realpath($0, nil) }) else { return nil }
+        defer { free(real) }
+        return String(rawCString: real).rawBytes
+    }
+
     /// Passes a path to `body` as a C string.
     package static func withPath<Result>(
         _ path: [UInt8], _ body: (UnsafePointer<CChar>) -> Result

@@ -67,9 +67,7 @@ struct DirectoryWriter {
     }
 
     private static func versionControlDepth(of path: [UInt8]) -> Int {
-        guard let real = FileIO.withPath(path, { realpath($0, nil) }) else { return 0 }
-        defer { free(real) }
-        return String(rawCString: real).rawBytes.split(separator: KeyPathMapping.slash)
+        (FileIO.realPath(path) ?? []).split(separator: KeyPathMapping.slash)
             .count { isVersionControl(Array($0)) }
     }
 

@@ -42,9 +42,6 @@ struct PathPattern: ExpressibleByArgument {
         return counts.last == names.count
     }
 
-    /// Whether it begins at the root, instead of matching at any depth.
-    var isAnchored: Bool { components.first != Self.anyDirectories }
-
     /// Whether it matches the path that a relative key is exported to, or one of its directories.
     func covers(key: [UInt8]) -> Bool { covers(path: KeyPathMapping.path(ofKey: key)) }
 

@@ -1,6 +1,5 @@
 import EtcdWire
 import FoundationEssentials
-import Glibc
 import KVClient
 import MartletClientCommand
 import MartletSettings
@@ -29,10 +28,8 @@ struct UnmatchedExclusions {
     init(directory: String, destination: [UInt8]) {
         self.destination = destination
         source = (directory.shellQuoted, "file")
-        let resolved = FileIO.withPath(directory.rawBytes) { realpath($0, nil) }
-        defer { free(resolved) }
-        let paths = [directory, resolved.map { String(rawCString: $0) }].compactMap(\.self)
-        roots = [destination] + paths.map { $0.rawBytes + [KeyPathMapping.slash] }
+        let paths = [directory.rawBytes, FileIO.realPath(directory.rawBytes)].compactMap(\.self)
+        roots = [destination] + paths.map { $0 + [KeyPathMapping.slash] }
         ignoresAncestors = true
     }
 

@@ -43,11 +43,10 @@ struct GlobalOptions: ParsableArguments {
     /// Passes `--profile` on to the commands that kvctl runs, so that a job does not lock in one
     /// cluster and write to another. A pipe has no real path, and can be read only once.
     private func exportProfile() {
-        guard let name = connection.profile else { return }
-        let path =
-            name.contains("/") ? FileIO.withPath(name.rawBytes) { realpath($0, nil) } : strdup(name)
-        defer { free(path) }
-        if let path { setenv("MARTLET_PROFILE", path, 1) }
+        guard let name = connection.profile,
+            let value = name.contains("/") ? FileIO.realPath(name.rawBytes) : name.rawBytes
+        else { return }
+        _ = FileIO.withPath(value) { setenv("MARTLET_PROFILE", $0, 1) }
     }
 
     var writeOut: OutputFormat { OutputFormat(rawValue: output.format.rawValue) ?? .simple }
