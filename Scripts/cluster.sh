@@ -522,18 +522,16 @@ restore_cluster() {
     claim_ports $(seq 1 "$size")
     # shellcheck disable=SC2046
     set_nodes $(seq 1 "$size")
-    if ! "$(bin)/kvctl" snapshot restore "$source" --name n1 --data-dir "$dir/n1" \
+    if ! "$(bin)/kvctl" snapshot restore "$source" --name n1 --data-dir "$dir/n1" --no-fence \
         --initial-cluster "$(initial_cluster)" ${restore_flags[@]+"${restore_flags[@]}"} \
         >"$dir/restore.out"; then
         rm -f "$dir/nodes" "$dir/restore.out"
         exit 1
     fi
-    head -n 2 "$dir/restore.out"
+    sed '/^$/,$d' "$dir/restore.out"
     rm -f "$dir/restore.out"
     # The others get everything from the first.
     for n in $(nodes); do touch "$(joined_file "$n")"; done
-    launch 1
-    wait_ready 1
     for n in $(nodes); do launch "$n"; done
     # shellcheck disable=SC2046
     wait_ready $(nodes)

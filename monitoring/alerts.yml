@@ -32,6 +32,17 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: the cluster has no quorum and cannot accept writes."
 
+      # Service discovery drops the targets of pods that are gone, which silences all other alerts.
+      - alert: MartletNotScraped
+        expr: |
+          count by (job) (last_over_time(up{job=~".*(martlet|etcd).*"}[1d]))
+          unless count by (job) (up{job=~".*(martlet|etcd).*"})
+        for: 3m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.job }}: Prometheus no longer finds any member."
+
       - alert: MartletNoLeader
         expr: etcd_server_has_leader{job=~".*(martlet|etcd).*"} == 0
         for: 1m
@@ -88,12 +99,14 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: {{ $value }} % of {{ $labels.grpc_method }} requests fail on {{ $labels.instance }}."
 
+      # Hashing a password is slow by design, and a lock waits for its holder.
       - alert: MartletCallsSlow
         expr: |
           histogram_quantile(0.99,
             sum by (job, instance, grpc_service, grpc_method, le) (
               rate(grpc_server_handling_seconds_bucket{
-                job=~".*(martlet|etcd).*", grpc_type="unary", grpc_method!="Defragment"
+                job=~".*(martlet|etcd).*", grpc_type="unary",
+                grpc_method!~"Defragment|Authenticate|UserAdd|UserChangePassword|Lock|Campaign"
               }[5m])
             )
           ) > 0.15
@@ -198,6 +211,29 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} will reach its quota within 4 hours, not counting history."
 
+      # The alarm can be active far below the quota, for a large write or a full disk.
+      - alert: MartletNoSpace
+        expr: max by (job) (martlet_alarm_active{job=~".*(martlet|etcd).*", kind="nospace"}) == 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.job }}: the NOSPACE alarm is active, so writes are rejected."
+
+      # Members that start empty have no users either.
+      - alert: MartletAuthenticationOff
+        expr: |
+          max by (job) (martlet_auth_enabled{job=~".*(martlet|etcd).*"}) == 0
+          and (
+            max by (job) (martlet_users{job=~".*(martlet|etcd).*"}) > 0
+            or max by (job) (max_over_time(martlet_auth_enabled{job=~".*(martlet|etcd).*"}[1d])) == 1
+          )
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }}: authentication is off, so anyone can read and write all keys."
+
       - alert: MartletDataDiffers
         expr: martlet_alarm_active{job=~".*(martlet|etcd).*", kind="corrupt"} == 1
         labels:
@@ -205,7 +241,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} reports a corruption alarm: a member's data has diverged."
 
-      # The range outlasts a restart, which resets the metric. A new cluster has a day's grace.
+      # The range outlasts the loss of the member that sent the backup. A new cluster has a day's grace.
       - alert: MartletBackupMissing
         expr: |
           time() - max_over_time(

@@ -113,6 +113,14 @@ tests:
         values: 0+100x40
       - series: grpc_server_handling_seconds_bucket{job="martlet", instance="a", grpc_type="unary", grpc_service="s", grpc_method="Put", le="+Inf"}
         values: 0+100x40
+      - series: grpc_server_handling_seconds_bucket{job="martlet", instance="a", grpc_type="unary", grpc_service="s", grpc_method="Authenticate", le="1"}
+        values: 0+100x40
+      - series: grpc_server_handling_seconds_bucket{job="martlet", instance="a", grpc_type="unary", grpc_service="s", grpc_method="Authenticate", le="+Inf"}
+        values: 0+100x40
+      - series: grpc_server_handling_seconds_bucket{job="martlet", instance="a", grpc_type="unary", grpc_service="s", grpc_method="Lock", le="1"}
+        values: 0+100x40
+      - series: grpc_server_handling_seconds_bucket{job="martlet", instance="a", grpc_type="unary", grpc_service="s", grpc_method="Lock", le="+Inf"}
+        values: 0+100x40
       - series: etcd_server_proposals_failed_total{job="martlet", instance="a"}
         values: 0+600x40
     alert_rule_test:
@@ -278,6 +286,41 @@ tests:
             exp_annotations: {summary: "martlet: clients have exhausted the memory budget of a."}
           - exp_labels: {job: martlet, instance: b, severity: warning}
             exp_annotations: {summary: "martlet: clients have exhausted the memory budget of b."}
+
+  - name: members that vanish from the targets, a lasting alarm, and clusters that are open
+    interval: 1m
+    input_series:
+      - {series: 'up{job="martlet-gone", instance="a"}', values: 1x5 stale}
+      - {series: 'up{job="martlet-moved", instance="a"}', values: 1x5 stale}
+      - {series: 'up{job="martlet-moved", instance="b"}', values: 1x20}
+      - {series: 'martlet_alarm_active{job="martlet-full", instance="a", kind="nospace"}', values: 1x20}
+      - {series: 'martlet_alarm_active{job="martlet-freed", instance="a", kind="nospace"}', values: 1 0x20}
+      - {series: 'martlet_auth_enabled{job="martlet-forgotten", instance="a"}', values: 0x20}
+      - {series: 'martlet_users{job="martlet-forgotten", instance="a"}', values: 2x20}
+      - {series: 'martlet_auth_enabled{job="martlet-emptied", instance="a"}', values: 1 0x20}
+      - {series: 'martlet_users{job="martlet-emptied", instance="a"}', values: 2 0x20}
+      - {series: 'martlet_auth_enabled{job="martlet-secured", instance="a"}', values: 1x20}
+      - {series: 'martlet_users{job="martlet-secured", instance="a"}', values: 2x20}
+      - {series: 'martlet_auth_enabled{job="martlet-open", instance="a"}', values: 0x20}
+      - {series: 'martlet_users{job="martlet-open", instance="a"}', values: 0x20}
+    alert_rule_test:
+      - alertname: MartletNotScraped
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: martlet-gone, severity: critical}
+            exp_annotations: {summary: "martlet-gone: Prometheus no longer finds any member."}
+      - alertname: MartletNoSpace
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: martlet-full, severity: critical}
+            exp_annotations: {summary: "martlet-full: the NOSPACE alarm is active, so writes are rejected."}
+      - alertname: MartletAuthenticationOff
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: martlet-forgotten, severity: warning}
+            exp_annotations: {summary: "martlet-forgotten: authentication is off, so anyone can read and write all keys."}
+          - exp_labels: {job: martlet-emptied, severity: warning}
+            exp_annotations: {summary: "martlet-emptied: authentication is off, so anyone can read and write all keys."}
 
   - name: confirmed backups
     interval: 1h

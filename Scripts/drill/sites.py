@@ -166,7 +166,7 @@ async def _restore(cluster: Cluster, source: Member) -> dict[str, str]:
     member = restored.members[0]
     command = [
         str(cluster.server.program.with_name("kvctl")), "snapshot", "restore", str(source.data), "--name", member.name,
-        "--data-dir", str(member.data), "--initial-cluster", f"{member.name}={member.peer_url}",
+        "--data-dir", str(member.data), "--initial-cluster", f"{member.name}={member.peer_url}", "--no-fence",
     ]
     with spawn(command, subprocess.PIPE) as process:
         errors = process.communicate()[1].decode(errors="replace").strip()

@@ -6,7 +6,7 @@ import Testing
 struct BackupNameTests {
     @Test("a name has the UTC time, the cluster and the revision")
     func spelling() {
-        let name = BackupName(unixSeconds: 1_767_323_045, clusterID: 0xC0FFEE, revision: 42)
+        let name = BackupName(unixSeconds: 1_767_323_045, storeID: 0xC0FFEE, revision: 42)
         #expect(name.text == "martlet-20260102T030405Z-c0ffee-r42.snap")
         #expect(BackupName(name.text) == name)
     }
@@ -28,9 +28,9 @@ struct BackupNameTests {
 
     @Test("backups are ordered by revision before time")
     func order() {
-        let early = BackupName(unixSeconds: 1_000, clusterID: 1, revision: 10)
-        let late = BackupName(unixSeconds: 2_000, clusterID: 1, revision: 10)
-        let wrongClock = BackupName(unixSeconds: 3_000, clusterID: 1, revision: 9)
+        let early = BackupName(unixSeconds: 1_000, storeID: 1, revision: 10)
+        let late = BackupName(unixSeconds: 2_000, storeID: 1, revision: 10)
+        let wrongClock = BackupName(unixSeconds: 3_000, storeID: 1, revision: 9)
         #expect(early.isOlder(than: late) && !late.isOlder(than: early))
         #expect(wrongClock.isOlder(than: early) && !early.isOlder(than: early))
     }

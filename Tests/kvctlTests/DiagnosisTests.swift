@@ -9,7 +9,7 @@ import Testing
 struct DiagnosisTests {
     /// Three healthy members.
     static var healthy: ClusterState {
-        ClusterState(members: (1...3).map { member(UInt64($0)) })
+        ClusterState(members: (1...3).map { member(UInt64($0)) }, access: .authenticated)
     }
 
     private static func member(_ id: UInt64) -> MemberState {
@@ -30,6 +30,8 @@ struct DiagnosisTests {
         answer.report.leaseBytes = 64
         (answer.report.memoryLimitBytes, answer.report.memoryBudgetBytes) = (1 << 30, 1 << 28)
         answer.report.emptyPasswordUsers = []
+        answer.report.lastBackupSeconds = 999_000
+        answer.report.wallClockMicroseconds = 1_000_000_000_000
         answer.report.syncMicroseconds = 900
         (answer.report.openFiles, answer.report.clientFileLimit) = (40, 900)
         answer.report.openFileLimit = 1_024
@@ -169,6 +171,66 @@ struct DiagnosisTests {
         cluster.members[1].response?.report.version = "0.9.0"
         #expect(wrong(cluster).map(\.member) == [cluster.members[1].name])
         #expect(wrong(cluster).allSatisfy { $0.text.contains("upgrade through") })
+    }
+
+    private func verdicts(_ check: Finding.Check, _ cluster: ClusterState) -> [Finding.Verdict] {
+        Diagnosis(cluster: cluster).findings.filter { $0.check == check }.map(\.verdict)
+    }
+
+    @Test("a missing link between followers fails the quorum, unless one of them has stopped")
+    func missingLink() {
+        var cluster = Self.healthy
+        cluster.members[1].response?.report.unreachablePeers = ["n3"]
+        #expect(verdicts(.quorum, cluster) == [.wrong, .wrong])
+        cluster.members[2].response = nil
+        #expect(verdicts(.quorum, cluster) == [.ok])
+    }
+
+    @Test("a stalled disk uses up the tolerated failure, and no quota exceeds any memory")
+    func overstatedReserves() {
+        var cluster = Self.healthy
+        cluster.members[1].response?.report.isDiskStalled = true
+        cluster.members[1].response?.status.dbSizeQuota = .max
+        #expect(Diagnosis(cluster: cluster).findings[0].text.hasSuffix("no more failures"))
+        #expect(verdicts(.memory, cluster) == [.warning])
+    }
+
+    @Test("a backup is overdue after 25 hours, unless a silent member may have sent one")
+    func backupAge() {
+        var cluster = Self.healthy
+        for index in 0..<3 { cluster.members[index].response?.report.lastBackupSeconds = 0 }
+        #expect(verdicts(.backups, cluster) == [.unknown])
+        cluster.members[0].response?.report.uptimeMicroseconds = 90_001_000_000
+        #expect(verdicts(.backups, cluster) == [.warning])
+        for (age, verdict) in [(90_000, Finding.Verdict.ok), (90_001, .warning), (-5, .warning)] {
+            cluster.members[1].response?.report.lastBackupSeconds = UInt64(1_000_000 - age)
+            #expect(verdicts(.backups, cluster) == [verdict])
+        }
+        cluster.members[2].response = nil
+        #expect(verdicts(.backups, cluster) == [.unknown])
+    }
+
+    @Test("authentication may be off only if nothing suggests that it should be on")
+    func openAccess() {
+        var cluster = Self.healthy
+        for (users, hasPassword) in [(0, false), (1, false), (0, true)] {
+            cluster.access = .open(userCount: users, hasPassword: hasPassword)
+            #expect(verdicts(.users, cluster) == [users > 0 || hasPassword ? .wrong : .ok])
+        }
+    }
+
+    @Test("plaintext is a warning if all members have it, and wrong if only some do")
+    func plaintext() {
+        var cluster = Self.healthy
+        for index in 0..<3 { cluster.members[index].member.clientUrls = ["https://n\(index):1"] }
+        #expect(verdicts(.tls, cluster) == [.warning, .warning, .warning])
+        for index in 0..<2 { cluster.members[index].member.peerUrls = ["https://n\(index):2"] }
+        #expect(wrong(cluster).map(\.member) == ["n3"])
+        cluster.members[2].member.peerUrls = ["https://n2:2"]
+        #expect(verdicts(.tls, cluster).isEmpty)
+        cluster.members[0].response?.report.plaintextListenURLs = ["http://0.0.0.0:3"]
+        cluster.members[1].response?.report.acceptsAnyPeer = true
+        #expect(verdicts(.tls, cluster) == [.warning, .warning])
     }
 
     @Test("every check passes on a healthy cluster")

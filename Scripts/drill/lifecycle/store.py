@@ -127,7 +127,7 @@ class Store:
             member.client.token = ""
             await self._offline_kvctl(
                 "snapshot", "restore", self._backup, f"--name={member.name}", f"--data-dir={member.data}",
-                f"--initial-cluster={peers}", "--wait-for-majority", "--fence").succeed()
+                f"--initial-cluster={peers}", "--fence").succeed()
         self._applied = self._backed_up
 
     async def all_voting(self) -> None:
@@ -168,7 +168,7 @@ class Store:
             await self.kvctl("snapshot", "save", backup).succeed()
             await self._offline_kvctl(
                 "snapshot", "restore", backup, f"--name={member.name}", f"--data-dir={member.data}",
-                f"--initial-cluster={member.name}={member.peer_url}").succeed()
+                f"--initial-cluster={member.name}={member.peer_url}", "--no-fence").succeed()
             await other.start(member)
             try:
                 yield member

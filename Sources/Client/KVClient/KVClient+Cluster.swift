@@ -160,13 +160,6 @@ extension KVClient {
     public func snapshot(
         at endpoint: Int, _ write: ([UInt8]) throws -> Void
     ) async throws -> Int {
-        try await snapshot(at: endpoint, request: [], write)
-    }
-
-    /// - Parameter request: an encoded `SnapshotRequest`, which may have Martlet's extensions.
-    package func snapshot(
-        at endpoint: Int, request: [UInt8], _ write: ([UInt8]) throws -> Void
-    ) async throws -> Int {
         let connection = try await pool.connection(endpoint)
         let name = endpoints[endpoint].description
         let metadata: [(name: String, value: String)]
@@ -179,7 +172,7 @@ extension KVClient {
             GRPCRequest(path: RPCMethod.snapshot.path, metadata: metadata))
         var verifier = SnapshotVerifier()
         do throws(GRPCCallError) {
-            try await stream.send(request)
+            try await stream.send([])
         } catch {
             throw FailedAttempt(error, effect: .reads, endpoint: name).cause
         }

@@ -2,9 +2,8 @@ import EtcdWire
 
 /// Lets a member count a backup only once the client has it on disk.
 ///
-/// The client marks its `SnapshotRequest`, so that the download itself does not count. After it has
-/// verified and synced the file, it sends a `StatusRequest` with the same mark. The mark is a field
-/// that neither message has in etcd, so etcd ignores it.
+/// After the client has verified and synced the file, it sends a marked `StatusRequest`. The mark is
+/// a field that etcd's message does not have, so etcd ignores it.
 package enum BackupConfirmation {
     /// In a `StatusRequest`, field 1000 requests the list of clients.
     private static let field: UInt32 = 1_001

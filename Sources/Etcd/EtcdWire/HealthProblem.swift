@@ -6,6 +6,7 @@ package enum HealthProblem: String, CaseIterable, Sendable {
     case diskStalled = "disk_stalled"
     case behind
     case peerCertificate = "peer_certificate"
+    case peerUnreachable = "peer_unreachable"
     case tlsFile = "tls_file"
     case duplicateBootstrap = "duplicate_bootstrap"
     case restoreMinority = "restore_minority"
@@ -27,6 +28,11 @@ extension MemberDetails {
         case .diskStalled: isDiskStalled ? "the member's disk has stalled" : nil
         case .behind: isBehind ? "the member is behind its cluster" : nil
         case .peerCertificate: peerCertificateProblem
+        case .peerUnreachable:
+            unreachablePeers.isEmpty
+                ? nil
+                : "the member cannot reach \(unreachablePeers.joined(separator: ", ")), so the "
+                    + "cluster may not survive the loss of its leader"
         case .tlsFile: unusableTLSFile.map { "a restart would fail to load its TLS files: \($0)" }
         case .duplicateBootstrap: duplicateBootstrap
         case .restoreMinority: restoreMinority

@@ -89,6 +89,16 @@ public struct MemberDetails: Equatable, Sendable {
     package var uptimeMicroseconds: UInt64?
     /// `simple`, or the method and fingerprint of the key for JSON Web Tokens; reported to root only.
     package var tokenKey: String?
+    /// The random ID that distinguishes this store from an earlier one with the same cluster ID.
+    package var storeID: UInt64?
+    /// When kvctl last stored a backup from this member, in seconds since 1970; 0 for never.
+    package var lastBackupSeconds: UInt64?
+    /// The voters that this one cannot connect to, although the leader hears them.
+    package var unreachablePeers: [String] = []
+    /// The listen URLs at which other machines can connect without TLS.
+    package var plaintextListenURLs: [String] = []
+    /// Whether the peer port has TLS, but asks for no certificate.
+    package var acceptsAnyPeer: Bool = false
 
     /// Creates details with no field set.
     public init() {}
@@ -136,6 +146,11 @@ public struct MemberDetails: Equatable, Sendable {
         static let sourceCluster: UInt32 = 1_063
         static let uptime: UInt32 = 1_064
         static let tokenKey: UInt32 = 1_065
+        static let storeID: UInt32 = 1_066
+        static let lastBackup: UInt32 = 1_067
+        static let unreachablePeers: UInt32 = 1_068
+        static let plaintextListenURLs: UInt32 = 1_069
+        static let acceptsAnyPeer: UInt32 = 1_070
     }
 
     /// Appends the fields that are set. Zeros are encoded, because they differ from absent fields.
@@ -190,6 +205,15 @@ public struct MemberDetails: Equatable, Sendable {
         add(Field.sourceCluster, sourceClusterID)
         add(Field.uptime, uptimeMicroseconds)
         WireWriter.appendString(Field.tokenKey, tokenKey ?? "", to: &message)
+        add(Field.storeID, storeID)
+        add(Field.lastBackup, lastBackupSeconds)
+        for name in unreachablePeers {
+            WireWriter.appendString(Field.unreachablePeers, name, to: &message)
+        }
+        for url in plaintextListenURLs {
+            WireWriter.appendString(Field.plaintextListenURLs, url, to: &message)
+        }
+        WireWriter.appendBool(Field.acceptsAnyPeer, acceptsAnyPeer, to: &message)
     }
 
     /// Decodes the details from a `StatusResponse`, or from the unknown fields that another decoder
@@ -240,6 +264,11 @@ public struct MemberDetails: Equatable, Sendable {
             case Field.sourceCluster: sourceClusterID = try reader.readUInt64(tag)
             case Field.uptime: uptimeMicroseconds = try reader.readUInt64(tag)
             case Field.tokenKey: tokenKey = try Self.text(&reader, tag)
+            case Field.storeID: storeID = try reader.readUInt64(tag)
+            case Field.lastBackup: lastBackupSeconds = try reader.readUInt64(tag)
+            case Field.unreachablePeers: unreachablePeers.append(try Self.text(&reader, tag))
+            case Field.plaintextListenURLs: plaintextListenURLs.append(try Self.text(&reader, tag))
+            case Field.acceptsAnyPeer: acceptsAnyPeer = try reader.readBool(tag)
             case Field.zone: zone = try Self.text(&reader, tag)
             case Field.leaderPriority: leaderPriority = try reader.readUInt64(tag)
             case Field.leaderHold: leaderHoldSeconds = try reader.readUInt64(tag)

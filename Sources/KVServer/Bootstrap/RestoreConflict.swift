@@ -53,7 +53,7 @@ extension ServerConfiguration {
     private var restoreAgain: String {
         let advice: String = """
             to restore them as one cluster, move the directory away and restore again on each, with \
-            --wait-for-majority and the same list of the peer URLs at which all members listen now
+            the same list of the peer URLs at which all members listen now
             """
         // `initial-cluster` may predate a move or a migration to TLS.
         let listed: [String] = initialCluster.first { $0.name == name }?.urls ?? []

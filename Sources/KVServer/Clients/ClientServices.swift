@@ -67,7 +67,7 @@ final class ClientServices {
                 UnaryRequests(
                     kind, replica: replica, ranges: ranges, requestObserver: requestObserver)
             case .local(let call):
-                LocalRequests(call, details: details, downloads: downloads, outbox: outbox)
+                LocalRequests(call, details: details, outbox: outbox)
             case .auth: DeferredRequests(auth.received)
             case .valueCheck: DeferredRequests { replica.checkValues($0, for: $2) }
             case .keepAlive: KeepAliveStreams(replica: replica, outbox: outbox)

@@ -7,16 +7,11 @@ import MartletHTTP2
 final class LocalRequests: RequestHandler {
     private let call: LocalRequest
     private let details: StatusDetails
-    private let downloads: SnapshotDownloads
     private let outbox: ClientOutbox
 
-    init(
-        _ call: LocalRequest, details: StatusDetails, downloads: SnapshotDownloads,
-        outbox: ClientOutbox
-    ) {
+    init(_ call: LocalRequest, details: StatusDetails, outbox: ClientOutbox) {
         self.call = call
         self.details = details
-        self.downloads = downloads
         self.outbox = outbox
     }
 
@@ -35,7 +30,7 @@ final class LocalRequests: RequestHandler {
             {
                 throw rejection
             }
-            if confirmsBackup { downloads.countBackup() }
+            if confirmsBackup { details.host.lastBackup.confirm() }
             if call == .defragment { details.replica.defragment() }
             let response: [UInt8] = try call.response(
                 message, from: details.replica.status,

@@ -18,8 +18,6 @@ final class SnapshotDownloads {
     fileprivate let logger: Logger
     /// When the last complete snapshot was sent, in seconds since 1970; 0 before the first.
     fileprivate(set) var lastCompletionSeconds: UInt64 = 0
-    /// The same for the last snapshot that counts as a backup; see `BackupConfirmation`.
-    private(set) var lastBackupSeconds: UInt64 = 0
     private var isRunning: Bool = false
     private var waiting: [SnapshotDownload] = []
 
@@ -30,8 +28,6 @@ final class SnapshotDownloads {
     }
 
     var hasWaiting: Bool { waiting.contains(where: \.isWanted) }
-
-    func countBackup() { lastBackupSeconds = WallClock.now / 1_000_000 }
 
     /// Queues a download. Returns false if the queue is full.
     func add(_ download: SnapshotDownload) -> Bool {
@@ -77,8 +73,6 @@ final class SnapshotDownload {
     private let outbox: ClientOutbox
     private let account: ClientAccount
     private let queue: SnapshotDownloads
-    /// Whether the client will report that it has stored the snapshot.
-    private let awaitsConfirmation: Bool
     private lazy var source = SnapshotSource(
         file: "download-\(stream.rawValue)-\(ObjectIdentifier(self).hashValue).tmp")
     private var storage: Storage = .view
@@ -93,10 +87,8 @@ final class SnapshotDownload {
 
     init(
         replica: ReplicaLoop, connection: any ClientConnection, stream: StreamID,
-        outbox: ClientOutbox, account: ClientAccount, queue: SnapshotDownloads,
-        awaitsConfirmation: Bool
+        outbox: ClientOutbox, account: ClientAccount, queue: SnapshotDownloads
     ) {
-        self.awaitsConfirmation = awaitsConfirmation
         self.outbox = outbox
         self.account = account
         self.queue = queue
@@ -216,7 +208,6 @@ final class SnapshotDownload {
             guard send(bytes) else { return remove() }
             guard remainingBytes == 0 else { return proceed() }
             queue.lastCompletionSeconds = WallClock.now / 1_000_000
-            if !awaitsConfirmation { queue.countBackup() }
             end(.ok)
         case .failure(let error): end(GRPCStatus(.internal, "\(error)"))
         }

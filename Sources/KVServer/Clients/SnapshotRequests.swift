@@ -1,4 +1,3 @@
-import EtcdBackup
 import EtcdWire
 import MartletHTTP2
 import MartletReplica
@@ -27,8 +26,7 @@ final class SnapshotRequests: RequestHandler {
         }
         let download = SnapshotDownload(
             replica: replica, connection: session.connection, stream: stream, outbox: outbox,
-            account: session.account, queue: downloads,
-            awaitsConfirmation: BackupConfirmation.isMarked(message))
+            account: session.account, queue: downloads)
         guard !downloads.add(download) else { return }
         let detail: String =
             "\(SnapshotDownloads.maxWaiting) snapshot downloads are already queued; retry later"

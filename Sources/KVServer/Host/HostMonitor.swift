@@ -29,6 +29,7 @@ final class HostMonitor: @unchecked Sendable {
         first run `kvctl snapshot save FILE`, then replace the member or restore that file
         """
 
+    let lastBackup: LastBackup
     private let directory: String
     private let openFiles: OpenFiles
     private let loop: SocketLoop
@@ -47,9 +48,10 @@ final class HostMonitor: @unchecked Sendable {
 
     /// - Parameter syncMicroseconds: Returns the recent sync latency; see `SyncTimes`.
     init(
-        directory: String, openFiles: OpenFiles, loop: SocketLoop, thread: DiskThread,
-        logger: Logger, syncMicroseconds: @escaping () -> UInt64?
+        directory: String, openFiles: OpenFiles, lastBackup: LastBackup, loop: SocketLoop,
+        thread: DiskThread, logger: Logger, syncMicroseconds: @escaping () -> UInt64?
     ) {
+        self.lastBackup = lastBackup
         self.directory = directory
         self.openFiles = openFiles
         self.loop = loop
@@ -90,6 +92,7 @@ final class HostMonitor: @unchecked Sendable {
         report.openFileLimit = UInt64(openFiles.limit)
         report.clientFileLimit = UInt64(openFiles.clientCeiling)
         report.dataDirectory = directory
+        report.lastBackupSeconds = lastBackup.seconds
         report.supervisor = MemberSupervisor.current
         report.isDataDirectoryMissing = isDirectoryMissing
         report.memoryLimitBytes = MemoryLimit.current.bytes
@@ -141,6 +144,8 @@ final class HostMonitor: @unchecked Sendable {
     private static func freeBytes(_ directory: String) -> UInt64? {
         var numbers = statvfs()
         guard statvfs(directory, &numbers) == 0 else { return nil }
+        // Without a free inode, no file can use the space. Some file systems report no inodes at all.
+        if numbers.f_files > 0, numbers.f_favail == 0 { return 0 }
         return UInt64(numbers.f_bavail) * UInt64(numbers.f_frsize)
     }
 }

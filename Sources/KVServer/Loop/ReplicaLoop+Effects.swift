@@ -69,6 +69,7 @@ extension ReplicaLoop {
         case .repairing(let error): logger.repairing(error)
         case .leaderChanged(let leader, let term):
             logger.leaderChanged(leader, term: term)
+            peers.store.leaderChanged(to: leader)
             outlets?.leaderChanged(leader)
         case .transferringToPreferred(let target):
             logger.transferring(to: target)

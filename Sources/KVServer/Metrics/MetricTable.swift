@@ -198,7 +198,10 @@ extension Metric {
         "When this process last sent a client a whole snapshot, in seconds since 1970, or 0.")
     static let lastBackup = Metric(
         .gauge, "martlet_backup_timestamp_seconds",
-        "Unix time of the last backup that kvctl has stored or another client was sent, or 0.")
+        "Unix time of the last backup of this member that kvctl has stored, or 0.")
+    static let authEnabled: Metric = Metric(
+        .gauge, "martlet_auth_enabled", "Whether clients must authenticate.")
+    static let users: Metric = Metric(.gauge, "martlet_users", "The number of users.")
     static let certificateExpiry = Metric(
         .gauge, "martlet_certificate_expiration_timestamp_seconds",
         "Earliest expiry of the certificates loaded for this use, in seconds since 1970.")

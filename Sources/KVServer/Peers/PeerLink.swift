@@ -56,6 +56,7 @@ final class PeerLink {
     private var loop: SocketLoop { dialer.loop }
     /// Builds the hello for each new connection, because its content changes over time.
     private let hello: () -> PeerHello
+    private let storeID: () -> UInt64?
     private var logger: Logger
     private let report: (Report) -> Void
 
@@ -81,7 +82,7 @@ final class PeerLink {
 
     init(
         peer: MemberID, endpoints: [Endpoint], dialer: PeerDialer, hello: @escaping () -> PeerHello,
-        logger: Logger,
+        storeID: @escaping () -> UInt64?, logger: Logger,
         report: @escaping (Report) -> Void
     ) {
         self.peer = peer
@@ -89,6 +90,7 @@ final class PeerLink {
         endpoint = endpoints[0]
         self.dialer = dialer
         self.hello = hello
+        self.storeID = storeID
         self.report = report
         var logger = logger
         logger[metadataKey: "peer"] = "\(String(peer, radix: 16))"
@@ -190,6 +192,13 @@ final class PeerLink {
     /// Counts a frame received from the peer on its inbound connection.
     func countReceived(byteCount: Int) { meter.receivedBytes &+= UInt64(byteCount) }
 
+    /// Sends an echo request. Unless `sendEcho` awaits its response, that is not timed.
+    func announceStoreID() {
+        guard isEstablished else { return }
+        send(PeerEcho.request(storeID: storeID()))
+        flush()
+    }
+
     /// Measures the round-trip time periodically, and replaces the connection if the peer stays
     /// silent, because a proxy may acknowledge bytes that it never delivers.
     private func sendEcho(on asked: SocketChannel) {
@@ -197,8 +206,7 @@ final class PeerLink {
         if echoSentAt == nil {
             echoSentAt = .now()
             silence = .zero
-            send(PeerEcho.frame)
-            flush()
+            announceStoreID()
         } else {
             silence += Self.echoInterval
             guard silence < dialer.timeouts.echo * silenceFactor else {
@@ -215,7 +223,8 @@ final class PeerLink {
     }
 
     private func handleFrame(_ channel: Channel, _ frame: [UInt8]) {
-        if isEstablished, PeerEcho.isEcho(frame), let asked = echoSentAt {
+        if isEstablished, PeerEcho.isEcho(frame) {
+            guard let asked = echoSentAt else { return }
             echoSentAt = nil
             if silence == .zero { silenceFactor = max(1, silenceFactor / 2) }
             meter.addRoundTrip(nanoseconds: (.now() - asked).nanoseconds)

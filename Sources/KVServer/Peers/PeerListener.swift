@@ -26,6 +26,8 @@ final class PeerListener {
         var refusedTLS: () -> Void
         /// Returns the members that this one hears, if it is the leader.
         var heardMembers: () -> [MemberID]?
+        /// Called with the store ID that a member announces.
+        var storeID: (MemberID, UInt64) -> Void
         var frame: (MemberID, [UInt8]) -> Void
         /// Returns the receiver for the frames of a snapshot connection, or nil to reject it.
         var snapshot: (Channel, MemberID) -> SnapshotReceiver?
@@ -153,6 +155,7 @@ final class PeerListener {
             receiver.received(frame)
         } else if let sender = connection.sender {
             if PeerEcho.isEcho(frame) {
+                if let id = PeerEcho.storeID(in: frame) { callbacks.storeID(sender, id) }
                 let response: [UInt8] = PeerEcho.response(heard: callbacks.heardMembers())
                 channel.writeAndFlush(PeerFraming.frame(response), promise: nil)
             } else {

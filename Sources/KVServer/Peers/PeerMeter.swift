@@ -30,8 +30,9 @@ struct PeerMeter {
     }
 }
 
-/// A ping that the peer's process sends back. A leader appends the members
-/// that it hears (count u32, IDs × u64), so that any member can tell an operator.
+/// A ping that the peer's process responds to. The request ends with the sender's store ID u64, if it
+/// has one. A leader's response ends with the members that it hears (count u32, IDs × u64), so that
+/// any member can tell an operator.
 ///
 /// The kernel's own round-trip estimate is unsuitable: on a one-way connection it includes up to 40
 /// ms of delayed acknowledgement.
@@ -39,13 +40,21 @@ enum PeerEcho {
     /// No other frame on an established link starts with this byte.
     private static let tag: UInt8 = 0xff
 
-    static let frame: [UInt8] = [tag]
-
     static func isEcho(_ frame: [UInt8]) -> Bool { frame.first == tag }
 
+    static func request(storeID: UInt64?) -> [UInt8] {
+        var bytes: [UInt8] = [tag]
+        if let storeID { bytes.append(littleEndian: storeID) }
+        return bytes
+    }
+
+    static func storeID(in request: [UInt8]) -> UInt64? {
+        try? request.dropFirst().parsed { reader throws(MalformedBytes) in try reader.integer() }
+    }
+
     static func response(heard members: [MemberID]?) -> [UInt8] {
-        guard let members else { return frame }
-        var bytes: [UInt8] = frame
+        var bytes: [UInt8] = [tag]
+        guard let members else { return bytes }
         bytes.append(littleEndian: UInt32(members.count))
         for member in members { bytes.append(littleEndian: member) }
         return bytes

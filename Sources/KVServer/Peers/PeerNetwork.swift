@@ -23,6 +23,7 @@ final class PeerNetwork {
     /// members never receive one, and not throttled because a member that lacks one logs nothing.
     private lazy var receivingDisk = DiskThread(directory: directory)
     private let logger: Logger
+    let store: StoreIdentity
     /// The outbound links. There are so few that a linear search is faster than hashing.
     @exclusivity(unchecked) private var links: [PeerLink] = []
     /// Whether a frame was queued on any link since the last flush.
@@ -81,6 +82,10 @@ final class PeerNetwork {
         self.readDisk = readDisk
         self.directory = directory
         self.logger = logger
+        store = StoreIdentity(of: identity, directory: directory, thread: readDisk, logger: logger)
+        store.changed = { [unowned self] in
+            for link in links { link.announceStoreID() }
+        }
     }
 
     /// Starts listening and connects to the peers.
@@ -106,6 +111,7 @@ final class PeerNetwork {
                 origin: { [weak self] notice in self?.received(notice) },
                 refusedTLS: { [weak self] in self?.refusedTLS() },
                 heardMembers: { [weak self] in self?.heardMembers() },
+                storeID: { [weak self] peer, id in self?.store.receive(id, from: peer) },
                 frame: { [weak self] peer, frame in self?.received(frame, from: peer) },
                 snapshot: { [weak self] channel, peer in self?.receiver(on: channel, from: peer) }
             ))
@@ -220,7 +226,8 @@ final class PeerNetwork {
             let peer = member.id
             let link = PeerLink(
                 peer: peer, endpoints: member.endpoints, dialer: security.dialer,
-                hello: { [unowned self] in hello(.main, to: peer) }, logger: logger
+                hello: { [unowned self] in hello(.main, to: peer) },
+                storeID: { [store] in store.id }, logger: logger
             ) { [weak self] report in
                 switch report {
                 case .connected(let profile, let incarnation, let record):

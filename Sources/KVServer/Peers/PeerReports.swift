@@ -5,7 +5,7 @@ import MartletReplica
 
 extension MemberDetails {
     /// Adds this member's zone and priority, and each peer's placement, round-trip time, lag and
-    /// contact with the leader.
+    /// contact with this member and the leader.
     mutating func addPlacement(_ replica: ReplicaLoop, _ network: PeerNetwork) {
         let own: MemberPlacement = replica.placement
         let lags: [MemberID: ReplicationLag.Lag] = replica.peerLags
@@ -28,5 +28,10 @@ extension MemberDetails {
             peer.isVoter = status.members.contains { $0.id == id && $0.role == .voter }
             return peer
         }
+        guard !status.isLearner else { return }
+        unreachablePeers = status.members.filter { member in
+            member.role == .voter && heard?.contains(member.id) == true
+                && network.meters.contains { $0.peer == member.id && !$0.meter.isActive }
+        }.map { $0.name.isEmpty ? String($0.id, radix: 16) : $0.name }
     }
 }

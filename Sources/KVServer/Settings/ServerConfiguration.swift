@@ -73,6 +73,13 @@ struct ServerConfiguration: Sendable {
         return value == 0 ? 1 : value
     }
 
+    /// The client and peer listeners that other machines can use without TLS.
+    var plaintextListenURLs: [String] {
+        (listenClients + listenClientHTTP + listenPeers).filter {
+            !$0.isSecure && !["localhost", "::1"].contains($0.host) && !$0.host.hasPrefix("127.")
+        }.map(\.description)
+    }
+
     /// The membership that `--initial-cluster` describes.
     var initialMembership: MembershipRecord {
         MembershipRecord(

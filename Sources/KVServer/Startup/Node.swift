@@ -75,8 +75,10 @@ final class Node: @unchecked Sendable {
             exit.set(ExitStatus(failure).rawValue)
         }
         host = HostMonitor(
-            directory: directory, openFiles: openFiles, loop: loop, thread: backgroundDisk,
-            logger: logger
+            directory: directory, openFiles: openFiles,
+            lastBackup: LastBackup(
+                of: identity, directory: directory, thread: backgroundDisk, logger: logger),
+            loop: loop, thread: backgroundDisk, logger: logger
         ) { [logWriter] in logWriter.syncTimes.microseconds() }
         host.certificates = { security.expiries }
         requestObserver = RequestObserver(
@@ -106,6 +108,9 @@ final class Node: @unchecked Sendable {
             details.restoreMinority = peers.restore?.minorityWarning
             details.isBehind = self.replica.lagReason != nil
             details.addPlacement(self.replica, peers)
+            details.storeID = peers.store.id
+            details.plaintextListenURLs = configuration.plaintextListenURLs
+            details.acceptsAnyPeer = configuration.tls.members?.verifiesPeer == false
             details.unfencedMembers = fenceSender?.unconfirmed ?? []
             peers.origin?.add(to: &details)
             details.peerCertificateProblem = certificates.problem

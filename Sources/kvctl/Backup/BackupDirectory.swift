@@ -7,8 +7,8 @@ import MartletSettings
 /// each stages its download under a unique name, and removes only backups older than its own.
 ///
 /// A download gets its final name only after it is synced and verified, so a partial file never
-/// counts as a backup. Retention considers only the backups of the same cluster, so those of a new,
-/// empty cluster cannot displace the ones that are needed to restore its predecessor.
+/// counts as a backup. Retention considers only the backups of the same store, so those of a new,
+/// empty one cannot displace the ones that are needed to restore its predecessor.
 struct BackupDirectory {
     private static let stagingPrefix: String = ".martlet-backup-"
     private static let stagingSuffix: String = ".part"
@@ -36,7 +36,9 @@ struct BackupDirectory {
     func path(of name: BackupName) -> String { path + name.text }
 
     /// Runs `download` into a staging file, and renames that once it is synced and verified.
-    func add(_ name: BackupName, download: (AtomicFile) async throws -> Void) async throws {
+    func add(_ name: BackupName, of clusterID: UInt64, download: (AtomicFile) async throws -> Void)
+        async throws
+    {
         try removeAbandonedDownloads()
         let unique = String(UInt64.random(in: 0 ... .max), radix: 16)
         let staging: String = path + Self.stagingPrefix + unique + Self.stagingSuffix
@@ -45,7 +47,7 @@ struct BackupDirectory {
         try await download(file)
         try file.stage(isSynced: true)
         do {
-            try SnapshotFile(staging).verifyChecksums(clusterID: name.clusterID)
+            try SnapshotFile(staging).verifyChecksums(clusterID: clusterID)
         } catch let failure as CommandFailure {
             throw CommandFailure(lines: [
                 """
@@ -58,12 +60,28 @@ struct BackupDirectory {
     }
 
     /// The paths of the backups that exceed `count`, oldest first. `newest` is never among them,
-    /// nor is a backup of another cluster or with a later revision.
-    func expired(keeping count: Int, newest: BackupName) throws(CommandFailure) -> [String] {
+    /// nor is a backup of another store or with a later revision.
+    func expired(keeping count: Int, newest: BackupName, of clusterID: UInt64)
+        throws(CommandFailure) -> [String]
+    {
         let older: [BackupName] = try entries().compactMap(BackupName.init)
-            .filter { $0.clusterID == newest.clusterID && $0.isOlder(than: newest) }
-            .filter(isBackup)
+            .filter { $0.storeID == newest.storeID && $0.isOlder(than: newest) }
+            .filter { isBackup($0, of: clusterID) }
         return older.sorted { $0.isOlder(than: $1) }.dropLast(count - 1).map(path(of:))
+    }
+
+    /// Names the backups of other stores, which may be the first sign that the data was lost.
+    func otherStoresWarning(beside newest: BackupName) throws(CommandFailure) -> String? {
+        let others: [BackupName] = try entries().compactMap(BackupName.init)
+            .filter { $0.storeID != newest.storeID }
+        guard let last = others.max(by: { ($0.time, $0.revision) < ($1.time, $1.revision) }) else {
+            return nil
+        }
+        return """
+            warning: \(path) has \(Words.count(others.count, "backup")) of another store, up to \
+            \(last.text). If the members have started empty, restore from that file. After a \
+            restore or an upgrade from 0.10.0, delete those backups once you no longer need them
+            """
     }
 
     /// Removes a file, unless a concurrent run already has.
@@ -74,10 +92,10 @@ struct BackupDirectory {
     }
 
     /// Whether the content matches the name. Links are not followed.
-    private func isBackup(_ name: BackupName) -> Bool {
+    private func isBackup(_ name: BackupName, of clusterID: UInt64) -> Bool {
         let file: String = path(of: name)
         if Self.regularFile(file) != nil, let snapshot = try? SnapshotFile(file),
-            snapshot.isDownload(clusterID: name.clusterID)
+            snapshot.isDownload(clusterID: clusterID)
         {
             return true
         }

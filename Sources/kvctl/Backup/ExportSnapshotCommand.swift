@@ -42,7 +42,7 @@ extension SnapshotCommand {
         @OptionGroup var globals: GlobalOptions
 
         func validate() throws {
-            guard source != nil, choice.requireQuorum else { return }
+            guard source != nil, choice.requireQuorum == true else { return }
             throw ValidationError("--require-quorum needs a running cluster; omit it, or --from")
         }
 
@@ -58,8 +58,7 @@ extension SnapshotCommand {
             } else {
                 let download: SnapshotFile = try await download()
                 switch download.writer {
-                case .martlet(let clusterID):
-                    report = try write(try Self.load(download, clusterID: clusterID), to: output)
+                case .martlet: report = try write(try BackupContents.of(download), to: output)
                 case .etcd: report = try copy(download, to: output)
                 }
             }
@@ -99,11 +98,11 @@ extension SnapshotCommand {
         private func download() async throws -> SnapshotFile {
             let client: KVClient = try globals.makeClient()
             return try await SnapshotSource(client: client, options: choice).first {
-                (index: Int) in
-                let name: String = "the snapshot of \(client.endpoints[index])"
+                (member: SnapshotSource.Member) in
+                let name: String = "the snapshot of \(client.endpoints[member.index])"
                 let copy: Int32 = try ChildProcess.unnamedFile([])
                 defer { close(copy) }
-                try await SnapshotCommand.download(from: index, client) {
+                try await SnapshotCommand.download(from: member.index, client) {
                     try FileIO.writeAll($0, to: copy, name: "a copy of \(name) in $TMPDIR")
                 }
                 return try SnapshotFile(try InputFile(duplicating: copy, name: name))
@@ -111,33 +110,16 @@ extension SnapshotCommand {
         }
 
         private static func load(_ source: String) throws -> StoreView {
-            if source != FileDestination.dash, StoppedMember.status(source) != nil {
-                var progress = ProgressLine()
-                defer { progress.finish() }
-                progress.show("reading \(source)")
-                var clusterID: UInt64 = 0
-                var store: Store = try StoppedMember.wholeState(in: source, clusterID: &clusterID)
-                progress.finish()
-                Output.note(StoppedMember.logEnd(of: store, in: source, action: "export"))
-                return store.takeView()
+            if let view = try BackupContents.ofStoppedMember(source, action: "export") {
+                return view
             }
             let snapshot = try SnapshotFile(source)
-            guard case .martlet(let clusterID) = snapshot.writer else {
+            guard snapshot.writer != .etcd else {
                 throw CommandFailure(
                     "\(snapshot.name) already has etcd's format; pass it to `etcdutl snapshot restore`"
                 )
             }
-            try snapshot.checkHash()
-            return try load(snapshot, clusterID: clusterID)
-        }
-
-        private static func load(_ snapshot: SnapshotFile, clusterID: UInt64) throws -> StoreView {
-            var progress = ProgressLine()
-            defer { progress.finish() }
-            var store: Store = try snapshot.loadStore(clusterID: clusterID) { byteCount in
-                progress.show(share("read", byteCount, of: snapshot.contentByteCount))
-            }
-            return store.takeView()
+            return try BackupContents.of(snapshot)
         }
 
         // MARK: Output
@@ -153,7 +135,7 @@ extension SnapshotCommand {
                 hash.update(data: bytes)
                 try output.write(bytes)
                 byteCount += bytes.count
-                progress.show(Self.share("written", byteCount, of: export.byteCount))
+                progress.show("\(byteCount >> 20) of \(export.byteCount >> 20) MiB written")
             }
             try output.write(Array(hash.finalize()))
             return ExportReport(view, byteCount: byteCount + SHA256.byteCount)
@@ -164,10 +146,6 @@ extension SnapshotCommand {
             let report = ExportReport(try SnapshotSummary(download))
             try download.input.forEachPiece(of: download.input.byteCount) { try output.write($0) }
             return report
-        }
-
-        private static func share(_ verb: String, _ byteCount: Int, of total: Int) -> String {
-            "\(byteCount >> 20) of \(total >> 20) MiB \(verb)"
         }
     }
 }

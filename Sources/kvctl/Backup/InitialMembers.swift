@@ -76,6 +76,17 @@ struct InitialMembers {
             members: members, waitsForMajority: waitsForMajority)
     }
 
+    /// Whether a member has the host and port of one of these URLs.
+    func includes(anyOf urls: [String]) -> Bool {
+        func address(_ url: String) -> String? {
+            (try? ServerAddress(url)).map {
+                Authority.text(host: $0.host.lowercased(), port: $0.port ?? 0)
+            }
+        }
+        return !Set(all.flatMap(\.urls).compactMap(address)).isDisjoint(
+            with: urls.compactMap(address))
+    }
+
     /// Whether two lists of URLs are equal after name resolution.
     private static func areEquivalent(_ a: [String], _ b: [String]) -> Bool {
         func parse(_ urls: [String]) -> [ResolvableURL] {

@@ -12,16 +12,22 @@ struct RestoreReport {
     let fencing: FencingPlan?
 
     var keyCount: Int64 { Int64(state.view.liveKeyCount) }
+    var users: [String] { state.view.auth.userNames.map { String(decoding: $0, as: UTF8.self) } }
+    var isAuthEnabled: Bool { state.view.auth.isEnabled }
 }
 
 extension FencingPlan {
     /// The names and peer URLs of the members to fence.
     var targetList: String {
-        targets.map { "\($0.name) (\($0.peerURLs.joined(separator: ",")))" }.joined(separator: ", ")
+        targets.map { Printer.member($0.name, at: $0.peerURLs) }.joined(separator: ", ")
     }
 }
 
 extension Printer {
+    static func member(_ name: String, at urls: [String]) -> String {
+        "\(name.isEmpty ? "an unstarted member" : name) (\(urls.joined(separator: ",")))"
+    }
+
     func restored(_ report: RestoreReport) -> [UInt8] {
         let members = report.members
         let identity = report.members.identity
@@ -34,6 +40,8 @@ extension Printer {
                     $0.add("revision", .integer(report.state.view.revision))
                     $0.add("totalKey", .integer(report.keyCount))
                     $0.add("leases", .integer(Int64(report.state.leaseCount)))
+                    $0.add("users", .array(report.users.map { .string($0) }))
+                    $0.add("authEnabled", .bool(report.isAuthEnabled))
                     if let plan = report.fencing { $0.add("fencesClusterID", plan.sourceClusterID) }
                 }.json)
         }
@@ -46,6 +54,16 @@ extension Printer {
         text.line("Revision \(report.oldRevision) became \(report.state.view.revision)")
         if report.oldRevision <= Int32.max, report.state.view.revision > Int32.max {
             text.line("If clients hold revisions in 32 bits, restore with a small --bump-revision")
+        }
+        if !report.users.isEmpty {
+            text.line(
+                """
+                Users and passwords are those of the source, so repeat any later deletion or change: \
+                \(report.users.joined(separator: ", "))
+                """)
+        }
+        if !report.isAuthEnabled {
+            text.line("Authentication is off: every client can read and write all keys")
         }
         if let plan = report.fencing {
             text.line(

@@ -27,11 +27,10 @@ extension SnapshotCommand {
 
                 The result is a new cluster. Either restore the same SOURCE on every member, with the \
                 same --initial-cluster, or restore on one and start the others with empty data \
-                directories and --initial-cluster-state existing. Use --wait-for-majority: without \
-                it, restored members that cannot reach each other each accept writes.
+                directories and --initial-cluster-state existing. It serves once a majority \
+                has joined. If SOURCE has members at other addresses, choose --fence or --no-fence.
 
                   kvctl snapshot restore backup.snap --name n1 --data-dir /var/lib/martlet \\
-                    --wait-for-majority \\
                     --initial-cluster n1=http://10.0.0.1:2380,n2=http://10.0.0.2:2380
 
                 Keys keep their revisions and versions, and leases restart with their full TTL. The \
@@ -59,15 +58,15 @@ extension SnapshotCommand {
         @Option(help: "Accepted for etcdutl compatibility; restored clusters get random IDs.")
         var initialClusterToken: String?
 
-        @Flag(help: "Serve no clients until a majority of --initial-cluster has joined.")
-        var waitForMajority = false
-
         @Flag(
+            inversion: .prefixedNo,
             help: """
-                Stop the source cluster's members from serving, now or whenever they return. Never \
-                use it for a test or a copy, such as a staging cluster.
+                Whether to serve no clients until a majority of --initial-cluster has joined. \
+                Otherwise, members that cannot reach each other each accept writes. (default: yes)
                 """)
-        var fence: Bool = false
+        var waitForMajority: Bool?
+
+        @Flag var fenceChoice: FenceChoice?
 
         @Flag(help: "Accept an etcd database whose SHA-256 is missing or wrong.")
         var skipHashCheck = false
@@ -99,10 +98,11 @@ extension SnapshotCommand {
             defer { progress.finish() }
             progress.show("reading \(source)")
             let content: Content = try readSource(members)
+            try checkFenceIsChosen(for: content.cluster?.members ?? [], members)
             let record = members.restoreRecord(
                 source: content.id + (withoutUsers ? " without users" : ""),
-                waitsForMajority: waitForMajority)
-            let fencing: FencingPlan? = (fence ? content.cluster : nil).map {
+                waitsForMajority: waitForMajority ?? true)
+            let fencing: FencingPlan? = (fenceChoice == .fence ? content.cluster : nil).map {
                 FencingPlan(
                     sourceClusterID: $0.id, members: $0.members, restored: members.identity,
                     restore: record)
@@ -124,19 +124,12 @@ extension SnapshotCommand {
             Output.write(globals.printer.restored(report))
             if let fencing { Self.warn(of: fencing, in: path) }
             let sourceSize: Int = content.cluster?.members.count ?? 0
-            if isListOmitted, waitForMajority || sourceSize > 1 {
+            if isListOmitted, waitForMajority == true || sourceSize > 1 {
                 Output.note(
                     """
                     kvctl: warning: without --initial-cluster, this is a cluster of one member, which \
                     will not start if its settings name others. To restore several members, delete \
                     \(path.shellQuoted) and list them all in --initial-cluster.
-                    """)
-            }
-            if members.all.count > 1, !waitForMajority {
-                Output.note(
-                    """
-                    kvctl: warning: without --wait-for-majority, this member serves alone until it \
-                    reaches the others. Restored members that cannot reach each other each accept writes.
                     """)
             }
             guard members.all.count > 1, globals.writeOut != .json else { return }
@@ -147,12 +140,29 @@ extension SnapshotCommand {
                 """)
         }
 
+        /// Neither default is safe for a member that may still run at another address: it could serve
+        /// beside this cluster, and a fence from a rehearsal would stop production.
+        private func checkFenceIsChosen(for old: [ClusterMember], _ members: InitialMembers)
+            throws(CommandFailure)
+        {
+            let omitted: [ClusterMember] = old.filter { !members.includes(anyOf: $0.peerURLs) }
+            guard fenceChoice == nil, !omitted.isEmpty else { return }
+            let list: String = omitted.map { Printer.member($0.name, at: $0.peerURLs) }
+                .joined(separator: ", ")
+            throw CommandFailure(
+                lines: [
+                    "nothing was restored, because the new cluster leaves out \(list); add one of:"
+                ]
+                    + FenceChoice.allCases.map { "  --\($0.rawValue): \($0.explanation)" },
+                status: ExitStatus.usage)
+        }
+
         private static func warn(of plan: FencingPlan, in path: String) {
             Output.note(
                 """
                 kvctl: warning: once started, this member stops \(plan.targetList), and any members \
                 added since, even if they are serving clients. For a test or a copy, delete \
-                \(path.shellQuoted) and restore without --fence.
+                \(path.shellQuoted) and restore with --no-fence.
                 """)
         }
 
@@ -183,7 +193,7 @@ extension SnapshotCommand {
                     return try content(
                         of: try file.loadStore(clusterID: clusterID), clusterID: clusterID, members)
                 case .etcd:
-                    guard !fence else {
+                    guard fenceChoice != .fence else {
                         throw CommandFailure.usage(
                             """
                             --fence cannot fence etcd, which wrote \(source); omit the flag, and stop \

@@ -32,8 +32,7 @@ struct SnapshotCommand: AsyncParsableCommand {
         // This takes seconds if the member is writing one of its own snapshots.
         progress.show("waiting for \(client.endpoints[index]) to start the snapshot")
         var byteCount = 0
-        _ = try await client.snapshot(at: index, request: BackupConfirmation.markedRequest) {
-            bytes in
+        _ = try await client.snapshot(at: index) { bytes in
             try write(bytes)
             byteCount += bytes.count
             progress.show("\(byteCount >> 20) MiB received")
@@ -55,7 +54,7 @@ struct SnapshotCommand: AsyncParsableCommand {
             abstract: "Download a snapshot.",
             discussion: """
                 Downloads from the first of --endpoints that a quorum confirms to have every \
-                acknowledged write, or else, with a warning, from the one that has the most. \
+                acknowledged write. With --no-require-quorum, it falls back to the one that has the most. \
                 Fenced members, and restored members that reject clients, are skipped. The file \
                 gets its final name only after it is complete, verified and synced.
 
@@ -63,9 +62,9 @@ struct SnapshotCommand: AsyncParsableCommand {
                 arrive, so check the exit code, with `set -o pipefail` in a shell. Such a stream does \
                 not count for the alert MartletBackupMissing.
 
-                With --dir, the name is martlet-TIME-CLUSTER-rREVISION.snap, and --require-quorum is \
-                implied, so that a stale backup never replaces a current one. \
-                --keep removes older backups of the same cluster after the new one has been read \
+                With --dir, the name is martlet-TIME-STORE-rREVISION.snap. Members that start empty, and \
+                a restored cluster, are another store. \
+                --keep removes older backups of the same store after the new one has been read \
                 back and verified. It leaves all other files alone.
                 """)
 
@@ -93,9 +92,10 @@ struct SnapshotCommand: AsyncParsableCommand {
             switch (file, directory) {
             case (let file?, nil) where keep == nil:
                 try await save(to: file)
-            case (nil, _?) where choice.allowFenced:
+            case (nil, _?) where choice.acceptsUnconfirmed:
+                let flag: String = choice.allowFenced ? "--allow-fenced" : "--no-require-quorum"
                 throw CommandFailure.usage(
-                    "--allow-fenced would displace current backups in --dir; save to FILE instead")
+                    "\(flag) would displace current backups in --dir; save to FILE instead")
             case (nil, let directory?) where !directory.isEmpty:
                 try await backUp(into: directory, keeping: try keepCount())
             case (_?, nil):
@@ -127,17 +127,19 @@ struct SnapshotCommand: AsyncParsableCommand {
             var file: OutputFile = try SnapshotCommand.openOutput(path)
             var isUsed: Bool = false
             let source = SnapshotSource(client: client, options: choice)
-            let member: Int = try await source.first(canRetry: { !file.hasStreamed }) { index in
+            let member = try await source.first(canRetry: { !file.hasStreamed }) { member in
                 if isUsed, case .file = file.destination {
                     file = try OutputFile(path, isPrivate: true)
                 }
                 isUsed = true
-                try await Self.download(from: index, client, to: file.write)
-                return index
+                try await Self.download(from: member.index, client, to: file.write)
+                return member
             }
             try file.commit(isSynced: true)
             // Only the reader of a stream knows whether it has stored the bytes.
-            if case .file = file.destination { await SnapshotCommand.confirm(to: member, client) }
+            if case .file = file.destination, member.isCurrent {
+                await SnapshotCommand.confirm(to: member.index, client)
+            }
             guard file.destination != .standardOutput else {
                 return Output.note("Snapshot written to standard output")
             }
@@ -148,18 +150,18 @@ struct SnapshotCommand: AsyncParsableCommand {
         private func backUp(into path: String, keeping count: Int?) async throws {
             let client = try globals.makeClient()
             let directory = try BackupDirectory(path)
-            var choice: SnapshotSource.Options = choice
-            choice.requireQuorum = true
             let source = SnapshotSource(client: client, options: choice)
-            let name: BackupName = try await source.first { index in
-                let header: Etcd.ResponseHeader = try await client.status(at: index).header
+            let (name, clusterID): (BackupName, UInt64) = try await source.first { member in
+                let status: Etcd.StatusResponse = try await client.status(at: member.index)
+                let clusterID: UInt64 = status.header.clusterID
                 let name = BackupName(
-                    unixSeconds: time(nil), clusterID: header.clusterID, revision: header.revision)
-                try await directory.add(name) {
-                    try await Self.download(from: index, client, to: $0.write)
+                    unixSeconds: time(nil), storeID: status.report.storeID ?? clusterID,
+                    revision: status.header.revision)
+                try await directory.add(name, of: clusterID) {
+                    try await Self.download(from: member.index, client, to: $0.write)
                 }
-                await SnapshotCommand.confirm(to: index, client)
-                return name
+                await SnapshotCommand.confirm(to: member.index, client)
+                return (name, clusterID)
             }
             var removed: [String] = []
             // The backup exists, and is reported, even if retention fails.
@@ -173,8 +175,11 @@ struct SnapshotCommand: AsyncParsableCommand {
                         [("path", .string(file)), ("removed", .array(removed.map { .string($0) }))])
                 )
             }
+            if let warning = try directory.otherStoresWarning(beside: name) {
+                Output.printError(warning)
+            }
             guard let count else { return }
-            for file in try directory.expired(keeping: count, newest: name) {
+            for file in try directory.expired(keeping: count, newest: name, of: clusterID) {
                 try BackupDirectory.remove(file)
                 removed.append(file)
             }

@@ -5,45 +5,54 @@ import MartletClientCommand
 /// Chooses the member that a snapshot is downloaded from.
 ///
 /// A member that is cut off, or whose cluster was replaced by a restore, still serves a valid
-/// snapshot of outdated data. A member that a quorum confirms is therefore preferred. An
-/// unconfirmed one is used only if no member is confirmed, and with a warning, because a backup
-/// must remain possible after the quorum is lost. Once a member reports a fence, the remaining
-/// members of its cluster count as fenced too, since the fence may not have reached them.
+/// snapshot of outdated data. A quorum must therefore confirm the member, unless the user accepts an
+/// unconfirmed one. Once a member reports a fence, the remaining members of its cluster count as
+/// fenced too, since the fence may not have reached them.
 struct SnapshotSource {
     struct Options: ParsableArguments {
         @Flag(
             help: "Also use a fenced member, or one in a restore conflict, to recover its writes.")
         var allowFenced: Bool = false
 
-        @Flag(help: "Fail instead of warning if no quorum confirms that the member is current.")
-        var requireQuorum: Bool = false
+        @Flag(
+            inversion: .prefixedNo,
+            help: """
+                Whether a quorum must confirm that the member has every acknowledged write. \
+                (default: yes, except with --allow-fenced)
+                """)
+        var requireQuorum: Bool?
+
+        var acceptsUnconfirmed: Bool { allowFenced || requireQuorum == false }
 
         func validate() throws {
-            guard allowFenced, requireQuorum else { return }
+            guard allowFenced, requireQuorum == true else { return }
             throw ValidationError(
                 "no quorum confirms a fenced member; omit --allow-fenced or --require-quorum")
         }
+    }
+
+    /// The member that a download comes from.
+    struct Member {
+        /// The index of its endpoint.
+        let index: Int
+        /// Whether a quorum has confirmed it.
+        let isCurrent: Bool
     }
 
     let client: KVClient
     let options: Options
 
     /// Runs `download` on each endpoint in turn until it succeeds. A linearizable read at that
-    /// endpoint shows that it has every acknowledged write. If none serves one, the member with the
-    /// most writes comes first. Fenced members, and restored ones that reject clients, are skipped.
+    /// endpoint shows that it has every acknowledged write. Among unconfirmed members, the one with
+    /// the most writes comes first. Fenced members, and restored ones that reject clients, are skipped.
     ///
-    /// - Parameters:
-    ///   - canRetry: false once part of a failed download has reached the reader.
-    ///   - download: receives the endpoint's index.
-    func first<Value>(canRetry: () -> Bool = { true }, _ download: (Int) async throws -> Value)
+    /// - Parameter canRetry: false once part of a failed download has reached the reader.
+    func first<Value>(canRetry: () -> Bool = { true }, _ download: (Member) async throws -> Value)
         async throws -> Value
     {
         var failure: (any Error)?
         func fail(_ error: any Error) {
-            if let failure {
-                let text: String = (failure as? CommandFailure)?.text ?? "\(failure)"
-                Output.printError("\(text); trying the next endpoint")
-            }
+            if let failure { Output.printError("\(Self.text(failure)); trying the next endpoint") }
             failure = error
         }
         func attempt(_ index: Int, warning: String?) async throws -> Value? {
@@ -52,7 +61,8 @@ struct SnapshotSource {
                 failure = nil
             }
             do {
-                let value: Value = try await download(index)
+                let value: Value = try await download(
+                    Member(index: index, isCurrent: warning == nil))
                 if let warning {
                     Output.printError("warning: \(client.endpoints[index]): \(warning)")
                 }
@@ -107,6 +117,7 @@ struct SnapshotSource {
                 unconfirmed.append((index, status))
             }
         }
+        var isStaleOnly: Bool = false
         unconfirmed.sort { $0.status.raftAppliedIndex > $1.status.raftAppliedIndex }
         for (index, status) in unconfirmed {
             var warning: String? = fences[status.header.clusterID]
@@ -119,7 +130,11 @@ struct SnapshotSource {
                 // The read has waited for an election.
                 hasQuorum = true
             } else {
-                guard !hasQuorum, !options.requireQuorum else { continue }
+                guard !hasQuorum else { continue }
+                guard options.acceptsUnconfirmed else {
+                    isStaleOnly = true
+                    continue
+                }
                 failure = nil
                 warning = """
                     \(status.leader == 0 ? "it has no leader" : "no quorum confirmed its state"), so \
@@ -129,7 +144,21 @@ struct SnapshotSource {
             }
             if let value = try await attempt(index, warning: warning) { return value }
         }
+        if isStaleOnly, !hasQuorum { throw Self.noQuorum(failure) }
         throw failure ?? CommandFailure.usage("no endpoint is configured; set --endpoints")
+    }
+
+    private static func noQuorum(_ last: (any Error)?) -> CommandFailure {
+        let text: String = """
+            nothing was saved, because no quorum confirms that a member has every acknowledged \
+            write; if the cluster still serves, add its other members to --endpoints. To keep what \
+            a member has, write to a new file with --no-require-quorum
+            """
+        return CommandFailure(lines: [last.map(Self.text), text].compactMap(\.self))
+    }
+
+    private static func text(_ error: any Error) -> String {
+        (error as? CommandFailure)?.text ?? "\(error)"
     }
 
     /// Explains why this member's data is not the data that clients are served; nil if it is.

@@ -105,8 +105,8 @@ struct HealthProbe: Sendable {
         for problem in status.report.problems {
             // These may be another member's fault, and a script may wait for this one before it
             // starts the others.
-            let concernsCluster: Bool = [.restoreMinority, .peerCertificate].contains(problem.kind)
-            if concernsCluster, target.member == nil { continue }
+            let shared: [HealthProblem] = [.restoreMinority, .peerCertificate, .peerUnreachable]
+            if shared.contains(problem.kind), target.member == nil { continue }
             throw KVClientError(
                 .refused(.unavailable), endpoint: target.endpoint.description, cause: problem.text,
                 remedy: "run kvctl doctor for the remedy")

@@ -48,7 +48,7 @@ struct MemberCommand: AsyncParsableCommand {
                 The settings are printed as variables on stdout, as by etcdctl, and for a \
                 configuration file on stderr. A member with --config-file ignores variables.
 
-                  kvctl member add n4 --peer-urls=http://10.0.0.4:2380
+                  kvctl member add n4 --peer-urls=https://10.0.0.4:2380
                 """)
 
         @Argument(help: "The new member's name.")
@@ -63,11 +63,15 @@ struct MemberCommand: AsyncParsableCommand {
         @Flag(help: "Add the member as a non-voting learner.")
         var learner = false
 
+        @OptionGroup var plaintext: PlaintextPeerOption
+
         @OptionGroup var globals: GlobalOptions
 
         func run() async throws {
-            let response = try await globals.makeClient()
-                .memberAdd(peerURLs: SettingText.list(peerURLs), isLearner: learner)
+            let client: KVClient = try globals.makeClient()
+            let urls: [String] = SettingText.list(peerURLs)
+            try plaintext.check(urls, joining: await client.memberList(linearizable: false).members)
+            let response = try await client.memberAdd(peerURLs: urls, isLearner: learner)
             Output.write(globals.printer.added(response, name: name))
             Output.note(lines: JoinSettings(response, name: name).configurationFileAdvice)
         }
@@ -132,13 +136,16 @@ struct MemberCommand: AsyncParsableCommand {
             help: ArgumentHelp("The new comma-separated peer URLs.", valueName: "url,…"))
         var peerURLs: String
 
+        @OptionGroup var plaintext: PlaintextPeerOption
+
         @OptionGroup var globals: GlobalOptions
 
         func run() async throws {
             let client: KVClient = try globals.makeClient()
             let id: UInt64 = try await member.id(client)
-            let response = try await client.memberUpdate(
-                id: id, peerURLs: SettingText.list(peerURLs))
+            let urls: [String] = SettingText.list(peerURLs)
+            try plaintext.check(urls, joining: await client.memberList(linearizable: false).members)
+            let response = try await client.memberUpdate(id: id, peerURLs: urls)
             Output.write(
                 globals.printer.changed(
                     response.header, response.members, id: id, how: "updated in"))

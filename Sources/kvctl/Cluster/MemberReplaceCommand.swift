@@ -22,7 +22,7 @@ extension MemberCommand {
                 it again.
 
                   kvctl member replace n2
-                  kvctl member replace n2 --peer-urls=http://10.0.0.9:2380   # another machine
+                  kvctl member replace n2 --peer-urls=https://10.0.0.9:2380   # another machine
                 """)
 
         @Argument(help: "The member name, as printed by `kvctl member list`.")
@@ -37,6 +37,8 @@ extension MemberCommand {
 
         @Flag(help: "When resuming after the removal: the old member was a learner.")
         var learner = false
+
+        @OptionGroup var plaintext: PlaintextPeerOption
 
         @OptionGroup var globals: GlobalOptions
 
@@ -61,6 +63,7 @@ extension MemberCommand {
                 let old = try await oldMember(in: list.members, contact)
                 let urls = peerURLs.map(SettingText.list) ?? old.peerUrls
                 try check(urls, others: list.members.filter { $0.id != old.id })
+                try plaintext.check(urls, joining: list.members)
                 try await expectGone(old)
                 try await expectUnheard(old, in: clusterID, client)
                 replacement = MemberReplacement(client: client, old: old, peerURLs: urls)

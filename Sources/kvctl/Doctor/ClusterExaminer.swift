@@ -52,10 +52,14 @@ struct ClusterExaminer: Sendable {
         let clusters: [ObservedCluster] = Self.clusters(responses)
         if let own = clusters.first(where: { $0.id == examined?.id }) {
             state.examined = own
+            if own.responders.contains(where: { $0.endpoint.isSecure != false }) {
+                state.ownCertificates = OwnCertificate.all(of: configuration.tls)
+            }
             state.relatedClusters = clusters.filter { $0.id != own.id && $0.overlaps(own) }
             await addLeaderContact(to: &state.members, asking: own)
             if let serving = own.responders.first(where: { $0.response.readFailure == nil }) {
                 state.blockedChanges = await read(BlockedChange.readAll, at: serving.endpoint)
+                state.access = try? await read(ClusterAccess.read, at: serving.endpoint).get()
                 state.rejections = await read(RejectedValues.readAll, at: serving.endpoint)
             }
         }

@@ -15,6 +15,9 @@ struct ClusterState: Sendable {
     var relatedClusters: [ObservedCluster] = []
     var blockedChanges: Result<[BlockedChange], KVClientError> = .success([])
     var rejections: Result<[RejectedValues], KVClientError> = .success([])
+    /// Nil if no member could be asked.
+    var access: ClusterAccess?
+    var ownCertificates: [OwnCertificate] = []
 }
 
 /// A member, and its response if it is reachable.

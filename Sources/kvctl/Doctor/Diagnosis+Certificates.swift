@@ -4,12 +4,13 @@ extension Diagnosis {
     /// The threshold of the alert `MartletCertificateExpiresSoon`.
     private static let renewalSeconds: UInt64 = 14 * 86_400
 
-    /// Certificates that expire soon, or that peers will reject. Empty for a cluster without certificates.
-    var certificates: [Finding] {
+    /// Unprotected ports, and certificates that expire soon or that peers will reject. Empty for a
+    /// cluster without TLS.
+    var tls: [Finding] {
+        var wrong: [Finding] = healthProblems(.tls) + unprotectedPorts + ownCertificates
         guard let first = responding.compactMap(\.response.report.certificateNotAfter).min() else {
-            return healthProblems(.tls)
+            return wrong
         }
-        var wrong: [Finding] = healthProblems(.tls)
         for (member, response) in responding where response.report.describe(.peerCertificate) == nil
         {
             if let text = expiry(response, within: Self.renewalSeconds) {
@@ -17,9 +18,23 @@ extension Diagnosis {
             }
         }
         let silent = responding.filter { $0.response.report.certificateNotAfter == nil }
+        let end: UInt64 = cluster.ownCertificates.reduce(first) { min($0, $1.notAfter) }
         return summary(
             .tls, wrong, silent: silent.map(\.state),
-            "the first certificate expires on \(Self.date(first))")
+            "the first certificate expires on \(Self.date(end))")
+    }
+
+    /// No member reports these, and no alert sees them.
+    private var ownCertificates: [Finding] {
+        let now: UInt64 = TimeText.now / 1_000
+        return cluster.ownCertificates.filter { $0.notAfter < now + Self.renewalSeconds }.map {
+            Finding(
+                check: .tls, verdict: .wrong,
+                text: """
+                    this kvctl's \($0.title) \($0.notAfter < now ? "expired" : "expires") on \
+                    \(Self.date($0.notAfter)); renew it, and those of other clients from that time
+                    """, remedies: [Remedy("kvctl tls --help")])
+        }
     }
 
     /// Describes the member's first certificate to expire, unless it lasts longer than that.

@@ -7,8 +7,19 @@ extension Diagnosis {
     /// Returns those that belong to a check.
     func healthProblems(_ check: Finding.Check) -> [Finding] {
         responding.flatMap { member, response in
-            response.report.problems.map { finding($0.kind, $0.text, of: member, response) }
+            var report: MemberDetails = response.report
+            report.unreachablePeers = unreachablePeers(of: response)
+            return report.problems.map { finding($0.kind, $0.text, of: member, response) }
         }.filter { $0.check == check }
+    }
+
+    /// Omits the peers that have stopped, which a follower learns only seconds later.
+    func unreachablePeers(of response: MemberResponse) -> [String] {
+        response.report.unreachablePeers.filter { name in
+            cluster.members.contains {
+                $0.name == name && ($0.response != nil || $0.leaderContact != nil)
+            }
+        }
     }
 
     private func finding(
@@ -19,6 +30,11 @@ extension Diagnosis {
         case .diskStalled: stalledDisk(of: member)
         case .behind: lag(of: member, response)
         case .peerCertificate: badCertificate(of: member, expiry(response, within: 0) ?? text)
+        case .peerUnreachable:
+            Finding(
+                check: .quorum, verdict: .wrong, member: member.name,
+                text: "\(text); check the network, firewall and certificates between them",
+                remedies: [control(member).remedy(.showLog)])
         case .tlsFile: badCertificate(of: member, text)
         case .duplicateBootstrap, .restoreMinority:
             Finding(check: .quorum, verdict: .wrong, member: member.name, text: text)

@@ -165,8 +165,9 @@ extension Diagnosis {
         let wrong = responding.compactMap { member, response -> Finding? in
             guard let limit = response.report.memoryLimitBytes,
                 let budget = response.report.memoryBudgetBytes,
-                let quota = SpaceReport(response.status).quotaBytes, quota > budget
+                SpaceReport(response.status).quotaBytes ?? .max > budget
             else { return nil }
+            let quota: Int64? = SpaceReport(response.status).quotaBytes
             // The member has subtracted this from `budget`.
             let clients: String? = response.report.clientMemoryLimitBytes.map {
                 " beside the client memory budget of \(Printer.size(Int64(clamping: $0)))"
@@ -175,11 +176,11 @@ extension Diagnosis {
                 "set quota-backend-bytes: \(budget)"
                 + (clients == nil ? "" : " or lower client-memory-bytes,")
             return Finding(
-                check: .memory, verdict: .wrong, member: member.name,
+                check: .memory, verdict: quota == nil ? .warning : .wrong, member: member.name,
                 text: """
                     its memory limit of \(Printer.size(Int64(clamping: limit))) holds \
                     \(Printer.size(Int64(clamping: budget))) of data\(clients ?? ""), \
-                    but the quota is \(Printer.size(quota))
+                    but \(quota.map { "the quota is \(Printer.size($0))" } ?? "there is no quota")
                     """,
                 remedies: [
                     control(member).remedy(

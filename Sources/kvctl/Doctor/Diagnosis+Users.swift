@@ -2,9 +2,46 @@ import EtcdWire
 import MartletClientCommand
 import MartletSettings
 
-/// Members that reject each other's tokens, and users with an empty password.
+/// Authentication that is off, members that reject each other's tokens, and empty passwords.
 extension Diagnosis {
-    var users: [Finding] { differingTokenKeys + emptyPasswords }
+    var users: [Finding] {
+        let problems: [Finding] = differingTokenKeys + emptyPasswords + openAccess
+        guard problems.isEmpty else { return problems }
+        let unknown: String
+        switch cluster.access {
+        case nil: unknown = "no member says whether authentication is on"
+        case .open: return [ok(.users, "there are no users, so every client has full access")]
+        case .authenticated:
+            guard responding.allSatisfy({ $0.response.report.emptyPasswordUsers == nil }) else {
+                return [ok(.users, "authentication is on, and no user has an empty password")]
+            }
+            unknown = """
+                authentication is on; empty passwords are reported only to root, once a member has \
+                checked all users
+                """
+        }
+        return [Finding(check: .users, verdict: .unknown, text: unknown)]
+    }
+
+    private var openAccess: [Finding] {
+        guard case .open(let userCount, let hasPassword) = cluster.access,
+            userCount > 0 || hasPassword
+        else { return [] }
+        let contrast: String =
+            userCount > 0
+            ? "the cluster has \(Words.count(userCount, "user"))"
+            : "this client has a password; the cluster has no users, and may have started empty"
+        return [
+            Finding(
+                check: .users, verdict: .wrong,
+                text: """
+                    authentication is off, so anyone can read and write all keys, although \(contrast)
+                    """,
+                remedies: (userCount > 0 ? [] : [Remedy("kvctl user add root")]) + [
+                    Remedy("kvctl auth enable", if: "once all clients have their credentials")
+                ])
+        ]
+    }
 
     /// Names the members whose key is not that of most. Without such a key, it names all.
     private var differingTokenKeys: [Finding] {
@@ -31,13 +68,8 @@ extension Diagnosis {
 
     private var emptyPasswords: [Finding] {
         let reports = responding.compactMap(\.response.report.emptyPasswordUsers)
-        guard !reports.isEmpty else {
-            let text =
-                "empty passwords are reported only to root, once a member has checked all users"
-            return [Finding(check: .users, verdict: .unknown, text: text)]
-        }
         let names = Set(reports.joined()).sorted()
-        guard !names.isEmpty else { return [ok(.users, "no user has an empty password")] }
+        guard !names.isEmpty else { return [] }
         return [
             Finding(
                 check: .users, verdict: .wrong,

@@ -47,7 +47,7 @@ extension Diagnosis {
                     """,
                 remedies: [
                     Remedy(
-                        "kvctl member add NAME --peer-urls=http://HOST:PORT",
+                        "kvctl member add NAME --peer-urls=\(peerURLTemplate)",
                         if: "spread the voters over three zones, each with fewer than half of them")
                 ])
         }

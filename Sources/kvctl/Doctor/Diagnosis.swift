@@ -32,9 +32,10 @@ struct Diagnosis {
         case .files: files
         case .users: users
         case .memory: memory
-        case .tls: certificates
+        case .tls: tls
         case .zones: zones
         case .fencing: fencing
+        case .backups: [backups]
         case .changes: changes
         }
     }
@@ -63,8 +64,14 @@ struct Diagnosis {
         if isServing {
             let leader =
                 cluster.members.first { $0.isLeader }.map { ", \($0.name) is the leader" } ?? ""
+            guard !responding.contains(where: { !unreachablePeers(of: $0.response).isEmpty }) else {
+                return Finding(
+                    check: .quorum, verdict: .wrong,
+                    text: "\(count)\(leader), but some voters cannot reach each other")
+            }
             let healthy: Int = present.count {
                 $0.response?.readFailure == nil && $0.response?.status.isLearner == false
+                    && $0.response?.report.isDiskStalled == false
             }
             let spare = max(healthy + heard - needed, 0)
             let number: String = spare == 0 ? "no" : "\(spare)"
@@ -170,12 +177,19 @@ struct Diagnosis {
             text: "its peers cannot reach it at \(port.url): \(port.cause)",
             remedies: [
                 Remedy(
-                    "kvctl member update \(id) --peer-urls=http://HOST:PORT",
+                    "kvctl member update \(id) --peer-urls=\(peerURLTemplate)",
                     if: "if it listens at another address"),
                 control(member).remedy(
                     .editSettings,
                     if: "if listen-peer-urls is wrong"),
             ])
+    }
+
+    /// Stands for a new peer URL in a remedy.
+    var peerURLTemplate: String {
+        let isSecure: Bool = !cluster.members.flatMap(\.member.peerUrls).allSatisfy(
+            \.isPlaintextURL)
+        return "\(isSecure ? "https" : "http")://HOST:PORT"
     }
 
     private var knownEndpoints: String {

@@ -9,13 +9,13 @@ struct DoctorCommand: AsyncParsableCommand {
         abstract: "Diagnose cluster problems and suggest fixes.",
         discussion: """
             Checks quorum, members, ports, progress, alarms, space, disks, clocks, versions, open \
-            files, users, memory, certificates, zones and fencing. For each problem, it prints the \
+            files, users, memory, TLS, zones, fencing and backups. For each problem, it prints the \
             member and the command to run. It queries every listed member, needs no leader and \
             changes nothing.
 
             Exits with 0 if the cluster is healthy, otherwise with 1. Data that a member \
-            does not report is "unknown", which is not a failure. Neither is the \
-            "warning" for a rolling change that has stopped or stalled.
+            does not report is "unknown", which is not a failure. Neither is a \
+            "warning", such as that of an old backup or a stopped rolling change.
 
               kvctl doctor
               kvctl doctor --watch    # keep it running while you apply the fixes

@@ -4,7 +4,7 @@ struct Finding: Equatable {
     enum Check: String, CaseIterable {
         case quorum, members, ports, progress, alarms, space, disks, clocks, versions, files
         case users, memory
-        case tls, zones, fencing, changes
+        case tls, zones, fencing, backups, changes
     }
 
     enum Verdict: String {

@@ -58,7 +58,9 @@ struct FileTree {
             throw FileIO.failure("cannot read", directory)
         }
         guard status.st_mode & S_IFMT == S_IFDIR else {
-            throw CommandFailure("cannot read \(directory): it is not a directory")
+            throw CommandFailure(
+                "cannot read \(directory): it is not a directory; to take keys from a snapshot, use `kvctl import --from-backup`"
+            )
         }
         var waiting = [Directory(path: [], chain: [Identity(status)])]
         while let next = waiting.popLast() { list(next, in: root, &waiting) }

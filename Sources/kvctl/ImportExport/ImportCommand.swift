@@ -9,7 +9,7 @@ import MartletSettings
 struct ImportCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "import",
-        abstract: "Import the files in a directory, or copy another prefix.",
+        abstract: "Import a directory, another prefix, or keys from a backup.",
         discussion: """
             Each key is the prefix plus the file's relative path, and its value is the file's \
             exact content. Prints the diff ("+" added, "~" modified, "-" deleted), then writes the \
@@ -30,6 +30,13 @@ struct ImportCommand: AsyncParsableCommand {
 
               kvctl import --from-prefix staging/ --prefix prod/ --exclude db/ --dry-run --diff
 
+            With --from-backup, the source is a snapshot of Martlet or etcd, or a stopped member's \
+            data directory. It is verified first. The keys that it has under --prefix return, or \
+            those under --from-prefix are copied there. Keys attached to a lease are skipped, and \
+            so are those under martlet/ with --all.
+
+              kvctl import --from-backup backup.snap --prefix shop/ --dry-run
+
             \(WriteWaitOptions.discussion) Unchanged keys count too, so a repeated import \
             gives the same result.
             """)
@@ -39,6 +46,11 @@ struct ImportCommand: AsyncParsableCommand {
 
     @Option(help: ArgumentHelp("The source prefix, instead of a directory.", valueName: "source"))
     var fromPrefix: String?
+
+    @Option(
+        help: ArgumentHelp("The source snapshot, or - for standard input.", valueName: "file"),
+        completion: .file())
+    var fromBackup: String?
 
     @Option(help: "Prefix to prepend to every key.")
     var prefix: String = ""
@@ -81,15 +93,19 @@ struct ImportCommand: AsyncParsableCommand {
     @OptionGroup var globals: GlobalOptions
 
     private func origin() throws -> ImportSource.Origin {
-        switch (folder, fromPrefix) {
-        case (let folder?, nil): .directory(folder)
-        case (nil, let source?): .prefix(DirectoryPrefix(source.rawBytes))
-        default: throw ValidationError("give exactly one of a directory and --from-prefix")
-        }
+        let source = DirectoryPrefix((fromPrefix ?? prefix).rawBytes)
+        if let fromBackup { return .backup(try ImportSource.Backup(fromBackup, under: source)) }
+        return folder.map { .directory($0) } ?? .prefix(source)
     }
 
     func validate() throws {
-        _ = try origin()
+        guard (folder != nil) != (fromPrefix != nil || fromBackup != nil) else {
+            throw ValidationError("give either a directory, or --from-prefix or --from-backup")
+        }
+        if let fromPrefix, fromPrefix.isEmpty, fromBackup != nil {
+            throw ValidationError(
+                "--from-prefix is empty; name the prefix in the backup, or omit it")
+        }
         try everything.check(prefix)
         guard prune || !force else { throw ValidationError("--force requires --prune") }
         guard dryRun || !exitCode else { throw ValidationError("--exit-code requires --dry-run") }
@@ -101,10 +117,11 @@ struct ImportCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try globals.makeClient(reason: change.reason)
+        let origin: ImportSource.Origin = try origin()
         let loop: WaitLoop = waiting.options.begin()
         let source: ImportSource = try await loop.retrying {
             try await ImportSource.read(
-                origin(), for: DirectoryPrefix(prefix.rawBytes), files, client)
+                origin, for: DirectoryPrefix(prefix.rawBytes), files, client)
         }
         var wait: WriteWait? = try await WriteWait(
             for: .imported(source, prunes: prune), waiting, loop, client, globals)

@@ -9,6 +9,7 @@ struct ImportSource {
     enum Origin {
         case directory(String)
         case prefix(DirectoryPrefix)
+        case backup(Backup)
     }
 
     /// A file is read whenever it is needed, because a directory may not fit into memory.
@@ -73,6 +74,9 @@ struct ImportSource {
         case .prefix(let prefix):
             return try await ImportSource(
                 prefix, for: destination, excluding: options.exclude, client)
+        case .backup(let backup):
+            return try await ImportSource(
+                backup, for: destination, excluding: options.exclude, client)
         }
     }
 }

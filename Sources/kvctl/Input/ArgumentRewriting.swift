@@ -17,8 +17,10 @@ enum ArgumentRewriting {
         "--exit-code", "--expand", "--explain", "--fence", "--force", "--from-key", "--hex",
         "--ignore-alarms", "--ignore-lease", "--ignore-value", "--include-vcs", "--initial",
         "--insecure-skip-tls-verify", "--interactive", "--keys", "--keys-only", "--learner",
-        "--listen", "--mark-compacted", "--no-atomic", "--no-initial", "--no-password",
-        "--no-require-applied", "--no-variables", "--once", "--overwrite", "--physical", "--prefix",
+        "--listen", "--mark-compacted", "--no-atomic", "--no-fence", "--no-initial",
+        "--no-password",
+        "--no-require-applied", "--no-require-quorum", "--no-variables", "--no-wait-for-majority",
+        "--once", "--overwrite", "--physical", "--prefix",
         "--prev-kv",
         "--print-id-only", "--print-value-only", "--progress-notify", "--prune", "--range", "--raw",
         "--require-applied", "--require-quorum", "--reset", "--resume", "--revert", "--show-values",
@@ -27,7 +29,8 @@ enum ArgumentRewriting {
     ]
     /// The flags whose absence does not mean false, and which therefore have an opposite.
     private static let invertibleFlags: Set<String> = [
-        "--atomic", "--initial", "--require-applied",
+        "--atomic", "--fence", "--initial", "--require-applied", "--require-quorum",
+        "--wait-for-majority",
     ]
 
     static func rewrite(_ arguments: [String]) -> [String] {

@@ -12,6 +12,11 @@ scenario() {
     example dated
     kvctl snapshot status "$(sed -n 's/^Snapshot saved at //p' logs/dated)"
     example stream
+    kvctl del /app/state
+    kvctl put /other/state newer
+    example prefix
+    has_value /app/state saved
+    has_value /other/state newer
     kvctl put /app/state lost
 
     # The copy takes the ports of host 5.
@@ -36,7 +41,7 @@ scenario() {
     join replace
     has_value /app/state lost --endpoints 10.0.0.2:2379
 
-    kvctl snapshot restore backup.snap --data-dir alone 2>warning
+    kvctl snapshot restore backup.snap --data-dir alone --no-fence 2>warning
     grep "a cluster of one member" warning
     rm -r alone
 
@@ -59,5 +64,8 @@ scenario() {
     for n in 2 3; do member $n --initial-cluster "$(three_members)"; done
     serving 1 2 3
     has_value /app/state saved --endpoints 10.0.0.3:2379
+    touch /var/lib/martlet.~1~/audit.jsonl{,.1}
+    example clean
+    [ "$(cd /var/lib/martlet.~1~ && echo *)" = "audit.jsonl audit.jsonl.1" ]
 }
 twice scenario

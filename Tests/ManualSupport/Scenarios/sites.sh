@@ -34,9 +34,9 @@ END
     eventually far_lags
     stop n1 n2
 
-    example restore
-    fails printed restore "fences cluster"
-    rm -r /var/lib/martlet.new
+    example restore || true
+    printed restore "nothing was restored"
+    fails test -e /var/lib/martlet.new/identity
     example restore "s/--name n3/--fence &/"
     printed restore "fences cluster"
     printed restore "this member stops n"

@@ -46,7 +46,7 @@ struct EmptyMemberTests {
             try cluster.control("put", "k", "v", on: 0).code == 0
         }
         let restored = try cluster.control(
-            "snapshot", "restore", file, "--name", "n2", "--data-dir", directory,
+            "snapshot", "restore", file, "--no-fence", "--name", "n2", "--data-dir", directory,
             "--initial-cluster", "n2=http://127.0.0.1:\(cluster.peerPorts[2])")
         try #require(restored.code == 0, "\(restored.errors)")
         let earlier = cluster.log(2).count

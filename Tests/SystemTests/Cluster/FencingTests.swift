@@ -16,7 +16,8 @@ struct FencingTests {
         let members =
             "n2=http://127.0.0.1:\(cluster.peerPorts[2]),n9=http://127.0.0.1:\(cluster.clientPorts[2])"
         try restore(
-            directory + ".old", to: directory, ["--name=n2", "--initial-cluster", members] + flags)
+            directory + ".old", to: directory,
+            ["--name=n2", "--no-wait-for-majority", "--initial-cluster", members] + flags)
         try cluster.start(2)
         try await cluster.waitForReadiness(2)
         return cluster
@@ -98,9 +99,9 @@ struct FencingTests {
     }
 
     @Test(
-        "without --fence nothing is fenced, and doctor offers both remedies", .needs(.curl))
+        "with --no-fence nothing is fenced, and doctor offers both remedies", .needs(.curl))
     func optIn() async throws {
-        let cluster = try await disaster()
+        let cluster = try await disaster("--no-fence")
         for position in 0..<2 { try cluster.start(position) }
         try await cluster.waitForReadiness(0)
         #expect(try cluster.control("put", "k", "stranded", on: 0).code == 0)

@@ -143,7 +143,7 @@ struct ReleasedDataTests {
             let result = try run(
                 ProcessCluster.program("kvctl").path,
                 [
-                    "snapshot", "restore", path, "--name", "n0", "--data-dir",
+                    "snapshot", "restore", path, "--no-fence", "--name", "n0", "--data-dir",
                     cluster.dataDirectory(0), "--initial-cluster",
                     "n0=http://127.0.0.1:\(cluster.peerPorts[0])",
                 ])
@@ -236,7 +236,7 @@ extension ReleasedDataTests {
                 try cluster.control("snapshot", "status", source, "-w", "json").output == status)
         }
         let result = try cluster.control(
-            "snapshot", "restore", source, "--data-dir", cluster.dataDirectory(0))
+            "snapshot", "restore", source, "--no-fence", "--data-dir", cluster.dataDirectory(0))
         try #require(result.code == 0, "\(result.errors)")
         try cluster.startAll()
         try await cluster.waitForReadiness(0)

@@ -19,7 +19,7 @@ struct RestoreOnEveryMemberTests {
                 "snapshot", "restore", file, "--name", "n\(position)", "--data-dir",
                 cluster.dataDirectory(position), "--initial-cluster",
                 (position == 1 ? members.reversed() : members).joined(separator: ","),
-                "--initial-advertise-peer-urls",
+                "--no-fence", "--initial-advertise-peer-urls",
                 "\(scheme)://localhost:\(cluster.peerPorts[position])",
             ] + flags)
         try #require(result.code == 0, "\(result.errors)")
@@ -36,7 +36,7 @@ struct RestoreOnEveryMemberTests {
     @Test("members join the one that has client writes, and keep their own files", .needs(.curl))
     func merge() async throws {
         let cluster = try ProcessCluster(size: 3)
-        for position in 0..<3 { try restore(cluster, position) }
+        for position in 0..<3 { try restore(cluster, position, "--no-wait-for-majority") }
         try cluster.start(2)
         try await cluster.waitForReadiness(2)
         try #require(try cluster.control("put", "early", "1", on: 2).code == 0)
@@ -74,7 +74,7 @@ struct RestoreOnEveryMemberTests {
     }
 
     @Test(
-        "with --wait-for-majority a lone member serves nothing, and its leases do not expire",
+        "a lone member serves nothing, and its leases do not expire",
         .needs(.curl))
     func majority() async throws {
         let source = try await KvctlHarness()
@@ -83,7 +83,7 @@ struct RestoreOnEveryMemberTests {
         try await source.client.put("leased", bytes: [49], lease: lease)
         try #require(try source.kvctl("snapshot", "save", file).code == 0)
         let cluster = try ProcessCluster(size: 3)
-        for position in 0..<2 { try restore(cluster, position, from: file, "--wait-for-majority") }
+        for position in 0..<2 { try restore(cluster, position, from: file) }
         try cluster.start(0)
         try await cluster.waitForReadiness(0, saying: "waiting for a majority")
         // The lease's TTL, plus the election timeout that a new leader adds.
@@ -100,7 +100,7 @@ struct RestoreOnEveryMemberTests {
     @Test("sides that both have writes report the conflict, and its remedy works", .needs(.curl))
     func conflict() async throws {
         let cluster = try ProcessCluster(size: 3)
-        for position in 0..<3 { try restore(cluster, position) }
+        for position in 0..<3 { try restore(cluster, position, "--no-wait-for-majority") }
         for position in 0..<2 {
             try cluster.start(position)
             try await cluster.waitForReadiness(position)

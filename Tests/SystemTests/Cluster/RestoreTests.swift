@@ -146,7 +146,7 @@ struct RestoreTests {
             return done
         }
         let directory = cluster.dataDirectory(0)
-        let target = ["--name", "n1", "--data-dir", cluster.dataDirectory(1)]
+        let target = ["--name", "n1", "--data-dir", cluster.dataDirectory(1), "--no-fence"]
         let running = try kvctl(["snapshot", "restore", directory] + target)
         #expect(running.code == 1 && running.errors.contains("process "), "\(running.errors)")
         #expect(running.errors.contains(directory) && running.errors.contains("stop it first"))
@@ -191,7 +191,9 @@ struct RestoreTests {
         }
         let (file, target) = (harness.path("state"), harness.path("restored"))
         try #require(try harness.kvctl("snapshot", "save", file).code == 0)
-        let restore = try harness.start(["snapshot", "restore", file, "--data-dir", target])
+        let restore = try harness.start([
+            "snapshot", "restore", file, "--data-dir", target, "--no-fence",
+        ])
         try await eventually("it writes: \(restore.errors)") {
             FileManager.default.fileExists(atPath: target)
         }

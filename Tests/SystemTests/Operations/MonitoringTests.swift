@@ -142,7 +142,9 @@ struct MonitoringTests {
         await client.connection.close()
     }
 
-    @Test("a member reports when it last sent a snapshot", .needs(.curl, .etcdctl))
+    @Test(
+        "a member reports when it last sent a snapshot, which is no backup yet",
+        .needs(.curl, .etcdctl))
     func lastBackup() async throws {
         let cluster = try await ProcessCluster.started(size: 1)
         let (port, series) = (cluster.clientPorts[0], "martlet_snapshot_sent_timestamp_seconds")
@@ -154,7 +156,7 @@ struct MonitoringTests {
         let sent = try #require(value(series, in: try metrics(of: port)))
         #expect((start...Date().timeIntervalSince1970).contains(sent))
         let backup: Double? = value("martlet_backup_timestamp_seconds", in: try metrics(of: port))
-        #expect(try #require(backup) >= sent)
+        #expect(backup == 0)
     }
 
     @Test(

@@ -76,7 +76,7 @@ struct StartupCheckTests {
         try #require(mkdir(directory, 0o700) == 0 && chown(directory, 65_534, 65_534) == 0)
         let backup = Repository.url("Tests/SystemTests/Released/00d0c9c/single.snap").path
         let restore = try cluster.control(
-            "snapshot", "restore", backup, "--name=n0", "--data-dir", directory)
+            "snapshot", "restore", backup, "--no-fence", "--name=n0", "--data-dir", directory)
         try #require(restore.code == 0, "\(restore)")
         func checkAsOwner() throws -> (output: String, errors: String, code: Int32) {
             try run(

@@ -5,7 +5,7 @@ import Testing
 
 @Suite("Backups without a quorum")
 struct BackupQuorumTests {
-    @Test("every form saves the member with the most writes and warns, or fails on request")
+    @Test("every form fails, or on request saves the member with the most writes and warns")
     func withoutQuorum() async throws {
         let harness: KvctlHarness = try await KvctlHarness(size: 5)
         let cluster: ProcessCluster = harness.cluster
@@ -30,9 +30,10 @@ struct BackupQuorumTests {
         let longer: String = "--command-timeout=4s"
         for verb in ["save", "export"] {
             try FileManager.default.removeItem(atPath: file)
-            let strict = try harness.kvctl("snapshot", verb, file, "--require-quorum", timeout)
+            let strict = try harness.kvctl("snapshot", verb, file, timeout)
             #expect(strict.code == 1 && !FileManager.default.fileExists(atPath: file), "\(strict)")
-            let saved = try harness.kvctl("snapshot", verb, file, longer)
+            #expect(strict.errors.contains("--no-require-quorum"), "\(strict)")
+            let saved = try harness.kvctl("snapshot", verb, file, "--no-require-quorum", longer)
             #expect(saved.code == 0 && saved.errors.contains("may lack recent writes"), "\(saved)")
             let status: String = try harness.kvctl("snapshot", "status", file, "-w", "json").output
             #expect(status.contains("\"revision\":\(revision),"), "\(status)")

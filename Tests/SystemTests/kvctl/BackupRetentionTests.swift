@@ -22,14 +22,14 @@ struct BackupRetentionTests {
         return String(line.dropFirst("Snapshot saved at \(harness.path("backups"))/".count))
     }
 
-    @Test("the newest N remain, and so does every file that is not an older backup of this cluster")
+    @Test("the newest N remain, and so does every file that is not an older backup of this store")
     func retention() async throws {
         let harness = try await KvctlHarness()
         func path(_ name: String) -> String { harness.path("backups/" + name) }
         let first: String = try backUp(harness, keep: 2)
-        let cluster: UInt64 = try #require(BackupName(first)).clusterID
+        let cluster: UInt64 = try #require(BackupName(first)).storeID
         func name(_ seconds: Int, cluster: UInt64 = cluster, revision: Int64 = 1) -> String {
-            BackupName(unixSeconds: seconds, clusterID: cluster, revision: revision).text
+            BackupName(unixSeconds: seconds, storeID: cluster, revision: revision).text
         }
         let content = try Data(contentsOf: URL(filePath: path(first)))
         var otherCluster: Data = content
@@ -83,15 +83,20 @@ struct BackupRetentionTests {
         var content = [UInt8](
             try Data(contentsOf: URL(filePath: harness.path("backups/" + sample))))
         content[100] ^= 1
-        let name = BackupName(
-            unixSeconds: 1, clusterID: try #require(BackupName(sample)).clusterID, revision: 99)
+        let name = BackupName(unixSeconds: 1, storeID: 1, revision: 99)
+        let clusterID: UInt64 = try #require(
+            try harness.kvctl("member", "list", "-w", "json").output.firstMatch(
+                of: #/"cluster_id":(\d+)/#
+            ).flatMap { UInt64($0.1) })
         let error = await #expect(throws: (any Error).self) {
-            try await BackupDirectory(harness.path("backups")).add(name) { try $0.write(content) }
+            try await BackupDirectory(harness.path("backups")).add(name, of: clusterID) {
+                try $0.write(content)
+            }
         }
         #expect(String(describing: error).contains("failed verification"))
         #expect(try names(harness) == good)
 
-        // A member without a majority may be stale. It still serves a snapshot into a file.
+        // A member without a majority may be stale.
         #expect(harness.cluster.terminate(1) == 0 && harness.cluster.terminate(2) == 0)
         let survivor: String = "--endpoints=127.0.0.1:\(harness.cluster.clientPorts[0])"
         let stale = try harness.kvctl(
@@ -99,7 +104,6 @@ struct BackupRetentionTests {
             "--command-timeout=500ms")
         #expect(stale.code == 1, "\(stale)")
         #expect(try names(harness) == good)
-        #expect(try harness.kvctl("snapshot", "save", harness.path("file"), survivor).code == 0)
     }
 
     @Test(
@@ -114,6 +118,7 @@ struct BackupRetentionTests {
             (["--dir", "/dev/null/d", "--keep", ""], "omit --keep to keep all"),
             (["/dev/null/f", "--keep", "3"], "replace FILE with --dir"),
             (["/dev/null/f", "--dir", "/dev/null/d"], "pass one of them"),
+            (["--dir", "/dev/null/d", "--no-require-quorum"], "save to FILE instead"),
             (["--dir", ""], "pass FILE, or --dir"), ([], "pass FILE, or --dir"),
         ])
     func usage(arguments: [String], message: String) throws {

@@ -153,7 +153,7 @@ private final class Walk {
         try await each(
             "version", "endpoint health", "endpoint status", "alarm list", "alarm disarm", "space",
             "compaction 2", "snapshot save $DIR/snapshot", "snapshot status $DIR/snapshot",
-            "snapshot restore $DIR/snapshot --data-dir $DIR/restored",
+            "snapshot restore $DIR/snapshot --data-dir $DIR/restored --no-fence",
             "snapshot export $DIR/etcd.db", "endpoint hashkv")
         try await json("doctor", codes: [0, 1])
         let load: [String: Any] = try await json("top --interval 100ms --limit 2")

@@ -21,6 +21,13 @@ struct RecoveryCommandTests {
     }
 
     @Test(
+        "backups outlast a disaster, and doctor sees what would cause one",
+        arguments: ["emptied_members", "lost_prefix", "restore_choices", "open_doors", "cut_link"])
+    func disasters(scenario: String) throws {
+        try PythonScript.check("recovery/disasters.py", [scenario, PythonScript.programs])
+    }
+
+    @Test(
         "undo reverts exactly one command's change",
         arguments: ["batches", "unidentified", "applications", "borrowed_id"])
     func identity(scenario: String) throws {

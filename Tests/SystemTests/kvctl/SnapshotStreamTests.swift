@@ -15,7 +15,8 @@ struct SnapshotStreamTests {
             "$KVCTL" snapshot save /dev/stdout -w json >redirected; keys - <redirected
             mkfifo pipe; "$KVCTL" snapshot save pipe >/dev/null & keys pipe; wait $!; [ -p pipe ]
             ln -s target link; "$KVCTL" snapshot save link >/dev/null; [ -L link ]; keys target
-            "$KVCTL" snapshot save - | "$KVCTL" snapshot restore - --data-dir new | grep -o '1 key'
+            "$KVCTL" snapshot save - | "$KVCTL" snapshot restore - --data-dir new --no-fence |
+                grep -o '1 key'
             [ ! -e ./- ]
             """)
         #expect(output == " 1\n 1\n 1\n 1\n1 key\n")
@@ -58,7 +59,8 @@ struct SnapshotStreamTests {
             let result = try run(
                 ProcessCluster.program("kvctl").path,
                 [
-                    "snapshot", "restore", harness.path(source), "--without-users", "--name=n0",
+                    "snapshot", "restore", harness.path(source), "--without-users", "--no-fence",
+                    "--name=n0",
                     "--data-dir", directory,
                     "--initial-cluster=n0=http://127.0.0.1:\(cluster.peerPorts[0])",
                 ] + flags)

@@ -637,6 +637,11 @@ extension MessageShape {
             FieldShape(1063, "sourceClusterID", .uint64),
             FieldShape(1064, "uptimeMicroseconds", .uint64),
             FieldShape(1065, "tokenKey", .string),
+            FieldShape(1066, "storeID", .uint64),
+            FieldShape(1067, "lastBackupSeconds", .uint64),
+            FieldShape(1068, "unreachablePeers", .string, .list),
+            FieldShape(1069, "plaintextListenURLs", .string, .list),
+            FieldShape(1070, "acceptsAnyPeer", .bool),
         ]),
         MessageShape("etcdserverpb.DowngradeInfo", [
             FieldShape(1, "enabled", .bool),

@@ -165,6 +165,9 @@ public struct StoreImport: ~Copyable {
     /// The number of imported keys.
     public var keyCount: Int { store.tree.count }
 
+    /// Returns a view of the imported keys.
+    package mutating func takeView() -> StoreView { store.takeView() }
+
     /// Detaches keys from leases that do not exist, and returns the number of such keys.
     public mutating func detachOrphanedKeys() -> Int {
         var orphans: [VersionStorage] = []

@@ -170,7 +170,7 @@ package struct RestoreArbiter: Sendable {
                 """
                 \(RestoreGate.waitingForMajority); start \(missingMembers). If they \
                 are running, check those URLs, the firewall and their logs. Only if they are \
-                permanently gone, restore again without --wait-for-majority
+                permanently gone, restore again without them in --initial-cluster
                 """)
         }
         guard isStarting(now: now) else { return RestoreGate() }

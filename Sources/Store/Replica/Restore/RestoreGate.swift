@@ -18,7 +18,7 @@ package struct RestoreGate: Equatable, Sendable {
 
     /// The prefix by which `kvctl doctor` recognizes a restore notice among a member's errors.
     package static let noticePrefix = "restore: "
-    /// The text by which it recognizes `--wait-for-majority` in such a notice.
+    /// The text by which it recognizes a restore that waits for other members.
     package static let waitingForMajority: String = "waiting for a majority of the initial members"
 
     package init() {}

@@ -58,7 +58,8 @@ def staging(martlet):
 
     shutil.rmtree("n1")
     martlet.kvctl(
-        "snapshot", "restore", "backup", "--name=n1", "--data-dir=n1", f"--initial-cluster=n1={first.peer_url}")
+        "snapshot", "restore", "backup", "--name=n1", "--data-dir=n1", "--no-fence",
+        f"--initial-cluster=n1={first.peer_url}")
     martlet.start_member("n1", f"--initial-cluster=n1={first.peer_url}")
     await_log(martlet, "client", "moving to cluster")
     martlet.kvctl(root, "put", "/app/db", "restored")
@@ -75,7 +76,7 @@ def restore_elsewhere(martlet):
 
     def restore(name):
         martlet.kvctl(
-            "snapshot", "restore", f"{name}.snap", f"--name={name}", f"--data-dir={name}",
+            "snapshot", "restore", f"{name}.snap", f"--name={name}", f"--data-dir={name}", "--no-fence",
             f"--initial-cluster={name}={martlet.members[name].peer_url}")
 
     start_alone(martlet, "n1")

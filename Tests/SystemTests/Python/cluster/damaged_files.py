@@ -82,7 +82,7 @@ def judge(store: Martlet, file: Path, damage: str, expected: str) -> None:
     check = subprocess.run(
         [store.programs / "kvserver", "check", *store.identity("store"), "--listen-peer-urls", member.peer_url,
          "--listen-client-urls", member.url], capture_output=True, text=True, timeout=HANG_SECONDS)
-    restore = store.kvctl("snapshot", "restore", DIRECTORY, "--data-dir", "restored", check=False)
+    restore = store.kvctl("snapshot", "restore", DIRECTORY, "--data-dir", "restored", "--no-fence", check=False)
     shutil.rmtree("restored", ignore_errors=True)
     is_accepted = starts(store)
     print(f"{file.name} {damage}: {'whole' if is_accepted else 'refused'}", flush=True)

@@ -91,7 +91,7 @@ def omitted_member_list(programs):
 
         def restore(*flags):
             shutil.rmtree("n1")
-            martlet.kvctl("snapshot", "restore", "backup", "--name=n1", "--data-dir=n1", *flags)
+            martlet.kvctl("snapshot", "restore", "backup", "--name=n1", "--data-dir=n1", "--no-fence", *flags)
 
         serves(*alone)
         for flags in [], ["--initial-cluster", ""]:
@@ -111,7 +111,7 @@ def wrong_peer_urls(programs):
         def restore(name, url):
             shutil.rmtree(name)
             peers = ",".join(f"{other}={url(member)}" for other, member in martlet.members.items())
-            martlet.kvctl("snapshot", "restore", "backup", "--name", name, "--data-dir", name, "--wait-for-majority",
+            martlet.kvctl("snapshot", "restore", "backup", "--name", name, "--data-dir", name, "--no-fence",
                           "--initial-cluster", peers)
 
         martlet.start_store()

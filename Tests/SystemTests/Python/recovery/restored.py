@@ -148,7 +148,7 @@ def web_tokens(martlet):
     revision = int(call(martlet, "n1", "auth/status").json["authRevision"])
     own = log_in("n1", "old")
     foreign = signed(username="app", revision=revision, exp=int(time.time()) + 10 * HANG_SECONDS)
-    restore(martlet, "n2", cluster_of(martlet, "n2"), "--bump-revision=0")
+    restore(martlet, "n2", cluster_of(martlet, "n2"), "--bump-revision=0", "--no-fence")
     start_alone(martlet, "n2", JWT + "key")
     assert is_valid("n1", own) and not is_valid("n2", own) and not is_valid("n1", log_in("n2", "old"))
     assert is_valid("n2", foreign)

@@ -1,0 +1,66 @@
+import EtcdWire
+import FoundationEssentials
+import KVClient
+import KVCore
+import MartletClientCommand
+import MartletSettings
+
+/// A prefix of a backup as a source.
+extension ImportSource {
+    /// The keys that a backup has under a prefix.
+    struct Backup {
+        fileprivate let name: String
+        fileprivate let prefix: DirectoryPrefix
+        fileprivate let pairs: [Etcd.KeyValue]
+
+        /// Verifies and reads a snapshot, or the data directory of a stopped member. As in an
+        /// export, the prefix `app` also selects the key `app`.
+        init(_ path: String, under prefix: DirectoryPrefix) throws {
+            let selectsAll: Bool = prefix.bytes.isEmpty
+            if !selectsAll { try ImportSource.checkHasNoRollouts(prefix.bytes) }
+            let view: StoreView =
+                try BackupContents.ofStoppedMember(path, action: "import")
+                ?? BackupContents.of(SnapshotFile(path))
+            let own: [UInt8]? = prefix.hasAddedSlash ? prefix.directoryKey : nil
+            let ranges: [KeyRange] = (own.map { [.key($0)] } ?? []) + [.prefix(prefix.bytes)]
+            name = path == "-" ? "the backup" : path
+            self.prefix = prefix
+            pairs = try ranges.flatMap { try Self.pairs(in: $0, of: view) }
+                // The cluster's own keys describe instances and rollouts as they were then.
+                .filter { !(selectsAll && $0.key.starts(with: ReservedKeys.start)) }
+        }
+
+        private static func pairs(in range: KeyRange, of view: StoreView) throws -> [Etcd.KeyValue]
+        {
+            let selection: Etcd.RangeRequest = .keys(range)
+            var request = EtcdWire.RangeRequest()
+            request.key = ArraySlice(selection.key)
+            request.rangeEnd = ArraySlice(selection.rangeEnd)
+            return try view.range(request).versions.map { version in
+                var pair = Etcd.KeyValue()
+                pair.key = Data(version.key)
+                pair.value = Data(version.value)
+                pair.lease = version.lease
+                return pair
+            }
+        }
+    }
+
+    init(
+        _ backup: Backup, for destination: DirectoryPrefix, excluding exclusions: [PathPattern],
+        _ client: KVClient
+    ) async throws {
+        let prefix: String = String(rawBytes: backup.prefix.bytes).shellQuoted
+        let wording = Wording(
+            keysOf: backup.prefix.bytes.isEmpty ? backup.name : "\(prefix) in \(backup.name)",
+            argument: "--from-backup")
+        self.init(
+            backup.pairs, under: backup.prefix, for: destination, excluding: exclusions, wording)
+        guard !entries.isEmpty else {
+            throw CommandFailure(
+                "\(wording.name) has no key to import, so nothing was written; check the prefix, or "
+                    + "use an older backup. Excluded keys and keys attached to a lease are skipped")
+        }
+        try await check(exclusions, against: backup.pairs, under: backup.prefix, client)
+    }
+}
