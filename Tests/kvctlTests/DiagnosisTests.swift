@@ -364,7 +364,7 @@ struct DiagnosisTests {
         #expect(wrong(cluster).isEmpty)
         #expect(
             findings.filter { $0.verdict == .unknown }.map(\.check)
-                == [.alarms, .disks, .clocks, .versions, .files, .users, .memory])
+                == [.alarms, .disks, .clocks, .versions, .files, .users, .memory, .backups])
     }
 
     @Test("network latency is not mistaken for clock skew")

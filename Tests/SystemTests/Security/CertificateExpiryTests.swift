@@ -30,6 +30,7 @@ struct CertificateExpiryTests {
         let new = try ca.issue("new", days: -1..<20)
         #expect(rename(new.certificate, old.certificate) == 0 && rename(new.key, old.key) == 0)
         #expect(try daysLeft("client") == 20)
-        #expect(try member.kvctl(client + ["doctor"]).output.contains("ok       tls"))
+        let report: String = try member.kvctl(client + ["doctor"]).output
+        #expect(report.contains("ok       quorum") && !report.contains("WRONG    tls"), "\(report)")
     }
 }

@@ -70,6 +70,7 @@ struct DoctorTests {
     @Test("finds a stopped member, a hung member, a lost quorum and an unreachable cluster")
     func members() async throws {
         let cluster = try await ProcessCluster.started(size: 3, in: doctorDisk)
+        _ = try cluster.control("snapshot", "save", cluster.directory.path + "/backup")
         let well = try cluster.control("doctor")
         #expect(well.code == 0, "\(well)")
         #expect(!well.output.contains("unknown"), "\(well.output)")
@@ -296,7 +297,7 @@ struct DoctorTests {
             if code == 0 {
                 #expect(found.isEmpty)
                 let unknown = last.output.split(separator: "\n").filter { $0.hasPrefix("unknown") }
-                #expect(unknown.count == 7, "\(last.output)")
+                #expect(unknown.count == 8, "\(last.output)")
             } else {
                 #expect(
                     found.count == 1
@@ -335,7 +336,7 @@ struct DoctorTests {
         let response = try #require(
             try JSONSerialization.jsonObject(with: Data(json.output.utf8)) as? [String: Any])
         #expect(response["healthy"] as? Bool == true)
-        #expect((response["findings"] as? [Any])?.count == 12)
+        #expect((response["findings"] as? [Any])?.count == 13)
         #expect(try cluster.control("doctor", "-w", "table").output.contains("| quorum"))
         // An endpoint on which nothing listens.
         let port = try Ports.free(1)[0]
