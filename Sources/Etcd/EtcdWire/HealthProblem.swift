@@ -23,7 +23,7 @@ extension MemberDetails {
         switch problem {
         case .dataDirectoryMissing:
             isDataDirectoryMissing
-                ? "the member's data directory was deleted or moved, so a restart loses its data"
+                ? "the member's data directory, or a file in it, was deleted or moved, so a restart loses its data"
                 : nil
         case .diskStalled: isDiskStalled ? "the member's disk has stalled" : nil
         case .behind: isBehind ? "the member is behind its cluster" : nil

@@ -25,8 +25,8 @@ final class HostMonitor: @unchecked Sendable {
     private static let sampleInterval = TimeAmount.seconds(1)
     private static let maxSampleAge = TimeAmount.seconds(10)
     static let missingDirectory: String = """
-        the data directory was deleted or replaced, so this member loses its data when it stops; \
-        first run `kvctl snapshot save FILE`, then replace the member or restore that file
+        the data directory, or a file in it, was deleted or replaced, so this member loses its data \
+        when it stops; first run `kvctl snapshot save FILE`, then replace the member or restore that file
         """
 
     let lastBackup: LastBackup
@@ -38,10 +38,11 @@ final class HostMonitor: @unchecked Sendable {
     private let logger: Logger
     /// The directory's identity file. It stays open, so that no other file can get its inode.
     private let identityFile: Int32
-    /// Whether the data directory was deleted or replaced. The log then goes on in unlinked files.
+    /// Whether the data directory or a needed file was deleted or replaced. The log then goes on in unlinked files.
     private(set) var isDirectoryMissing: Bool = false
     private var sample: Sample?
     private var isClosed = false
+    var neededFiles: () -> [String] = { [] }
     var certificates: () -> [CertificateExpiry] = { [] }
     /// Adds the details from other components to a status response.
     var addClusterDetails: (inout MemberDetails) -> Void = { _ in }
@@ -64,14 +65,20 @@ final class HostMonitor: @unchecked Sendable {
     /// Takes a sample now and schedules the next.
     func start() {
         guard !isClosed else { return }
-        thread.submit { [self, directory] disk in
+        thread.submit { [self, directory, needed = neededFiles()] disk in
             Allocator.releaseUnusedPages()
             let found = Sample(
                 time: .now(), openFiles: Self.openFileCount(),
                 dataBytes: Self.byteCount(of: directory, &disk),
                 freeDiskBytes: Self.freeBytes(directory))
-            let isMissing: Bool = hasLostIdentityFile()
+            let hasLostIdentity: Bool = hasLostIdentityFile()
+            let absent: [String] = needed.filter {
+                access("\(directory)/\($0)", F_OK) != 0 && errno == ENOENT
+            }
             loop.execute { [self] in
+                // The member itself may have removed a file meanwhile.
+                let isMissing: Bool =
+                    hasLostIdentity || absent.contains(where: neededFiles().contains)
                 if isMissing, !isDirectoryMissing { logger.critical("\(Self.missingDirectory)") }
                 isDirectoryMissing = isMissing
                 sample = found

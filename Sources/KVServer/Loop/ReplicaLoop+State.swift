@@ -26,6 +26,7 @@ extension ReplicaLoop {
 
     var identity: DirectoryIdentity { replica.identity }
     var hasAppliedMembership: Bool { replica.hasAppliedMembership }
+    var neededFiles: [String] { replica.neededFiles }
     var isLogSealed: Bool { replica.isLogSealed }
     var isOnlyVoter: Bool { replica.isOnlyVoter }
     var mayHaveClientData: Bool { replica.mayHaveClientData }

@@ -80,6 +80,7 @@ final class Node: @unchecked Sendable {
                 of: identity, directory: directory, thread: backgroundDisk, logger: logger),
             loop: loop, thread: backgroundDisk, logger: logger
         ) { [logWriter] in logWriter.syncTimes.microseconds() }
+        host.neededFiles = { [replica] in replica.neededFiles }
         host.certificates = { security.expiries }
         requestObserver = RequestObserver(
             counts: replica.requestCounts, slowCall: configuration.slowRequestThreshold,

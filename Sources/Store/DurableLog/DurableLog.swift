@@ -140,7 +140,8 @@ public struct DurableLog: ~Copyable {
         }
     }
     // The active segment's file name and checksum seed, cached because every batch needs them.
-    private var segmentFile: String
+    /// The name of the segment that is being written.
+    package private(set) var segmentFile: String
     private var segmentSeed: UInt32
     private var offset: Int
     /// The sync watermark of the next batch: the end of the previous batch or, after a restart, the

@@ -15,6 +15,12 @@ extension Replica {
     public var id: MemberID { node.id }
     package var restoreGate: RestoreGate { node.restoreGate }
 
+    /// The active segment and the newest snapshot, which a restart needs.
+    package var neededFiles: [String] {
+        let index: LogIndex = node.core.snapshot.position.index
+        return [node.log.segmentFile] + (index > 0 ? [SnapshotName.file(index)] : [])
+    }
+
     /// The profile that this member sends to its peers.
     public var profile: PeerProfile { node.settings.profile }
 

@@ -74,12 +74,14 @@ struct BackupDirectory {
     func otherStoresWarning(beside newest: BackupName) throws(CommandFailure) -> String? {
         let others: [BackupName] = try entries().compactMap(BackupName.init)
             .filter { $0.storeID != newest.storeID }
-        guard let last = others.max(by: { ($0.time, $0.revision) < ($1.time, $1.revision) }) else {
-            return nil
-        }
+        let newestOfEach: [BackupName] = Dictionary(grouping: others, by: \.storeID).values
+            .compactMap { $0.max { $0.isOlder(than: $1) } }.sorted { $0.text < $1.text }
+        guard !others.isEmpty else { return nil }
         return """
-            warning: \(path) has \(Words.count(others.count, "backup")) of another store, up to \
-            \(last.text). If the members have started empty, restore from that file. After a \
+            warning: \(path) has \(Words.count(others.count, "backup")) of \
+            \(newestOfEach.count == 1 ? "another store" : "other stores"), up to \
+            \(newestOfEach.map(\.text).joined(separator: " and ")). If the members have started empty, \
+            restore the one that has your keys, which `kvctl snapshot status FILE` counts. After a \
             restore or an upgrade from 0.10.0, delete those backups once you no longer need them
             """
     }

@@ -65,7 +65,7 @@ struct SnapshotCommand: AsyncParsableCommand {
                 With --dir, the name is martlet-TIME-STORE-rREVISION.snap. Members that start empty, and \
                 a restored cluster, are another store. \
                 --keep removes older backups of the same store after the new one has been read \
-                back and verified. It leaves all other files alone.
+                back and verified. It leaves all other files alone. Nor does FILE replace the backup of another store.
                 """)
 
         @Argument(help: "The destination file, or - for standard output.", completion: .file())
@@ -126,14 +126,22 @@ struct SnapshotCommand: AsyncParsableCommand {
             let client = try globals.makeClient()
             var file: OutputFile = try SnapshotCommand.openOutput(path)
             var isUsed: Bool = false
+            var start: [UInt8] = []
             let source = SnapshotSource(client: client, options: choice)
             let member = try await source.first(canRetry: { !file.hasStreamed }) { member in
                 if isUsed, case .file = file.destination {
                     file = try OutputFile(path, isPrivate: true)
                 }
                 isUsed = true
-                try await Self.download(from: member.index, client, to: file.write)
+                start = []
+                try await Self.download(from: member.index, client) { bytes in
+                    if start.count < SnapshotLineage.maxBytes { start += bytes }
+                    try file.write(bytes)
+                }
                 return member
+            }
+            if case .file = file.destination, let new = SnapshotLineage(start: start) {
+                try await Self.checkMayReplace(path, with: new, from: member.index, client)
             }
             try file.commit(isSynced: true)
             // Only the reader of a stream knows whether it has stored the bytes.
@@ -145,6 +153,21 @@ struct SnapshotCommand: AsyncParsableCommand {
             }
             Output.write(
                 globals.printer.result("Snapshot saved at \(path)", [("path", .string(path))]))
+        }
+
+        /// Keeps a scheduled job from replacing the last backup after the members have started empty.
+        private static func checkMayReplace(
+            _ path: String, with new: SnapshotLineage, from index: Int, _ client: KVClient
+        ) async throws {
+            guard let old = SnapshotLineage(file: path), !old.isOfSameStore(as: new),
+                try await client.status(at: index).report.sourceClusterID != old.clusterID
+            else { return }
+            throw CommandFailure(
+                """
+                nothing was saved, because \(path) is a backup of another store: it has none of this \
+                cluster's members. If they have started empty, restore from that file. Otherwise move \
+                it away, or name another FILE
+                """)
         }
 
         private func backUp(into path: String, keeping count: Int?) async throws {

@@ -10,6 +10,18 @@ struct SnapshotFile {
     enum Writer: Equatable {
         case martlet(clusterID: UInt64)
         case etcd
+
+        /// Nil unless these are the first bytes of a snapshot.
+        init?(start: [UInt8]) {
+            guard start.count >= startByteCount else { return nil }
+            if start.starts(with: magic) {
+                self = .martlet(clusterID: start.integer(at: clusterIDOffset))
+            } else if EtcdBackup.hasMagicNumber(start) {
+                self = .etcd
+            } else {
+                return nil
+            }
+        }
     }
 
     /// A download is a whole number of sectors, followed by their SHA-256.
@@ -39,13 +51,10 @@ struct SnapshotFile {
         }
         var start: [UInt8] = []
         try input.read(0, Self.startByteCount, into: &start)
-        if start.starts(with: Self.magic) {
-            writer = .martlet(clusterID: start.integer(at: Self.clusterIDOffset))
-        } else if EtcdBackup.hasMagicNumber(start) {
-            writer = .etcd
-        } else {
+        guard let writer = Writer(start: start) else {
             throw CommandFailure("\(input.name) is not a snapshot of Martlet or etcd")
         }
+        self.writer = writer
     }
 
     /// Verifies the trailing SHA-256, if there is one. Streamed input must have one.

@@ -89,6 +89,7 @@ struct SnapshotSource {
 
         var unconfirmed: [(index: Int, status: Etcd.StatusResponse)] = []
         var hasQuorum: Bool = false
+        var lacksLogin: Bool = false
         var fences: [UInt64: String] = [:]
         for index in client.endpoints.indices {
             let status: Etcd.StatusResponse
@@ -100,6 +101,9 @@ struct SnapshotSource {
                     fail(refusedLogin(error))
                 } else {
                     fail(error)
+                    if error.kind == .refused(.unavailable), client.configuration.user != nil {
+                        lacksLogin = true
+                    }
                 }
                 continue
             }
@@ -144,17 +148,24 @@ struct SnapshotSource {
             }
             if let value = try await attempt(index, warning: warning) { return value }
         }
-        if isStaleOnly, !hasQuorum { throw Self.noQuorum(failure) }
+        if isStaleOnly || lacksLogin, !hasQuorum {
+            throw Self.noQuorum(failure, lacksLogin: !isStaleOnly)
+        }
         throw failure ?? CommandFailure.usage("no endpoint is configured; set --endpoints")
     }
 
-    private static func noQuorum(_ last: (any Error)?) -> CommandFailure {
+    private static func noQuorum(_ last: (any Error)?, lacksLogin: Bool) -> CommandFailure {
         let text: String = """
             nothing was saved, because no quorum confirms that a member has every acknowledged \
             write; if the cluster still serves, add its other members to --endpoints. To keep what \
             a member has, write to a new file with --no-require-quorum
             """
-        return CommandFailure(lines: [last.map(Self.text), text].compactMap(\.self))
+        let login: String = """
+            a password login needs a quorum too, so use root's client certificate and no user, or \
+            stop the member and keep its data directory, which `kvctl snapshot restore` reads
+            """
+        return CommandFailure(
+            lines: [last.map(Self.text), text, lacksLogin ? login : nil].compactMap(\.self))
     }
 
     private static func text(_ error: any Error) -> String {

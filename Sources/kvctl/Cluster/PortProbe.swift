@@ -69,7 +69,8 @@ struct PortProbe: Sendable {
         if body.contains("ALARM CORRUPT") { return "it has a corruption alarm" }
         if body.contains("DISK STALLED") { return "its disk has stalled" }
         if body.contains("DATA DIRECTORY MISSING") {
-            return "its data directory was deleted or moved; its data is lost when it stops"
+            return
+                "its data directory, or a file in it, was deleted or moved; its data is lost when it stops"
         }
         return body.contains("RAFT NO LEADER") ? "it has no leader" : nil
     }

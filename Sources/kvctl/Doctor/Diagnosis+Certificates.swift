@@ -24,12 +24,12 @@ extension Diagnosis {
             "the first certificate expires on \(Self.date(end))")
     }
 
-    /// No member reports these, and no alert sees them.
+    /// No member reports these, and no alert sees them. They may be short-lived on purpose.
     private var ownCertificates: [Finding] {
         let now: UInt64 = TimeText.now / 1_000
         return cluster.ownCertificates.filter { $0.notAfter < now + Self.renewalSeconds }.map {
             Finding(
-                check: .tls, verdict: .wrong,
+                check: .tls, verdict: .warning,
                 text: """
                     this kvctl's \($0.title) \($0.notAfter < now ? "expired" : "expires") on \
                     \(Self.date($0.notAfter)); renew it, and those of other clients from that time

@@ -66,7 +66,8 @@ extension Diagnosis {
         let path: String = response.report.dataDirectory.map { " \($0.shellQuoted)" } ?? ""
         return Finding(
             check: .disks, verdict: .wrong, member: member.name,
-            text: "its data directory\(path) was deleted or moved; its data is lost when it stops",
+            text:
+                "its data directory\(path), or a file in it, was deleted or moved; its data is lost when it stops",
             remedies: [
                 Remedy("kvctl snapshot save backup.snap", if: "first, while it still runs"),
                 hasMajority

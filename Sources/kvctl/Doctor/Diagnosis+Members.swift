@@ -121,8 +121,10 @@ extension Diagnosis {
         } else if member.member.clientUrls.isEmpty {
             finding.text = "has never started, or has not published its client URLs yet"
             let id = String(member.member.id, radix: 16)
-            finding.remedies.append(
-                Remedy("kvctl member remove \(id)", if: "if it was added by mistake"))
+            if isServing {
+                finding.remedies.append(
+                    Remedy("kvctl member remove \(id)", if: "if it was added by mistake"))
+            }
         } else if let contact = member.leaderContact,
             member.closedClientURLs.allSatisfy({ $0.obstacle <= .silence })
         {

@@ -31,13 +31,18 @@ extension Diagnosis {
             userCount > 0
             ? "the cluster has \(Words.count(userCount, "user"))"
             : "this client has a password; the cluster has no users, and may have started empty"
+        let start: [Remedy] = [
+            Remedy(
+                "kvctl snapshot restore --help", if: "if it had users, and its keys are gone too"),
+            Remedy("kvctl user add root", if: "if it is new"),
+        ]
         return [
             Finding(
                 check: .users, verdict: .wrong,
                 text: """
                     authentication is off, so anyone can read and write all keys, although \(contrast)
                     """,
-                remedies: (userCount > 0 ? [] : [Remedy("kvctl user add root")]) + [
+                remedies: (userCount > 0 ? [] : start) + [
                     Remedy("kvctl auth enable", if: "once all clients have their credentials")
                 ])
         ]

@@ -67,6 +67,11 @@ public struct SnapshotDecoder: ~Copyable {
         self.limits = limits
     }
 
+    /// Nil until their block has been decoded, which is near the start.
+    package var members: [ClusterMember]? {
+        stage.rawValue > Stage.members.rawValue ? membership.members : nil
+    }
+
     /// Consumes the next bytes. The decoder must not be used after an error.
     public mutating func feed(_ bytes: some Collection<UInt8>) throws(SnapshotError) {
         buffer.append(contentsOf: bytes)

@@ -41,6 +41,7 @@ def emptied_members(programs):
         martlet.start_store()
         assert findings(martlet, "backups") == "unknown no backup is recorded"
         saved = [back_up(name) for name in THREE]
+        run(martlet, "snapshot save nightly.snap")
         # The store stays the same through the replacement of a member, and a restart of all.
         martlet.kill("n1")
         shutil.rmtree("n1")
@@ -55,6 +56,8 @@ def emptied_members(programs):
         martlet.start_store()
         assert findings(martlet, "backups").startswith("ok the last backup is")
         saved.append(back_up("n2"))
+        run(martlet, "snapshot save nightly.snap")
+        nightly = Path("nightly.snap").read_bytes()
         real = {name for name, _ in saved[-2:]}
         assert set(os.listdir("backups")) == real and not any("another store" in text for _, text in saved), saved
 
@@ -69,6 +72,18 @@ def emptied_members(programs):
         empty = [back_up(name) for name in THREE]
         assert set(os.listdir("backups")) == real | {name for name, _ in empty[-2:]}
         assert all(f"2 backups of another store, up to {saved[-1][0]}" in text for _, text in empty), empty
+        assert "another store" in run(martlet, "snapshot save nightly.snap", 1)
+        assert Path("nightly.snap").read_bytes() == nightly
+
+        for name in THREE:
+            martlet.stop(name)
+        martlet.restore("nightly.snap")
+        martlet.start_store()
+        run(martlet, "snapshot save nightly.snap")
+        assert " and ".join(sorted([saved[-1][0], empty[-1][0]])) in back_up("n1")[1]
+        for file in Path("n3").glob("log-*"):
+            file.unlink()
+        assert wait_for(lambda: "or a file in it, was deleted" in findings(martlet, "disks"))
 
 
 def lost_prefix(programs):
@@ -126,6 +141,9 @@ def restore_choices(programs):
         flags = " ".join(map(str, martlet.identity("n1"))).replace("http:", "https:")
         report = run(martlet, f"snapshot restore secured.snap {flags} --data-dir same")
         assert "deletion or change: root" in report and "Authentication is off" not in report, report
+        for name in THREE[1:]:
+            martlet.kill(name)
+        assert wait_for(lambda: "keep its data directory" in run(martlet, "snapshot save x --user root:secret", 1))
 
 
 def open_doors(programs):
@@ -139,7 +157,7 @@ def open_doors(programs):
         run(martlet, "endpoint health --wait 10m")
         assert "warning its peer port asks for no certificate" in findings(martlet, "tls")
         os.environ.update(MARTLET_CERT=client + "client.pem", MARTLET_KEY=client + "client.key")
-        assert "wrong this kvctl's client certificate" in findings(martlet, "tls")
+        assert "warning this kvctl's client certificate" in findings(martlet, "tls")
         run(martlet, "user add root:secret")
         assert findings(martlet, "users").startswith("wrong authentication is off")
         plain = f"--peer-urls=http://{HOST}:{free_ports(1)[0]}"
