@@ -10,7 +10,11 @@ import NIOPosix
 struct StatusCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
-        abstract: "Show the local agent's services, health checks and rendered files.")
+        abstract: "Show the local agent's services, health checks and rendered files.",
+        discussion: """
+            Exits with 1 while the store is unreachable, a definition is invalid, a port is busy, or a \
+            file is not up to date. A service's failing check does not count.
+            """)
 
     private static let maxBytes = 64 << 20
     private static let timeout: Duration = .seconds(5)
@@ -46,5 +50,8 @@ struct StatusCommand: AsyncParsableCommand {
         // Whatever answers on that port must not control the terminal.
         let lines: [String] = json ? [text] : TerminalLines.split(text).map(TerminalLines.escaped)
         print(lines.joined(separator: "\n"), terminator: "")
+        if response.head.headers[AgentStatus.problemsHeader].contains(where: { $0 != "0" }) {
+            throw ExitCode.failure
+        }
     }
 }

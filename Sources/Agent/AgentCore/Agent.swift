@@ -61,9 +61,7 @@ package actor Agent {
             registrar.publish(
                 NodeRecord(address: machine.address, metadata: settings.labels, checks: checks))
         }
-        let templates = TemplateEngine(
-            client, on: machine, labels: settings.labels, stateDirectory: settings.stateDirectory,
-            log: log)
+        let templates = TemplateEngine(client, settings, log: log)
         let ports = ProxyManager(machine, clients, on: eventLoops, log: log)
         self.registrar = registrar
         self.monitor = monitor
@@ -116,15 +114,12 @@ package actor Agent {
     /// commands have succeeded. At the deadline, the status of each unfinished file has the reason.
     package func writeFiles(
         until deadline: ContinuousClock.Instant
-    ) async throws -> [TemplateEngine.Status] {
+    ) async throws -> [TemplateStatus] {
         try FileManager.default.createDirectory(
             atPath: settings.stateDirectory, withIntermediateDirectories: true)
         return await withTaskGroup(of: Void.self) { group in
             group.addTask { await self.sources.templateFiles.run() }
-            group.addTask {
-                await self.templates.run(
-                    isOneShot: true, isBesideAgent: self.settings.isBesideAgent)
-            }
+            group.addTask { await self.templates.run(isOneShot: true) }
             group.addTask { await self.followInstances() }
             defer { group.cancelAll() }
             while true {

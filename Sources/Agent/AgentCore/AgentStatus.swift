@@ -8,7 +8,7 @@ package struct AgentStatus: Sendable {
     var registrationFailure: KVClientError?
     var registered: [ServiceInstance]
     var services: [(place: ServiceDefinition.QualifiedID, health: ServiceHealth)]
-    var templates: [TemplateEngine.Status]
+    var templates: [TemplateStatus]
     var proxies: [ProxyManager.Status]
     var interruption: KVClientError?
     var errors: [DefinitionError]
@@ -18,6 +18,15 @@ package struct AgentStatus: Sendable {
     /// Why the agent cannot register or watch instances; nil if it can.
     package var storeError: String? {
         (registrationFailure ?? interruption).map { "\($0)" }
+    }
+
+    /// The header of `GET /status` that has `problemCount`.
+    package static let problemsHeader: String = "Martlet-Problems"
+
+    /// What keeps the agent from doing its work. A failing check is a result of that work.
+    var problemCount: Int {
+        (storeError == nil ? 0 : 1) + errors.count + templates.count { !$0.isUpToDate }
+            + proxies.count { $0.error != nil }
     }
 
     /// The body of `GET /status`.

@@ -1,8 +1,8 @@
 import MartletJSONCoding
 import MartletTextDecoding
 
-/// The JSON form of an instance. It is compatible with gRPC's resolver for etcd (`Op`, `Addr`,
-/// `Metadata`) and with readers of SkyDNS records (`host`, `port`, `weight`).
+/// The JSON form of an instance. It is compatible with gRPC's resolver for etcd (`Op`, `Addr`)
+/// and with readers of SkyDNS records (`host`, `port`, `weight`).
 package struct InstanceRecord {
     private var host = ""
     private var port: Int?
@@ -42,7 +42,8 @@ package struct InstanceRecord {
         }
         if !instance.metadata.isEmpty {
             let pairs = instance.metadata.sorted { $0.key < $1.key }
-            members.append(("Metadata", .object(pairs.map { ($0.key, .string($0.value)) })))
+            // gRPC 1.71 panics if the resolver passes on a `Metadata` that is a map.
+            members.append(("meta", .object(pairs.map { ($0.key, .string($0.value)) })))
         }
         if !instance.checks.isEmpty {
             members.append(("checks", .array(instance.checks.map(Self.object))))

@@ -28,10 +28,19 @@ package struct StoreOrigin: Equatable, Sendable {
         -> Bool
     {
         let newest: Etcd.ResponseHeader = try await Self.count(range, at: 0, client).header
-        if newest.clusterID != clusterID || newest.revision < revision { return true }
+        guard newest.clusterID == clusterID else { return true }
+        return try await Self.hasLost(range, at: revision, client)
+    }
+
+    /// Whether the store never had the keys that a range had at a revision. That is false for a
+    /// restored store, which has compacted that revision.
+    package static func hasLost(_ range: KeyRange, at revision: Int64, _ client: KVClient)
+        async throws(KVClientError) -> Bool
+    {
+        guard try await count(range, at: 0, client).header.revision >= revision else { return true }
         // Members that start empty with the same flags get the same ID, and their revision rises.
         do throws(KVClientError) {
-            return try await Self.count(range, at: revision, client).count == 0
+            return try await count(range, at: revision, client).count == 0
         } catch {
             guard error.kind == .refused(.outOfRange) else { throw error }
             return false

@@ -18,6 +18,8 @@ public struct SubscriberRange: AsyncSequence, Sendable {
     let rolloutsDenied: @Sendable (KVClientError) -> Void
     /// Whether a write of an equal value is an update, so that it repeats a failed validation.
     package var deliversRewrites: Bool = false
+    /// Replaces the range's own watch of the rollouts.
+    var feed: RolloutFeed?
 
     /// Starts following the range.
     public func makeAsyncIterator() -> Iterator { Iterator(self) }

@@ -23,8 +23,9 @@ public actor SubscriberStatusReporter {
 
     private let client: KVClient
     private var report: SubscriberStatus
-    /// Nil until the first report, or the first staged values.
-    private var publisher: (keys: KeyReconciler, task: Task<Void, Never>)?
+    private let publisher: StatusPublisher
+    /// False until the first report, or the first staged values.
+    private var isPublished: Bool = false
     private var isRetired: Bool = false
     private let program: Mutex<Program> = Mutex(Program())
     private var changes: [StagedChange] = []
@@ -53,21 +54,22 @@ public actor SubscriberStatusReporter {
     ///   - range: the key prefix, which identifies the configuration to operators.
     public init(_ client: KVClient, of subscriber: Subscriber, range: String) {
         self.client = client
+        publisher = StatusPublisher(client)
         report = SubscriberStatus(subscriber: subscriber, range: range)
     }
 
-    /// Creates a reporter for one of several readers under the subscriber's name.
+    /// Creates a reporter for one of several ranges or readers under the subscriber's name.
     package init(
-        _ client: KVClient, of subscriber: Subscriber, range: String, isKey: Bool, reader: String
+        _ client: KVClient, of subscriber: Subscriber, range: String, isKey: Bool = false,
+        reader: String = "", publisher: StatusPublisher
     ) {
         self.client = client
+        self.publisher = publisher
         var status = SubscriberStatus(subscriber: subscriber, range: range)
         status.isKey = isKey
         status.reader = reader
         report = status
     }
-
-    deinit { publisher?.task.cancel() }
 
     /// Records what the subscriber follows, so that no operator waits for it to apply other keys.
     func recordRange(_ range: KeyRange) {
@@ -97,10 +99,10 @@ public actor SubscriberStatusReporter {
 
     /// Updates a published status in the background.
     package func refresh() {
-        guard let keys = publisher?.keys else { return }
+        guard isPublished else { return }
         let published: SubscriberStatus = report
         assessProgram()
-        if report != published { declareStatus(to: keys) }
+        if report != published { publisher.declare(report) }
     }
 
     private func assessProgram() {
@@ -125,10 +127,6 @@ public actor SubscriberStatusReporter {
         report.isInApplication = program.isInApplication
     }
 
-    private func declareStatus(to keys: KeyReconciler) {
-        keys.declare([(report.key, KeyDeclaration(report.stored, isAuxiliary: true))])
-    }
-
     /// Records a delivery to the subscriber.
     ///
     /// - Parameter hasChanges: whether any value changed. If not, the subscriber has already
@@ -136,7 +134,7 @@ public actor SubscriberStatusReporter {
     func recordDelivery(_ revision: Int64, rollouts: Set<DeliveredRollout>, hasChanges: Bool) async
     {
         // A canary that never becomes ready has nothing to report, but a wait must know of it.
-        if publisher == nil, !rollouts.isEmpty { beginPublishing() }
+        if !isPublished, !rollouts.isEmpty { beginPublishing() }
         let haveRolloutsChanged = deliveries.last.map { $0.rollouts != rollouts } ?? false
         if hasChanges || deliveries.isEmpty {
             deliveries.append(Delivery(revision: revision, rollouts: rollouts))
@@ -218,10 +216,8 @@ public actor SubscriberStatusReporter {
 
     /// Removes the status immediately. Call this when the subscriber shuts down.
     public func end() async {
-        guard let (keys, task) = publisher.take() else { return }
-        task.cancel()
-        await task.value
-        try? await keys.end()
+        isPublished = false
+        await publisher.remove(report.key)
     }
 
     /// Like `end`, but a late report does not bring the status back.
@@ -231,40 +227,15 @@ public actor SubscriberStatusReporter {
     }
 
     private func publish() async throws(KVClientError) {
-        try await beginPublishing()?.settle()
+        beginPublishing()
+        try await publisher.settle(report.key)
     }
 
-    /// Writes the status in the background. Nil if the subscriber is retired.
-    @discardableResult
-    private func beginPublishing() -> KeyReconciler? {
-        guard !isRetired else { return nil }
-        let keys: KeyReconciler =
-            publisher?.keys ?? KeyReconciler(client, ttlSeconds: Self.ttlSeconds, isManaged: nil)
-        if publisher == nil {
-            let task = Task { [client, key = report.key] in
-                async let _ = Self.repairDeletions(of: key, keys, client)
-                await keys.run()
-            }
-            publisher = (keys, task)
-        }
+    /// Writes the status in the background, unless the subscriber is retired.
+    private func beginPublishing() {
+        guard !isRetired else { return }
+        isPublished = true
         assessProgram()
-        declareStatus(to: keys)
-        return keys
-    }
-
-    /// Two copies of a subscriber share a key, which ends with the lease of its last writer. The
-    /// other copy then writes it again. Read permission is optional, so a denial is not retried.
-    private static func repairDeletions(of key: [UInt8], _ keys: KeyReconciler, _ client: KVClient)
-        async
-    {
-        guard await keys.firstStatus(where: { _ in keys.isStored(key) }) != nil else { return }
-        var updates = client.follow(.key(key)).makeAsyncIterator()
-        while let update = try? await updates.next() {
-            switch update {
-            case .state(let pairs, _): if pairs.isEmpty { keys.observe(update) }
-            case .changes(let events, _): if events.last?.type == .delete { keys.observe(update) }
-            case .interrupted, .resumed: break
-            }
-        }
+        publisher.declare(report)
     }
 }

@@ -46,11 +46,10 @@ final class SubscriberWatches: Sendable {
             await withDiscardingTaskGroup { group in
                 group.addTask { await Self.followStable(followed, queue) }
                 var outlet = Outlet(origin: .rollouts, queue: queue)
-                var withFailures = false
-                while await Self.followRollouts(followed, withFailures, &outlet) == .needsOtherRange
-                {
-                    withFailures.toggle()
+                guard let shared = followed.feed?.updates(for: followed.range) else {
+                    return await Self.followRollouts(followed) { await outlet.send($0) }
                 }
+                for await update in shared { await outlet.send(update) }
             }
             queue.finish()
         }
@@ -81,10 +80,18 @@ final class SubscriberWatches: Sendable {
         if !Task.isCancelled { await outlet.send(.interrupted(.clientShutDown)) }
     }
 
+    static func followRollouts(_ followed: SubscriberRange, send: (RangeUpdate) async -> Void) async
+    {
+        var withFailures: Bool = false
+        while await followRollouts(followed, withFailures, send) == .needsOtherRange {
+            withFailures.toggle()
+        }
+    }
+
     /// Follows the rollouts for as long as `withFailures` is what the subscriber needs. Failure
     /// reports sort first, so one range serves either way, and no revision arrives in parts.
     private static func followRollouts(
-        _ followed: SubscriberRange, _ withFailures: Bool, _ outlet: inout Outlet
+        _ followed: SubscriberRange, _ withFailures: Bool, _ send: (RangeUpdate) async -> Void
     ) async -> FollowRolloutsResult {
         let range = KeyRange.range(
             withFailures ? ReservedKeys.rollouts : ReservedKeys.rolloutRecords,
@@ -96,19 +103,19 @@ final class SubscriberWatches: Sendable {
             case .changes(let events, _): _ = view.applyRollouts(events)
             case .interrupted(let error) where error.kind == .refused(.permissionDenied):
                 followed.rolloutsDenied(error)
-                await outlet.send(.state([], revision: 0))
+                await send(.state([], revision: 0))
                 continue
             case .interrupted, .resumed:
-                await outlet.send(update)
+                await send(update)
                 continue
             }
             _ = view.takeChanges()
             guard view.dependsOnFailures == withFailures else {
                 // Without its failure reports, a stopped rollout would seem to run.
-                if withFailures { await outlet.send(update) }
+                if withFailures { await send(update) }
                 return .needsOtherRange
             }
-            await outlet.send(update)
+            await send(update)
         }
         return .ended
     }

@@ -27,7 +27,7 @@ import Testing
         for path in paths {
             let directory = DefinitionDirectory(
                 "\(root)/\(path)", extensions: TemplateFile.extensions, isExplicit: isExplicit)
-            var files = DirectoryWatcher(directory).makeAsyncIterator()
+            var files = scans(of: directory).makeAsyncIterator()
             catalog.replace(await files.next() ?? [:], under: path)
         }
         return catalog.content

@@ -39,8 +39,9 @@ struct EmptyServiceGuardTests {
     @Test(
         "other services stay up to date",
         arguments: [
-            (named, .always, nil, "old:7 web:2 "), (listing, .always, .critical, "old:7 web:2 "),
-            (listing, .always, nil, "web:2 "), (named, .afterOutage, nil, "web:2 "),
+            (named, .eachCall, nil, "old:7 web:2 "),
+            (listing, .eachCall, .critical, "old:7 web:2 "),
+            (listing, .eachCall, nil, "web:2 "), (named, .afterOutage, nil, "web:2 "),
             (listing, .afterOutage, .critical, "web:2 "), (named, .never, nil, "web:2 "),
         ] as [(String, EmptyServiceGuard.Policy, ServiceInstance.Status?, String)])
     mutating func others(
@@ -60,19 +61,19 @@ struct EmptyServiceGuardTests {
         ])
     mutating func warning(query: String, expected: String) {
         let text = "{{range \(query)}}{{.Status}}{{end}}"
-        #expect(render(text, .always, old: .passing, web: 1) == "passing")
+        #expect(render(text, .eachCall, old: .passing, web: 1) == "passing")
         // As after a restart, which keeps only the instances.
         state = EmptyServiceGuard(serving: Array(state.serving.values.joined()))
-        #expect(render(text, .always, old: .warning, web: 1) == expected)
+        #expect(render(text, .eachCall, old: .warning, web: 1) == expected)
         #expect(retained == (expected == "passing" ? ["old"] : []))
-        #expect(render(text, .always, old: .critical, web: 1) == expected)
+        #expect(render(text, .eachCall, old: .critical, web: 1) == expected)
         #expect(retained == ["old"])
     }
 
     @Test("instances that the file never had are not reported as kept")
     mutating func neverListed() {
         for status in [ServiceInstance.Status.warning, .critical] {
-            #expect(render(Self.named, .always, old: status, web: 1) == "web:1 ")
+            #expect(render(Self.named, .eachCall, old: status, web: 1) == "web:1 ")
             #expect(retained.isEmpty)
         }
     }
@@ -88,9 +89,9 @@ struct EmptyServiceGuardTests {
     }
 
     @Test(
-        "the default depends on whether the file can be consul-template's",
+        "every format has consul-template's default",
         arguments: [
-            ("a.json", "", .afterOutage), ("a.yaml", "", .always),
+            ("a.json", "", .afterOutage), ("a.yaml", "", .afterOutage),
             ("a.json", #","allow_empty":false"#, .eachCall),
             ("a.yaml", #","allow_empty":true"#, .never),
         ] as [(String, String, EmptyServiceGuard.Policy)])

@@ -34,7 +34,7 @@ import Testing
 
     @Test(
         "only an explicit allow_empty: false guards a tag",
-        arguments: [(.eachCall, #"1:passing ["blue.web"]"#), (.always, "[]"), (.afterOutage, "[]")]
+        arguments: [(.eachCall, #"1:passing ["blue.web"]"#), (.afterOutage, "[]")]
             as [(EmptyServiceGuard.Policy, String)])
     mutating func tag(policy: EmptyServiceGuard.Policy, expected: String) {
         self.policy = policy
@@ -60,21 +60,15 @@ import Testing
         #expect(render("live.web", (1, "idle", .passing), (2, "live", .passing)) == "2:passing []")
     }
 
-    @Test(
-        "a call for any state shows the true ones",
-        arguments: [EmptyServiceGuard.Policy.eachCall, .always])
-    mutating func anyState(policy: EmptyServiceGuard.Policy) {
-        self.policy = policy
+    @Test("a call for any state shows the true ones")
+    mutating func anyState() {
         _ = render("web|any", (1, "", .passing))
         #expect(render("web|any", (1, "", .critical)) == "1:critical []")
         #expect(render("web|any") == #"1:critical ["web"]"#)
     }
 
-    @Test(
-        "a file without earlier instances is not reported as keeping them",
-        arguments: [EmptyServiceGuard.Policy.eachCall, .always])
-    mutating func nothingKept(policy: EmptyServiceGuard.Policy) {
-        self.policy = policy
+    @Test("a file without earlier instances is not reported as keeping them")
+    mutating func nothingKept() {
         #expect(render("blue.web", (2, "green", .passing)) == "[]")
         #expect(render("blue.web", (2, "green", .critical)) == "[]")
     }

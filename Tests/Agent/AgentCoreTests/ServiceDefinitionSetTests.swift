@@ -17,7 +17,7 @@ import Testing
         }
     }
 
-    private func contents(_ files: [String: String]) -> [ExactText: DirectoryWatcher.Contents] {
+    private func contents(_ files: [String: String]) -> [ExactText: DefinitionDirectory.Contents] {
         files.reduce(into: [:]) { $0[$1.key.exact] = .success(Array($1.value.utf8)) }
     }
 

@@ -134,7 +134,7 @@ import Testing
 
     @Test("an invalid file keeps its last valid definitions, and the store takes precedence")
     func catalog() {
-        func content(_ text: String) -> DirectoryWatcher.Contents { .success(Array(text.utf8)) }
+        func content(_ text: String) -> DefinitionDirectory.Contents { .success(Array(text.utf8)) }
         var catalog = DefinitionSet<ServiceDefinition>(storedPrefix: "/agents/") {
             ServiceFile($0, name: $1, node: "n1").content
         }
@@ -158,7 +158,7 @@ import Testing
 
     @Test("an invalid file makes the set incomplete only if it has never been valid")
     func coverage() {
-        func content(_ text: String) -> DirectoryWatcher.Contents { .success(Array(text.utf8)) }
+        func content(_ text: String) -> DefinitionDirectory.Contents { .success(Array(text.utf8)) }
         var catalog = DefinitionSet<ServiceDefinition> {
             ServiceFile($0, name: $1, node: "n1").content
         }
@@ -177,7 +177,8 @@ import Testing
     {
         let directory = FileManager.default.temporaryDirectory.appending(path: "\(UUID())").path
         defer { try? FileManager.default.removeItem(atPath: directory) }
-        var files = DirectoryWatcher(directory, endings: [".yaml"]).makeAsyncIterator()
+        var files = scans(of: DefinitionDirectory(directory, extensions: [".yaml"]))
+            .makeAsyncIterator()
         #expect(await files.next()?.isEmpty == true, "the directory does not exist yet")
         try FileManager.default.createDirectory(
             atPath: directory, withIntermediateDirectories: false)

@@ -1,4 +1,5 @@
 import Foundation
+import Synchronization
 import Testing
 
 @testable import MartletAgentCore
@@ -6,12 +7,15 @@ import Testing
 @Suite("Local files that are being written") final class SettledFilesTests {
     private let root: String = FileManager.default.temporaryDirectory.appending(path: "\(UUID())")
         .path
-    private var now: ContinuousClock.Instant = .now
+    private final class Clock: Sendable {
+        let now: Mutex<ContinuousClock.Instant> = Mutex(.now)
+    }
+    private let clock = Clock()
     private var inputs: Set<LocalInput> = []
     /// In hours, so that every real file is young, and only `pass` makes it older.
-    private lazy var files = SettledFiles<TemplateInputFile>(
+    private lazy var files = SettledFiles(
         SettlingTimes(usual: .seconds(2 * 3_600), whileEmpty: .seconds(10 * 3_600)),
-        now: { [unowned self] in now }, read: TemplateInputFile.init)
+        now: { [clock] in clock.now.withLock { $0 } })
 
     init() throws {
         try FileManager.default.createDirectory(atPath: root, withIntermediateDirectories: true)
@@ -26,7 +30,7 @@ import Testing
     }
 
     private func read(_ name: String) -> String {
-        guard let file = files.contents(of: "\(root)/\(name)") else { return "waiting" }
+        guard let file = files.file(.contents("\(root)/\(name)")) else { return "waiting" }
         return file.bytes.map { String(decoding: $0, as: UTF8.self) } ?? "missing"
     }
 
@@ -34,7 +38,7 @@ import Testing
     @discardableResult
     private func pass(hours: Int) -> [String] {
         let before: Set<LocalInput> = files.refresh(inputs)
-        now += .seconds(hours * 3_600)
+        clock.now.withLock { $0 += .seconds(hours * 3_600) }
         return before.union(files.refresh(inputs)).map { URL(filePath: $0.path).lastPathComponent }
             .sorted()
     }
@@ -56,6 +60,31 @@ import Testing
         }
         #expect(pass(hours: 1) == ["a"] && read("a") == "newer")
         #expect(files.nextRefresh == nil)
+    }
+
+    @Test("a renamed file is taken at once, but a write in place after it is not")
+    func renames() throws {
+        try start(with: "a")
+        for text in ["", "1", "22"] {
+            try text.write(toFile: "\(root)/a", atomically: true, encoding: .utf8)
+            // The scan may come before the notification.
+            if text == "1" { #expect(pass(hours: 0).isEmpty) }
+            files.noteRename(to: "\(root)/a")
+            #expect(pass(hours: 0) == ["a"] && read("a") == text)
+        }
+        try write("a", "333")
+        #expect(pass(hours: 1).isEmpty && read("a") == "22")
+    }
+
+    @Test("a definition that is renamed all the time is read regularly")
+    func renamedDefinition() throws {
+        inputs = [.definition("\(root)/a")]
+        for hour in 1...6 {
+            try String(repeating: "x", count: hour).write(
+                toFile: "\(root)/a", atomically: true, encoding: .utf8)
+            files.noteRename(to: "\(root)/a")
+            #expect(pass(hours: 1) == (hour.isMultiple(of: 2) ? ["a"] : []))
+        }
     }
 
     @Test("an empty file takes longer to settle than a removal")
@@ -99,8 +128,13 @@ import Testing
     @Test("a file that changes while it is read is not used")
     func changeDuringRead() throws {
         try write("a", "old")
-        let files = SettledFiles<Int>(.immediate) { path in truncate(path, 1) == 0 ? 1 : 0 }
-        #expect(files.contents(of: "\(root)/a") == nil)
+        let files = SettledFiles(
+            .immediate,
+            read: { input in
+                defer { truncate(input.path, 1) }
+                return LocalFile(input)
+            })
+        #expect(files.file(.contents("\(root)/a")) == nil)
     }
 
     @Test("a new definition waits for its template, instead of using the earlier text")

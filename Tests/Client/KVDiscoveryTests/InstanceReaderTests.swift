@@ -32,7 +32,7 @@ import Testing
         let text = String(decoding: InstanceRecord.bytes(of: full()), as: UTF8.self)
         #expect(text.contains(#""Op":0,"Addr":"[2001:db8::1]:80""#))
         #expect(text.contains(#""host":"2001:db8::1","port":80,"weight":5"#))
-        #expect(text.contains(#""Metadata":{"a":"1","zone":"b"}"#))
+        #expect(text.contains(#""meta":{"a":"1","zone":"b"}"#))
     }
 
     @Test(

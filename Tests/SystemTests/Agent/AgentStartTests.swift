@@ -34,6 +34,13 @@ struct AgentStartTests {
     }
 
     @Test(
+        "templates outlast a typo and an empty store, and share their watches and lease",
+        arguments: ["typos", "busy_input", "empty_store", "many_directories"])
+    func templates(scenario: String) throws {
+        try PythonScript.check("agent/templates.py", [scenario, PythonScript.programs])
+    }
+
+    @Test(
         "it waits for its own address, and serves DNS meanwhile", .needs(.ip),
         .needs(.networkNamespace))
     func lateNetwork() throws {

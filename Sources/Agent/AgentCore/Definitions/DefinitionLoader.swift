@@ -14,7 +14,7 @@ package actor DefinitionLoader<Item: Definition> {
     private var cached: [ExactText: [UInt8]] = [:]
     private var warnings: Set<DefinitionError> = []
     private let log: Logger
-    private let observer: DirectoryWatcher.Observer?
+    private let scanner: FileScanner
     private let use: Consumer
     private var definitions: DefinitionSet<Item>
     private var items: [Item]?
@@ -39,7 +39,7 @@ package actor DefinitionLoader<Item: Definition> {
     ///   - cache: keeps the definitions across a restart.
     init(
         _ client: KVClient, directories: [DefinitionDirectory], storedPrefix: String?,
-        cache: DefinitionCache?, log: Logger, observer: DirectoryWatcher.Observer? = nil,
+        cache: DefinitionCache?, log: Logger, scanner: FileScanner = FileScanner(),
         read: @escaping DefinitionSet<Item>.Read, use: @escaping Consumer
     ) {
         self.client = client
@@ -47,7 +47,7 @@ package actor DefinitionLoader<Item: Definition> {
         self.cache = cache
         self.storedPrefix = storedPrefix
         self.log = log
-        self.observer = observer
+        self.scanner = scanner
         self.use = use
         definitions = DefinitionSet(storedPrefix: storedPrefix, read: read)
         unread = Set(directories.map(\.source) + [storedPrefix].compactMap { $0 })
@@ -66,20 +66,20 @@ package actor DefinitionLoader<Item: Definition> {
         cached = cache?.read() ?? [:]
         definitions.restored = cached
         await withTaskGroup { group in
-            for directory in directories { group.addTask { await self.follow(directory) } }
+            group.addTask {
+                await self.scanner.run(self.directories) { await self.take($1, of: $0) }
+            }
             if let storedPrefix { group.addTask { await self.followStore(storedPrefix) } }
         }
     }
 
-    private func follow(_ directory: DefinitionDirectory) async {
-        for await contents in DirectoryWatcher(directory, observer: observer) {
-            unread.remove(directory.source)
-            await take(contents, under: directory.source)
-        }
+    private func take(_ contents: DirectoryState.Files, of directory: DefinitionDirectory) async {
+        unread.remove(directory.source)
+        await take(contents, under: directory.source)
     }
 
     private func followStore(_ prefix: String) async {
-        var contents: [ExactText: DirectoryWatcher.Contents] = [:]
+        var contents: [ExactText: DefinitionDirectory.Contents] = [:]
         for await update in client.followForever(prefix, log: log) {
             switch update {
             case .state(let pairs, _):
@@ -112,7 +112,7 @@ package actor DefinitionLoader<Item: Definition> {
         }
     }
 
-    private func take(_ contents: [ExactText: DirectoryWatcher.Contents], under prefix: String)
+    private func take(_ contents: [ExactText: DefinitionDirectory.Contents], under prefix: String)
         async
     {
         definitions.replace(contents, under: prefix)

@@ -50,7 +50,7 @@ package struct DefinitionSet<Item: Definition>: Sendable {
 
     /// Replaces the files of one source: a directory or the key prefix.
     package mutating func replace(
-        _ contents: [ExactText: DirectoryWatcher.Contents], under source: String
+        _ contents: [ExactText: DefinitionDirectory.Contents], under source: String
     ) {
         let previous = sources.updateValue(Set(contents.keys), forKey: source) ?? []
         for name in previous where !sources.values.contains(where: { $0.contains(name) }) {

@@ -42,7 +42,7 @@ struct DefinitionSources: Sendable {
             // Rendered files stay in place by themselves, so only stored templates need the cache.
             storedPrefix: stored("templates"),
             cache: settings.trustsStore && !settings.isBesideAgent ? cache("templates") : nil,
-            log: log, observer: { await templates.definitions(in: $0, areChanging: $1) },
+            log: log, scanner: templates.scanner,
             read: { bytes, name in
                 trust.limit(
                     TemplateFile(bytes, path: name).unresolvedContent, of: name, \.trustReason)

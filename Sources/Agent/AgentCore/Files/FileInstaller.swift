@@ -34,11 +34,12 @@ struct FileInstaller {
 
     private var backupPath: String { definition.destination + ".bak" }
 
-    /// A hidden name, so that a service that loads every file in the directory ignores it.
+    /// A hidden name, so that a service that loads every file in the directory ignores it. It ends
+    /// like the destination, because some checks go by the extension.
     private var stagedPath: String {
         let path: String = path
         let slash = path.lastIndex(of: "/").map { path.index(after: $0) } ?? path.startIndex
-        return path[..<slash] + ".\(path[slash...]).kvagent"
+        return path[..<slash] + ".kvagent.\(path[slash...])"
     }
 
     /// The placeholder for the staged file in a check command.

@@ -45,7 +45,10 @@ struct AgentRouter: Sendable {
         switch path {
         case "/status":
             let status = await agent.status()
-            return query["text"] != nil ? Response(text: status.text) : Response(status.json)
+            var response =
+                query["text"] != nil ? Response(text: status.text) : Response(status.json)
+            response.headers.add(name: AgentStatus.problemsHeader, value: "\(status.problemCount)")
+            return response
         case "/health":
             let trouble = await agent.status().storeError
             return Response(

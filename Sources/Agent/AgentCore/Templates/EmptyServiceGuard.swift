@@ -10,14 +10,9 @@ package struct EmptyServiceGuard: Equatable, Sendable {
         /// Only if they vanish soon after an outage of the store, which can expire the leases of
         /// healthy nodes.
         case afterOutage
-        /// Whenever the service has no healthy instance.
-        case always
-        /// Also whenever a `service` call, with its tag and states, finds none.
+        /// Whenever the service has no healthy instance, or a `service` call, with its tag and
+        /// states, finds none. This outlasts a restart, and applies to `--once` too.
         case eachCall
-
-        var outlastsRestart: Bool { self == .always || self == .eachCall }
-        /// Whether `--once` keeps instances too. It does so only where a definition asks for it.
-        var appliesToOneShot: Bool { self == .eachCall }
     }
 
     /// The instances of the services that the last rendering read, if one was healthy. Names are

@@ -12,7 +12,9 @@ struct KeyCache: Sendable {
     }
 
     /// The cached pairs, by watched prefix.
-    private var ranges: [[UInt8]: Range] = [:]
+    private var ranges: [ArraySlice<UInt8>: Range] = [:]
+    /// The distinct lengths of those prefixes, by which a key finds its range.
+    private var prefixLengths: [Int] = []
 
     /// The prefixes that the agent has no permission to read.
     private var denied: Set<[UInt8]> = []
@@ -31,14 +33,14 @@ struct KeyCache: Sendable {
     /// The prefixes to watch for those that templates read: without overlap, unless the one that
     /// covers another is denied.
     func prefixesToWatch(for asked: Set<[UInt8]>) -> Set<[UInt8]> {
-        let covering: Set<[UInt8]> = asked.subtracting(denied)
+        let covering: Set<ArraySlice<UInt8>> = Set(asked.subtracting(denied).map { $0[...] })
+        let lengths: [Int] = Set(covering.map(\.count)).sorted()
         return asked.filter { prefix in
-            !covering.contains { $0 != prefix && prefix.starts(with: $0) }
+            !lengths.contains { $0 < prefix.count && covering.contains(prefix[..<$0]) }
         }
     }
 
-    /// The prefixes that have been read.
-    var prefixes: Set<[UInt8]> { Set(ranges.keys) }
+    func hasRead(_ prefix: [UInt8]) -> Bool { ranges[prefix[...]] != nil }
 
     /// The pair under a key, or nil if it does not exist; `notYet` if no prefix that covers it has
     /// been read.
@@ -57,8 +59,13 @@ struct KeyCache: Sendable {
 
     private func range(covering key: [UInt8]) -> Range? {
         // A denied prefix keeps its last keys, while a longer one may be current.
-        let covering = ranges.lazy.filter { key.starts(with: $0.key) }
-        return (covering.first { $0.value.interruption == nil } ?? covering.first)?.value
+        var stale: Range?
+        for length in prefixLengths where length <= key.count {
+            guard let range = ranges[key[..<length]] else { continue }
+            if range.interruption == nil { return range }
+            stale = stale ?? range
+        }
+        return stale
     }
 
     /// The index of a key, or its insertion point.
@@ -82,14 +89,15 @@ struct KeyCache: Sendable {
     mutating func apply(_ update: RangeUpdate, of prefix: [UInt8]) -> Set<[UInt8]> {
         switch update {
         case .state(let pairs, _):
-            let before = ranges[prefix]?.pairs ?? [:]
+            let before = ranges[prefix[...]]?.pairs ?? [:]
             var range = Range()
             for pair in pairs {
                 let stored = StoredPair(pair)
                 range.keys.append(stored.key)
                 range.pairs[stored.key] = stored
             }
-            ranges[prefix] = range
+            ranges[prefix[...]] = range
+            if !prefixLengths.contains(prefix.count) { prefixLengths.append(prefix.count) }
             denied.remove(prefix)
             let keys = Set(before.keys).union(range.pairs.keys)
             // After a restore, one revision can have another value.
@@ -107,28 +115,28 @@ struct KeyCache: Sendable {
             return changed
         case .interrupted(let error):
             if !error.isRetryable { denied.insert(prefix) }
-            ranges[prefix]?.interruption = error
+            ranges[prefix[...]]?.interruption = error
             return []
         case .resumed:
-            ranges[prefix]?.interruption = nil
+            ranges[prefix[...]]?.interruption = nil
             return []
         }
     }
 
     private mutating func change(_ key: [UInt8], to pair: StoredPair?, in prefix: [UInt8]) {
-        guard var range = ranges.removeValue(forKey: prefix) else { return }
+        guard var range = ranges.removeValue(forKey: prefix[...]) else { return }
         let wasThere = range.pairs[key] != nil
         range.pairs[key] = pair
         if wasThere != (pair != nil) {
             let place = Self.insertionIndex(of: key, in: range.keys)
             if wasThere { range.keys.remove(at: place) } else { range.keys.insert(key, at: place) }
         }
-        ranges[prefix] = range
+        ranges[prefix[...]] = range
     }
 
     /// Drops a prefix that no template reads any longer.
     mutating func forget(_ prefix: [UInt8]) {
-        ranges[prefix] = nil
+        ranges[prefix[...]] = nil
         denied.remove(prefix)
     }
 }

@@ -18,19 +18,23 @@ struct LoadedTemplate {
     /// Nil while its file is being written.
     private let template: Result<ConfigurationTemplate, DefinitionError>?
 
-    init(
-        _ definition: TemplateDefinition,
-        files: SettledFiles<TemplateInputFile> = SettledFiles(.immediate)
-    ) {
+    /// Uses an earlier text in place of the definition's.
+    init(_ definition: TemplateDefinition, source: [UInt8]) {
+        self.definition = definition
+        self.source = source
+        template = Self.parse(source, definition)
+    }
+
+    init(_ definition: TemplateDefinition, files: SettledFiles = SettledFiles(.immediate)) {
         self.definition = definition
         switch definition.source {
         case .text(let text):
             source = Array(text.utf8)
             template = Self.parse(source, definition)
         case .file(let path):
-            let file: TemplateInputFile? = files.contents(of: path)
+            let file: LocalFile? = files.file(.contents(path))
             // An edited definition may not suit the earlier text.
-            let isChanging: Bool = files.isChanging(.contents(path))
+            let isChanging: Bool = file == nil || files.isBeingWritten(.contents(path))
             source = isChanging ? nil : file?.bytes
             template = isChanging ? nil : Self.parse(source, definition)
         }
@@ -78,6 +82,8 @@ struct LoadedTemplate {
             return .failure(fault(error))
         }
     }
+
+    var isBeingWritten: Bool { template == nil }
 
     /// The definition with the dialect that the template was parsed in.
     var effectiveDefinition: TemplateDefinition {

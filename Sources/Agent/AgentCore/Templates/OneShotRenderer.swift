@@ -37,7 +37,7 @@ package struct OneShotRenderer: Sendable {
         let text = LoadedTemplate(definition)
         let hosts = HostAddresses()
         var emptyServices = EmptyServiceGuard()
-        if let stateDirectory, definition.keepsLastInstances.appliesToOneShot {
+        if let stateDirectory, definition.keepsLastInstances == .eachCall {
             emptyServices = GuardedInstanceFiles.read(definition.destination, in: stateDirectory)
         }
         var known = Set<[UInt8]>()

@@ -1,5 +1,6 @@
 import MartletGoTemplate
 import MartletTemplateFunctions
+import MartletTextDecoding
 
 /// The definition of a file to render from a template.
 package struct TemplateDefinition: Definition {
@@ -66,7 +67,7 @@ package struct TemplateDefinition: Definition {
     /// Whether the file is overwritten instead of replaced, which a bind-mounted file requires.
     package var isWrittenInPlace = false
     /// When the file keeps the instances of a service that has lost its last healthy one.
-    package var keepsLastInstances = EmptyServiceGuard.Policy.always
+    package var keepsLastInstances = EmptyServiceGuard.Policy.afterOutage
     /// The debounce period: how long the data must be unchanged before the file is rendered.
     package var quietTime = Duration.zero
     /// The maximum delay that debouncing may add.
@@ -76,6 +77,11 @@ package struct TemplateDefinition: Definition {
     package var title: String { destination }
     package var referencedFiles: [String] {
         if case .file(let path) = source { [path, destination] } else { [destination] }
+    }
+
+    /// The destination, and the settings that give a template's text its meaning.
+    var textIdentity: ExactText {
+        ([destination, dialect.rawValue, left, right, prefix] + keys).joined(separator: "\0").exact
     }
 
     var sourceFile: LocalInput? {

@@ -112,8 +112,7 @@ package struct TemplateFile {
         template.keepsBackup = try object.bool("backup") ?? false
         template.isWrittenInPlace = try object.bool("in_place") ?? false
         template.keepsLastInstances =
-            try object.bool("allow_empty").map { $0 ? .never : .eachCall }
-            ?? (isConsulTemplateFormat ? .afterOutage : .always)
+            try object.bool("allow_empty").map { $0 ? .never : .eachCall } ?? .afterOutage
         if let wait = try TemplateDefaults.Wait(&object) { template.apply(wait) }
         // Directories are always created, and errors never stop the agent.
         for name in ["create_dest_dirs", "error_fatal"] { _ = object.take(name) }

@@ -13,7 +13,7 @@ final class TemplateView: TemplateData {
     let catalog: TemplateCatalog?
     private let machine: ServiceDefinition.Machine
     private let hosts: HostAddresses
-    private let files: SettledFiles<TemplateInputFile>
+    private let files: SettledFiles
     /// The prefix that is prepended to the template's keys.
     private let base: [UInt8]
     private let scope: KeyScope
@@ -21,6 +21,8 @@ final class TemplateView: TemplateData {
     private let normalizesKeys: Bool
     private let sandbox: String?
     private(set) var dependencies: Set<TemplateDependency> = []
+    /// The prefix that the template has listed last.
+    private var lastListing: [UInt8]?
     /// Collects the values that the template has read.
     private(set) var redactor = ValueRedactor()
     private(set) var inputs = InputDigest()
@@ -36,7 +38,7 @@ final class TemplateView: TemplateData {
     init(
         _ definition: TemplateDefinition, _ keys: KeyCache, _ catalog: TemplateCatalog?,
         _ hosts: HostAddresses, on machine: ServiceDefinition.Machine,
-        files: SettledFiles<TemplateInputFile> = SettledFiles(.immediate)
+        files: SettledFiles = SettledFiles(.immediate)
     ) {
         self.files = files
         self.hosts = hosts
@@ -110,7 +112,10 @@ final class TemplateView: TemplateData {
     private func pair(
         at stored: [UInt8], shownAs key: [UInt8], isOptional: Bool = false
     ) -> LookupResult<StoredPair?> {
-        dependencies.insert(.key(stored))
+        // A loop over a listing reads many keys, which that dependency covers already.
+        if lastListing.map({ stored.starts(with: $0) }) != true {
+            dependencies.insert(.key(stored))
+        }
         switch keys.pair(under: stored) {
         case .known(var pair):
             if let pair { record(pair) }
@@ -180,6 +185,7 @@ final class TemplateView: TemplateData {
         for prefix in prefixes {
             switch keys.pairs(startingWith: prefix) {
             case .known(let pairs):
+                if !keys.isDenied(.prefix(prefix)) { lastListing = prefix }
                 for var pair in pairs {
                     pair.key.removeFirst(base.count)
                     if scope.contains(pair.key) { visible.append(pair) }
@@ -194,8 +200,12 @@ final class TemplateView: TemplateData {
 
     /// Removes trailing and repeated slashes. Of several spellings, the normal one is kept.
     private static func normalized(_ pairs: [StoredPair]) -> [StoredPair] {
+        func hasEmptySegment(_ key: [UInt8]) -> Bool {
+            key.first == slash || key.last == slash
+                || zip(key, key.dropFirst()).contains { $0 == slash && $1 == slash }
+        }
+        guard pairs.contains(where: { hasEmptySegment($0.key) }) else { return pairs }
         let keys = pairs.map { Array($0.key.split(separator: slash).joined(separator: [slash])) }
-        guard !keys.elementsEqual(pairs.lazy.map(\.key)) else { return pairs }
         var unique: [[UInt8]: StoredPair] = [:]
         for (key, pair) in zip(keys, pairs) where unique[key] == nil || key == pair.key {
             unique[key] = pair
@@ -279,7 +289,7 @@ final class TemplateView: TemplateData {
         dependencies.insert(.file(.contents(path)))
         let refusal: String = "the file is outside sandbox_path; move it there"
         guard isInSandbox(PathName.real(path)) else { return .refused(refusal) }
-        guard let file = files.contents(of: path) else { return .notYet }
+        guard let file = files.file(.contents(path)) else { return .notYet }
         // The contents may be from before a link was changed.
         guard isInSandbox(file.target) else { return .refused(refusal) }
         redactor.add(file.bytes ?? [])

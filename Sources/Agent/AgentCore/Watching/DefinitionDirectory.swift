@@ -3,6 +3,9 @@ import MartletSecureTransport
 
 /// A directory of definition files.
 package struct DefinitionDirectory: Hashable, Sendable {
+    /// A file's contents, or the error that prevented reading it.
+    package typealias Contents = Result<[UInt8], DefinitionError>
+
     /// The result of one scan.
     struct Listing {
         var files: Set<String> = []

@@ -47,29 +47,31 @@ struct KeyFunctions {
         }
     }
 
-    private static func parts(_ path: [UInt8]) -> [[UInt8]] {
-        Paths.clean(path).split(separator: slash, omittingEmptySubsequences: false).map(Array.init)
-    }
-
     /// The names of a path's direct children. For `/`, only keys without a second slash are listed.
     private func names(under path: [UInt8], onlyDirectories: Bool, _ meter: Meter) throws -> Value {
-        let directory = Self.parts(path)
-        let stem = Array(Paths.clean(path).drop { $0 == Self.slash })
-        var names: Set<[UInt8]> = []
+        let directory: [UInt8] = Paths.clean(path)
+        let inside: [UInt8] = directory + [Self.slash]
+        let stem = Array(directory.drop { $0 == Self.slash })
+        var names: [ArraySlice<UInt8>] = []
         for pair in try pairs(startingWith: [Self.slash] + stem, meter) {
             let key = [Self.slash] + pair.key
             if key == path {
-                if !onlyDirectories { names.insert(Paths.base(key)) }
+                if !onlyDirectories { names.append(Paths.base(key)[...]) }
                 continue
             }
-            guard Self.parts(Paths.directory(key)).starts(with: directory) else { continue }
-            let rest = Strings.removePrefix([Self.slash], of: Strings.removePrefix(path, of: key))
-            let parts = rest.split(separator: Self.slash, omittingEmptySubsequences: false)
-            if let first = parts.first, !onlyDirectories || parts.count > 1 {
-                names.insert(Array(first))
-            }
+            let parent: [UInt8] = Paths.directory(key)
+            guard parent == directory || parent.starts(with: inside) else { continue }
+            var rest: ArraySlice<UInt8> = key.dropFirst(key.starts(with: path) ? path.count : 0)
+            if rest.first == Self.slash { rest.removeFirst() }
+            let name: ArraySlice<UInt8> = rest.prefix { $0 != Self.slash }
+            if !onlyDirectories || name.count < rest.count { names.append(name) }
         }
-        return .texts(names.sorted { $0.lexicographicallyPrecedes($1) })
+        // They are nearly sorted already.
+        names.sort { $0.lexicographicallyPrecedes($1) }
+        return .texts(
+            names.indices.compactMap {
+                $0 > 0 && names[$0 - 1] == names[$0] ? nil : Array(names[$0])
+            })
     }
 
     var table: FunctionTable {

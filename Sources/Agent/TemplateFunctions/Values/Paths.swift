@@ -24,19 +24,25 @@ enum Paths {
     /// The shortest equivalent path, as `path.Clean` returns it.
     static func clean(_ path: [UInt8]) -> [UInt8] {
         let isRooted = path.first == slash
-        let up = Array("..".utf8)
-        var parts: [[UInt8]] = []
-        for part in path.split(separator: slash).map(Array.init) where part != Array(".".utf8) {
-            if part != up {
-                parts.append(part)
-            } else if let last = parts.last, last != up {
-                parts.removeLast()
-            } else if !isRooted {
-                parts.append(part)
+        var result: [UInt8] = []
+        result.reserveCapacity(path.count)
+        if isRooted { result.append(slash) }
+        let root: Int = result.count
+        // The segments before this index are `..`, which no later one removes.
+        var kept: Int = root
+        var rest: ArraySlice<UInt8> = path[...]
+        while !rest.isEmpty {
+            let part: ArraySlice<UInt8> = rest.prefix { $0 != slash }
+            rest = rest.dropFirst(part.count + 1)
+            let isDots: Bool = part.count <= 2 && part.allSatisfy { $0 == UInt8(ascii: ".") }
+            if isDots, part.count == 2, result.count > kept {
+                result.removeSubrange(max(result.lastIndex(of: slash) ?? 0, kept)...)
+            } else if !isDots || part.count == 2 && !isRooted {
+                if result.count > root { result.append(slash) }
+                result += part
+                if isDots { kept = result.count }
             }
         }
-        let joined = Array(parts.joined(separator: [slash]))
-        if isRooted { return [slash] + joined }
-        return joined.isEmpty ? Array(".".utf8) : joined
+        return result.isEmpty ? Array(".".utf8) : result
     }
 }

@@ -104,6 +104,8 @@ struct DeclaredKeys {
             && stored.value.elementsEqual(value)
     }
 
+    var storedKeys: [Key] { slots.compactMap { $1.stored == nil ? nil : $0 } }
+
     // MARK: - Declarations
 
     mutating func declare(_ key: Key, _ wanted: KeyDeclaration?) {

@@ -136,6 +136,9 @@ package final class KeyReconciler: Sendable {
         }
     }
 
+    /// The keys that the store is believed to have.
+    package var storedKeys: [[UInt8]] { state.withLock { $0.keys.storedKeys } }
+
     /// Waits for a status. Returns nil if the task is cancelled, or `run` has returned.
     package func firstStatus(where isAwaited: @Sendable (Status) -> Bool) async -> Status? {
         let (changes, observer) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))

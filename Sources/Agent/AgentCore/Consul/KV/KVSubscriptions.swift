@@ -22,7 +22,7 @@ actor KVSubscriptions {
         var lastSeen: ContinuousClock.Instant = .now
     }
 
-    /// Each subscription has a lease.
+    /// Each subscription has a key.
     private static let maxSubscriptions: Int = 256
     /// Spring Cloud Consul watches its prefixes in turn, for 55 seconds each.
     private static let linger: Duration = .seconds(300)
@@ -31,6 +31,7 @@ actor KVSubscriptions {
 
     private let client: KVClient
     private let subscriber: Subscriber
+    private let publisher: StatusPublisher
     private let log: Logger
     private var subscriptions: [KVSelection: Subscription] = [:]
     /// The last logged problem, so that retries do not log it again.
@@ -39,6 +40,7 @@ actor KVSubscriptions {
     init(_ client: KVClient, as subscriber: Subscriber, log: Logger) {
         self.client = client
         self.subscriber = subscriber
+        publisher = StatusPublisher(client, of: subscriber)
         self.log = log
     }
 
@@ -70,7 +72,7 @@ actor KVSubscriptions {
         let isKey: Bool = selection.kind == .key
         let reporter = SubscriberStatusReporter(
             client, of: subscriber, range: String(decoding: selection.key, as: UTF8.self),
-            isKey: isKey, reader: isKey ? "Consul key" : "Consul prefix")
+            isKey: isKey, reader: isKey ? "Consul key" : "Consul prefix", publisher: publisher)
         return Subscription(reporter: reporter, status: status, readRevision: 0)
     }
 
