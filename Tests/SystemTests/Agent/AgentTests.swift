@@ -130,7 +130,7 @@ struct AgentTests {
         }
     }
 
-    @Test("instances re-register after a lost lease, and a template keeps its last instance")
+    @Test("instances re-register after a lost lease, and a template can keep its last instance")
     func losses() async throws {
         let harness = try await AgentHarness()
         try harness.write(
@@ -140,8 +140,8 @@ struct AgentTests {
         try harness.write(
             """
             templates:
-            - {source: a.ctmpl, destination: ../kept}
-            - {source: a.ctmpl, destination: ../emptied, allow_empty: true}
+            - {source: a.ctmpl, destination: ../kept, allow_empty: false}
+            - {source: a.ctmpl, destination: ../emptied}
             """, to: "templates/a.yaml")
         try harness.write(
             """
