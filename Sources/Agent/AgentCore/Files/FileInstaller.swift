@@ -42,12 +42,9 @@ struct FileInstaller {
         return path[..<slash] + ".kvagent.\(path[slash...])"
     }
 
-    /// The placeholder for the staged file in a check command.
-    static let stagedPlaceholder = "{{.src}}"
-
     /// Whether the check names the staged file. Any other, such as `nginx -t`, reads the destination.
     var checksStagedFile: Bool {
-        definition.check?.words.contains { $0.contains(Self.stagedPlaceholder) } ?? false
+        definition.check?.words.contains { $0.contains(PathPlaceholder.staged) } ?? false
     }
 
     /// Anything but a readable regular file counts as missing.
@@ -101,7 +98,7 @@ struct FileInstaller {
     /// Runs the check command; returns its failure, or nil if it succeeds.
     private func runCheck() async -> Result? {
         guard let check = definition.check else { return nil }
-        let words = check.inserting(path: stagedPath, for: Self.stagedPlaceholder).words
+        let words = check.inserting(path: stagedPath, for: PathPlaceholder.staged).words
         let outcome = await Command.run(words, timeout: check.timeout)
         return outcome.isSuccess ? nil : .rejected(outcome)
     }
