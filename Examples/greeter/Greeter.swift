@@ -40,6 +40,7 @@ struct Greeter {
         // [service]
         var options = KVConfigurationProvider.Options()
         options.validate = { _ = try Settings($0) }
+        options.allowsEmptyPrefix = true  // Every setting has a default.
         options.subscriber = Subscriber(name: instance.id)
         let stored = try await KVConfigurationProvider(
             client, prefix: "/greeter/", options: options)

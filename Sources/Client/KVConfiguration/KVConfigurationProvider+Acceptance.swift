@@ -16,6 +16,9 @@ extension KVConfigurationProvider {
             return .invalidDocument(
                 key.text, "its last valid version is cached without secrets; correct the value")
         }
+        if let rejection = rejection(ofEmpty: candidate) ?? brokenRead(in: candidate) {
+            return rejection
+        }
         if removesAllKeys(candidate),
             try await origin?.isReplaced(for: .prefix(prefix), client) == true
         {
@@ -36,6 +39,24 @@ extension KVConfigurationProvider {
         }
         publish(candidate)
         writeCache()
+    }
+
+    func rejection(ofEmpty candidate: StoredConfiguration) -> KVConfigurationError? {
+        guard candidate.entries.isEmpty, !options.allowsEmptyPrefix else { return nil }
+        return KVConfigurationError(
+            place: prefix,
+            cause: "no key has this prefix; check the name, import the configuration, or set "
+                + "Options.allowsEmptyPrefix")
+    }
+
+    /// A read of the program that works now, and would fail with the candidate. A reader with a default
+    /// would hide that failure.
+    private func brokenRead(in candidate: StoredConfiguration) -> KVConfigurationError? {
+        let accepted: StoredConfiguration = current
+        let failures: [KVConfigurationError] = accepted.reads.all.compactMap { read in
+            candidate.failure(of: read).flatMap { accepted.failure(of: read) == nil ? $0 : nil }
+        }
+        return failures.min { $0.description < $1.description }
     }
 
     private func removesAllKeys(_ candidate: StoredConfiguration) -> Bool {

@@ -18,11 +18,20 @@ extension KVConfigurationProvider {
                     cause: "the cache file omits its secrets, and the store no longer has them")
             }
         }
+        if let rejection = rejection(ofEmpty: candidate) { return rejection }
         if let rejection = await SnapshotValidation.rejection(of: candidate, options) {
             return rejection
         }
         publish(candidate)
         return nil
+    }
+
+    /// Whether the cache file is known to omit a secret, or does not say.
+    var cacheLacksSecrets: Bool {
+        guard let listed = options.cachePath.map(ProviderCache.init)?.readOmissions() else {
+            return !options.secrets.isEmpty && !options.cachesSecrets
+        }
+        return listed.keys.contains { current.name(of: $0.text) != nil }
     }
 
     /// Returns the keys that still lack their secrets.

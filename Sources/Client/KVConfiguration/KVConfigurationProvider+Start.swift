@@ -72,6 +72,15 @@ extension KVConfigurationProvider {
     }
 
     private func startWithoutStore(_ error: KVClientError, hasCache: Bool) async throws {
+        if !options.allowsEmptyStart {
+            guard !cacheLacksSecrets else {
+                throw KVClientError(
+                    error.kind, endpoint: error.endpoint, cause: error.cause, detail: error.detail,
+                    remedy: "the cache file omits the secrets, so start again once the store is "
+                        + "reachable, or set Options.cachesSecrets for the next outage")
+            }
+            guard rejection(ofEmpty: current) == nil else { throw error }
+        }
         if let rejection = await SnapshotValidation.rejection(of: current, options) {
             options.logger.error(
                 "no endpoint is reachable, and there are no acceptable cached values",

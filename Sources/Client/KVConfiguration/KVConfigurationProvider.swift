@@ -6,7 +6,8 @@
 // Guarantees. Reads are served from memory. While `run` is active, each revision is applied
 // atomically, once the program's validation has accepted it. During an outage the last known values
 // remain, and at startup the cache file supplies them. If a document becomes invalid, its last valid
-// version stays in use. docs/reference/delivery.md lists all situations.
+// version stays in use. A change is rejected if it empties the prefix, or makes a setting that the
+// program has read unreadable. docs/reference/delivery.md lists all situations.
 //
 // Limits. Without `run`, the configuration stays as it was at startup. Only the names listed in
 // `Options.secrets`, and their copies, are hidden from logs and from the cache file.
@@ -45,10 +46,15 @@ public final class KVConfigurationProvider: Sendable {
         /// A file that caches the last known configuration, for startup while no endpoint is
         /// reachable.
         public var cachePath: String?
-        /// Whether the cache file includes secrets.
+        /// Whether the cache file includes secrets. Otherwise a program that has any cannot start while
+        /// no endpoint is reachable.
         public var cachesSecrets = false
-        /// Whether to start with no values if no endpoint is reachable and there is no cache file.
+        /// Whether to start while no endpoint is reachable even if there is no cache file, or that
+        /// lacks its secrets.
         public var allowsEmptyStart = false
+        /// Whether the prefix may have no keys, as one that holds only overrides may. Otherwise it is
+        /// rejected then, because it may be mistyped.
+        public var allowsEmptyPrefix: Bool = false
         /// The identity under which the program takes part in rollouts. The provider then reports
         /// the applied revision to the cluster, and `reportFailure` rejects a configuration.
         public var subscriber: Subscriber?
@@ -127,7 +133,7 @@ public final class KVConfigurationProvider: Sendable {
     /// reachable or the values are rejected, reads the cache file instead. After a rejection, the
     /// store's history supplies the secrets that the file omits.
     ///
-    /// Throws if neither is usable, or if the server rejects the request.
+    /// Throws if neither is usable, as for an empty prefix without a cache file, or if the server rejects the request.
     public convenience init(
         _ client: KVClient, prefix: String, options: Options = Options()
     ) async throws {

@@ -80,6 +80,8 @@ struct StoreFollower {
         -> KVConfigurationError?
     {
         guard stored.entries != provider.current.entries else {
+            // The program may have started empty in an outage.
+            if let rejection = provider.rejection(ofEmpty: stored) { return rejection }
             provider.publish(stored)
             // After a promotion or a rewrite, the store has the secrets at a newer revision.
             if !provider.options.secrets.isEmpty { provider.writeCache() }

@@ -75,6 +75,7 @@ enum LongRunningAPI: CaseIterable {
                 try await run(service) { $0.failure }
             case .provider:
                 var options = KVConfigurationProvider.Options()
+                options.allowsEmptyPrefix = true
                 options.subscriber = Subscriber(name: "a")
                 options.logger = LibraryCluster.quiet
                 let service = try await KVConfigurationProvider(

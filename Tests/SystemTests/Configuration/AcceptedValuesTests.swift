@@ -60,6 +60,56 @@ struct AcceptedValuesTests {
         #expect(config.int(forKey: "workers") == 16)
     }
 
+    @Test("a value that the program could not read rejects its whole change")
+    func conversion() async throws {
+        let provider = try await start { _ in }
+        let config = ConfigReader(provider: provider)
+        #expect(config.int(forKey: "workers", default: 1) == 16)
+        async let _: Void = provider.run()
+        try await client.put("/app/workers", "four")
+        try await eventually("the rejection") { provider.rejection?.place == "/app/workers" }
+        #expect(config.int(forKey: "workers", default: 1) == 16)
+        try await client.put("/app/workers", "4")
+        try await eventually("the correction") { config.int(forKey: "workers") == 4 }
+    }
+
+    @Test("an empty prefix needs allowsEmptyPrefix, even if the cache file is empty too")
+    func emptyPrefix() async throws {
+        let path = cluster.directory.appendingPathComponent("cache").path
+        let provider = try await start { options in
+            options.allowsEmptyPrefix = true
+            options.cachePath = path
+        }
+        async let _: Void = provider.run()
+        try await client.delete(.prefix("/app/"))
+        try await eventually("the empty cache file") {
+            ProviderCache(path: path).read()?.count == 0
+        }
+        #expect(ConfigReader(provider: provider).int(forKey: "workers") == nil)
+        for cachePath in [nil, path] {
+            let error = await #expect(throws: KVConfigurationError.self) {
+                try await start { $0.cachePath = cachePath }
+            }
+            #expect(error?.cause.contains("allowsEmptyPrefix") == true)
+        }
+    }
+
+    @Test("even with allowsEmptyPrefix, a rebuilt store replaces no values")
+    func rebuiltStore() async throws {
+        let path = cluster.directory.appendingPathComponent("cache").path
+        _ = try await start { $0.cachePath = path }
+        let other = try await ProcessCluster.started(size: 1)
+        var options = KVConfigurationProvider.Options()
+        options.logger = LibraryCluster.quiet
+        options.allowsEmptyPrefix = true
+        options.cachePath = path
+        let provider = try await KVConfigurationProvider(
+            other.makeClient(), prefix: "/app/", options: options)
+        #expect(provider.rejection?.cause == StoreOrigin.rebuiltText)
+        #expect(ConfigReader(provider: provider).int(forKey: "workers") == 16)
+        withExtendedLifetime(other) {}
+    }
+
     @Test("without a validation, a canary fails at its first read", arguments: [false, true])
     func firstRead(hasSettled: Bool) async throws {
         let provider = try await start { $0.settlingTime = hasSettled ? .zero : beyondHangLimit }

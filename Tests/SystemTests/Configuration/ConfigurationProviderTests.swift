@@ -134,6 +134,11 @@ struct ConfigurationProviderTests {
 
         cluster.kill9(0)
         let reader = try cluster.makeClient(commandTimeout: .seconds(4))
+        let refusal = await #expect(throws: KVClientError.self) {
+            try await KVConfigurationProvider(reader, prefix: "/app/", options: options)
+        }
+        #expect(refusal?.remedy.contains("cachesSecrets") == true)
+        options.allowsEmptyStart = true
         let later = try await KVConfigurationProvider(reader, prefix: "/app/", options: options)
         let config = ConfigReader(provider: later)
         #expect(config.int(forKey: "http.port") == 80)
