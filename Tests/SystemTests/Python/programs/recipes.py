@@ -84,6 +84,7 @@ def check(recipe: str, martlet: Martlet) -> None:
     with load(ports) as responses:
         shell(block(GUIDE, "change"))
         assert wait_for(lambda: all(greeting(port) == "Welcome" for port in ports))
+        martlet.kvctl("put", "/shop/config.toml", 'greeting = "Welcome"\nlimit = 20\nnew_key = 1\n', "--wait")
         for count, text in enumerate(BAD_FILES, 1):
             result = martlet.kvctl("put", "/shop/config.toml", text, "--wait", check=False)
             assert result.returncode == 1 and "--check" in result.stdout, result
