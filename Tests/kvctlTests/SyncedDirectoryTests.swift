@@ -11,13 +11,13 @@ import Testing
 
     @discardableResult
     private func write(_ keys: [String: String], to directory: inout SyncedDirectory) throws
-        -> [String]
+        -> [Omission]
     {
         var values = PrefixValues(prefix: [])
         for (key, value) in keys { values.values[Array(key.utf8)] = Array(value.utf8) }
-        var warnings: [String] = []
-        try directory.write(SyncedDirectory.files(for: [values], warnings: &warnings))
-        return warnings
+        var omissions: [Omission] = []
+        try directory.write(SyncedDirectory.files(for: [values], omissions: &omissions))
+        return omissions
     }
 
     /// The visible files. An empty directory is listed with a slash, and a broken link as "broken".
@@ -52,14 +52,16 @@ import Testing
     }
 
     @Test("each changed, new or deleted file gets an event with its name after the switch")
-    func events() throws {
+    func events() async throws {
         var directory = SyncedDirectory(root)
         try write(["same": "1", "changed": "1", "deleted": "1"], to: &directory)
         let events = inotify_init1(Int32(IN_NONBLOCK))
         defer { close(events) }
-        try #require(
-            inotify_add_watch(events, root, UInt32(IN_MOVED_TO | IN_CREATE | IN_DELETE)) >= 0)
+        let mask = IN_MOVED_TO | IN_MOVED_FROM | IN_CREATE | IN_DELETE | IN_MODIFY | IN_ATTRIB
+        try #require(inotify_add_watch(events, root, UInt32(mask)) >= 0)
+        try directory.stage([Array("changed".utf8): []]).remove()
         try write(["same": "1", "changed": "2", "new": "1"], to: &directory)
+        await directory.removeReplacedVersions()
 
         var bytes = [UInt8](repeating: 0, count: 1 << 16)
         var rest = bytes.withUnsafeMutableBytes {
@@ -75,6 +77,33 @@ import Testing
         let afterSwitch = names.drop { $0 != "..data" }.filter { !$0.hasPrefix("..") }
         #expect(afterSwitch.sorted() == ["changed", "deleted", "new"] && !names.contains("same"))
         #expect(afterSwitch.last == "deleted")
+        #expect(names.filter { $0.hasPrefix("..") } == ["..data"])
+    }
+
+    @Test("a walk finds only the current files, also in a directory of 0.10.0")
+    func walk() async throws {
+        let manager = FileManager.default
+        try manager.createDirectory(
+            atPath: root + "/..martlet-1f", withIntermediateDirectories: true)
+        try manager.createSymbolicLink(
+            atPath: root + "/..data", withDestinationPath: "..martlet-1f")
+        for name in ["a", "b", "c"] {
+            try create("..martlet-1f/" + name, "old")
+            try manager.createSymbolicLink(
+                atPath: "\(root)/\(name)", withDestinationPath: "..data/" + name)
+        }
+        var directory = SyncedDirectory(root)
+        for keys in [["a": "1", "b": "1"], ["a": "2"]] {
+            try write(keys, to: &directory)
+            await directory.removeReplacedVersions()
+            let contents = try #require(OpenDirectory(Array(root.utf8))).files.compactMap {
+                try? String(
+                    contentsOfFile: root + "/" + String(decoding: $0, as: UTF8.self),
+                    encoding: .utf8)
+            }
+            // Each file is found in its version, and through its link.
+            #expect(try files() == keys && contents == Array(keys.values) + keys.values)
+        }
     }
 
     @Test("a reader that has resolved ..data keeps seeing one version")
@@ -91,10 +120,6 @@ import Testing
         var directory = SyncedDirectory(root)
         try write(["a": "1", "d/b": "2"], to: &directory)
         try create("d/mine", "x")
-        // Copy the directory, because the first writer's cleanup task still holds the lock.
-        try FileManager.default.copyItem(atPath: root, toPath: root + "-copy")
-        try FileManager.default.removeItem(atPath: root)
-        try FileManager.default.moveItem(atPath: root + "-copy", toPath: root)
         directory = SyncedDirectory(root)
         try write(["c": "3"], to: &directory)
         #expect(try files() == ["c": "3", "d/mine": "x"])
@@ -129,7 +154,7 @@ import Testing
         #expect(try files() == ["a": "1"])
     }
 
-    @Test("keys with reserved names get a warning instead of a file")
+    @Test("keys with reserved names get no file")
     func reserved() throws {
         var directory = SyncedDirectory(root)
         let long = String(repeating: "x/", count: 600) + "y"

@@ -54,19 +54,24 @@ import Testing
         #expect(read == Data(values.flatMap { Array($0.utf8) + [0] }))
     }
 
-    @Test("keys become uppercase variable names, and a duplicate name is omitted")
+    @Test("keys become uppercase variable names, and may share one if their values are equal")
     func names() throws {
-        let (text, complaints) = try content(
-            [
-                ("cfg/db/max-size", "5\n"), ("cfg/db_max.size", "6"), ("cfg/2nd", "7"),
-                ("cfg", "8"), ("cfg/zero", "a\0"),
-            ], .variables)
-        #expect(text == "CFG=8\n_2ND=7\nDB_MAX_SIZE=5\n")
+        let pairs = [
+            ("cfg/db/max-size", "5\n"), ("cfg/db_max.size", "5\n"), ("cfg/2nd", "7"), ("cfg", "8"),
+        ]
+        #expect(try content(pairs, .variables).text == "CFG=8\n_2ND=7\nDB_MAX_SIZE=5\n")
+    }
+
+    @Test(".NET's nested settings keep their names, also if another source overrides them")
+    func dotNet() throws {
+        let file = #"{"Port": 1, "Db": {"Host": "a", "Pool:Size": 2, "Tags": ["x"], "User": "u"}}"#
+        let prefixes = [
+            values([("a/appsettings.json", file), ("a/Db/User", "v")], prefix: "a/"),
+            values([("b/db/host", "b"), ("b/db__pool__size", "3")], prefix: "b/"),
+        ]
         #expect(
-            complaints == [
-                "cfg/db_max.size is omitted, because cfg/db/max-size already maps to DB_MAX_SIZE",
-                "cfg/zero is omitted, because a variable cannot hold a zero byte",
-            ])
+            try content(of: prefixes, flags: ["--expand"]).text
+                == "PORT=1\nDb__Tags__0=x\nDb__User=v\nDb__Host=b\nDb__Pool__Size=3\n")
     }
 
     private func expanded(_ pairs: [(String, String)], _ format: SettingList.Format = .variables)
@@ -189,7 +194,7 @@ import Testing
         let prefixes: [PrefixValues] = [("a/", first), ("b/", second)].map { prefix, keys in
             values(keys.map { (prefix + $0, $1) }, prefix: prefix)
         }
-        let text: String = try content(of: prefixes, flags: ["--expand"]).text
+        let text: String = try content(of: prefixes, flags: ["--expand", "--allow-empty"]).text
         #expect(text.split(separator: "\n").sorted().joined(separator: " ") == expected)
     }
 
@@ -216,7 +221,7 @@ import Testing
         let text = try content(values.map { ("cfg/" + $0, $1) }, .json).text
         let read = try JSONSerialization.jsonObject(with: Data(text.utf8)) as? [String: String]
         #expect(read == values)
-        #expect(try content([], .json).text == "{}\n")
-        #expect(try content([], .variables).text == "")
+        #expect(try content([], .json, flags: ["--allow-empty"]).text == "{}\n")
+        #expect(try content([], .variables, flags: ["--allow-empty"]).text == "")
     }
 }

@@ -26,8 +26,6 @@ package struct Application: Sendable {
         package var seen: Int64?
         /// Its place in the queue for a turn.
         var waitingSince: Int64?
-        /// Some of the variables that reloads have left with an old value.
-        package var outdated: [String]?
         /// True while it is starting or sick.
         var unhealthy: Bool?
         /// True while it keeps its values because of a `SuspectedOutage`.
@@ -40,8 +38,6 @@ package struct Application: Sendable {
         package var invalid: Bool?
         /// As in `Failure`, if the newest values have failed here.
         package var ignored: [Data]?
-        /// The `omittedKeys` of its newest values.
-        package var omitted: [Data]?
         /// What its change waits for, if that is not just another instance's turn.
         package var stall: String?
         /// Its program's last failure, until it has proven a later change.
@@ -74,7 +70,7 @@ package struct Application: Sendable {
         package var goodRevision: Int64
         /// Those that differ between the two.
         package var prefixes: [Prefix]?
-        /// The keys that the instance does not read: the files of inactive profiles.
+        /// The keys that the instance does not read: excluded ones, and the files of inactive profiles.
         package var ignored: [Data]?
         /// True if the failed values are the proven version.
         var isCatchUp: Bool?

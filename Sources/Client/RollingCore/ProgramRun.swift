@@ -1,6 +1,6 @@
 /// A program since its last start or reload.
 struct ProgramRun {
-    /// Nil once it has been ready, or its time is up.
+    /// Nil once it has passed a check since the start or reload, or its time is up.
     var startingSince: Duration?
     var readySince: Duration?
     /// The number of failed readiness checks since the last one that passed.
@@ -9,13 +9,16 @@ struct ProgramRun {
     var changeAtLastPass: Int64?
     /// Whether the last readiness check got an HTTP response, with any status.
     var hasResponded: Bool = false
-    /// Whether the last liveness check since its startup has failed.
-    var failsLivenessCheck: Bool = false
+    /// Why the last readiness check has failed.
+    var problem: String?
+    /// The number of failed liveness checks in a row; nil until one has ended after its startup.
+    var failedLivenessChecks: Int?
     var outage: SuspectedOutage?
     var wasReloaded: Bool = false
     var isCached: Bool = false
 
     var isReady: Bool { readySince != nil }
+    var failsLivenessCheck: Bool { (failedLivenessChecks ?? 0) > 0 }
     var passesChecks: Bool { isReady && failedChecks == 0 }
 
     /// Without a liveness check, a sick program that responds with an error does not hang. Its
@@ -25,13 +28,15 @@ struct ProgramRun {
         return policy.checksLiveness ? !failsLivenessCheck : health != .sick || hasResponded
     }
 
-    mutating func recordCheck(passed: Bool, hasResponded: Bool, at now: Duration) {
+    mutating func recordCheck(problem: String?, hasResponded: Bool, at now: Duration) {
         self.hasResponded = hasResponded
-        if passed {
+        self.problem = problem
+        if problem == nil {
             failedChecks = 0
             outage = nil
+            // The uptime after a reload counts from here too.
+            if startingSince != nil || !isReady { readySince = now }
             startingSince = nil
-            readySince = readySince ?? now
         } else {
             failedChecks += 1
             if failedChecks >= ProgramPolicy.failedCheckLimit { readySince = nil }

@@ -30,7 +30,8 @@ package struct ProgramState<Values: ProgramValues> {
         /// Follows `done` if the reload signal cannot reach the program.
         case signalIgnored
         case treeGone(exitStatus: Int32)
-        case checked(passed: Bool, hasResponded: Bool)
+        /// The result of a readiness check; nil if it has passed.
+        case checked(problem: String?, hasResponded: Bool)
         /// The result of a liveness check; nil if it has passed.
         case checkedLiveness(problem: String?)
         /// A signal has asked the program to exit.
@@ -199,7 +200,7 @@ package struct ProgramState<Values: ProgramValues> {
     }
 
     private func endOfStartup(_ run: Run) -> Duration? {
-        run.startingSince.map { $0 + policy.readyTimeout }
+        run.isReady ? nil : run.startingSince.map { $0 + policy.readyTimeout }
     }
 
     private var endOfDrain: Duration? { rolling?.withdrawnAt.map { $0 + policy.drain } }
@@ -219,7 +220,9 @@ package struct ProgramState<Values: ProgramValues> {
             target.validated = version.values
         case (.done(nil), .reloading(_, let version)):
             adopt(version)
-            phase = .running(Run(readySince: now, wasReloaded: true))
+            // It stays in service until it has failed three checks, and then has the time of a start.
+            let start: Duration? = policy.checksReadiness ? now : nil
+            phase = .running(Run(startingSince: start, readySince: now, wasReloaded: true))
         case (.done(let error?), .validating(let run, let version)),
             (.done(let error?), .reloading(let run, let version)):
             phase = .running(run)
@@ -235,8 +238,8 @@ package struct ProgramState<Values: ProgramValues> {
         case (.exited(let status, let isCausedByUser), .running(let run)):
             handleExit(of: run, status, isCausedByUser: isCausedByUser)
         case (.signalIgnored, .running): restartAfterReload("is ignored under nohup by")
-        case (.checked(let passed, let hasResponded), .running(let run)):
-            handleCheck(of: run, passed, hasResponded: hasResponded)
+        case (.checked(let problem, let hasResponded), .running(let run)):
+            handleCheck(of: run, problem, hasResponded: hasResponded)
         case (.checkedLiveness(let problem), .running(let run)): handleLiveness(of: run, problem)
         case (.drained, _): effects += rolling?.leave() ?? []
         case (.rolling(let event), _):
@@ -272,18 +275,23 @@ package struct ProgramState<Values: ProgramValues> {
         effects.append(.failed(reason, revision: revision))
     }
 
-    private mutating func handleCheck(of earlier: Run, _ passed: Bool, hasResponded: Bool) {
+    private mutating func handleCheck(of earlier: Run, _ problem: String?, hasResponded: Bool) {
+        let passed: Bool = problem == nil
         var run: Run = earlier
-        run.recordCheck(passed: passed, hasResponded: hasResponded, at: now)
+        run.recordCheck(problem: problem, hasResponded: hasResponded, at: now)
         if passed { run.changeAtLastPass = target.version.changedAt }
         phase = .running(run)
         // A program that was asked to exit fails its checks for that reason.
-        if passed || endSignal == nil { isUnreadyOnTrial = !passed && isOnTrial }
+        if passed || endSignal == nil {
+            isUnreadyOnTrial = (!passed || run.failsLivenessCheck) && isOnTrial
+        }
         if passed {
             health = .healthy
             // Only a check that ends after the minimum uptime shows that the program has not hung.
-            if hasPassed(endOfMinimumUptime(run)) { prove() }
-        } else if earlier.isReady, !run.isReady {
+            let awaitsLiveness: Bool =
+                isOnTrial && policy.checksLiveness && run.failedLivenessChecks != 0
+            if hasPassed(endOfMinimumUptime(run)), !awaitsLiveness { prove() }
+        } else if earlier.isReady, !run.isReady, run.startingSince == nil {
             let isSuspected: Bool = mayBeOutage(run)
             if isSuspected { setOutage(SuspectedOutage(at: now, timeout: policy.readyTimeout)) }
             if isSuspected, isChange {
@@ -297,10 +305,15 @@ package struct ProgramState<Values: ProgramValues> {
     /// A program that is starting, or was asked to exit, fails the check for that reason.
     private mutating func handleLiveness(of earlier: Run, _ problem: String?) {
         var run: Run = earlier
-        run.failsLivenessCheck = problem != nil && run.startingSince == nil && endSignal == nil
+        let counts: Bool = run.startingSince == nil && endSignal == nil
+        let failures: Int = problem == nil ? 0 : (run.failedLivenessChecks ?? 0) + 1
+        run.failedLivenessChecks = counts ? failures : nil
         phase = .running(run)
-        guard let problem, run.failsLivenessCheck, !earlier.failsLivenessCheck else { return }
-        note("the liveness check fails: \(problem)")
+        guard let problem, counts else { return }
+        if failures == 1 { note("the liveness check fails: \(problem)") }
+        if isOnTrial, failures >= ProgramPolicy.failedCheckLimit {
+            fail("\(policy.name) fails its liveness check: \(problem)")
+        }
     }
 
     private mutating func handleExit(of run: Run, _ status: Int32, isCausedByUser: Bool) {
@@ -555,7 +568,9 @@ package struct ProgramState<Values: ProgramValues> {
         if let permitted {
             apply(permitted, to: run)
         } else if hasPassed(endOfStartup(run)) {
-            fail("\(policy.name) did not pass its readiness check within --ready-timeout")
+            fail(
+                "\(policy.name) did not pass its readiness check within --ready-timeout"
+                    + (run.problem.map { ": \($0)" } ?? ""))
         }
     }
 

@@ -4,16 +4,10 @@ import FoundationEssentials
 package protocol ProgramValues: Equatable, Sendable {
     /// The keys under the prefixes that are never read.
     var ignoredKeys: Set<Data> { get }
-    /// The keys that the program should get, but that its variables or files cannot represent.
-    var omittedKeys: Set<Data> { get }
     /// The revisions at which canary rollouts staged some of them.
     var stagedRevisions: Set<Int64> { get }
 
     func changedPrefixes(since other: Self) -> [Application.Prefix]
-}
-
-extension ProgramValues {
-    package var omittedKeys: Set<Data> { [] }
 }
 
 /// Values for a program, and where they stand in the store's history.

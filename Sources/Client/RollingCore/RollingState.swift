@@ -33,7 +33,6 @@ package struct RollingState<Values: ProgramValues> {
         /// Nil if the outcome is unknown.
         case written(isCommitted: Bool?)
         case registered(Bool)
-        case outdatedVariables([String])
     }
 
     /// The facts about the program that `ProgramState` passes to `coordinate`.
@@ -143,7 +142,6 @@ package struct RollingState<Values: ProgramValues> {
         case .written(let isCommitted): finishWrite(isCommitted: isCommitted)
         case .registered(let isRegistered):
             registration.confirmedAt = isRegistered == registration.isWanted ? now : nil
-        case .outdatedVariables(let names): status.outdated = names.isEmpty ? nil : names
         }
         return []
     }
@@ -456,7 +454,6 @@ package struct RollingState<Values: ProgramValues> {
         status.invalid = target.readFailure == nil ? nil : true
         status.ignored =
             program.verdict == nil ? nil : Application.ignoredList(target.values.ignoredKeys)
-        status.omitted = Application.ignoredList(target.values.omittedKeys)
         status.staged = staged.isEmpty ? nil : staged.sorted()
         status.revision = program.current.changedAt
         status.seen = target.seenRevision

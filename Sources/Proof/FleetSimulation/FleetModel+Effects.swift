@@ -184,7 +184,9 @@ extension FleetModel {
                 instance.hasReadSinceCheck = false
                 // Those who declare liveness have a health path that waits for its database.
                 let hasResponded: Bool = serves || (!hangs && !policy.checksLiveness)
-                step(instance, .checked(passed: serves, hasResponded: hasResponded))
+                step(
+                    instance,
+                    .checked(problem: serves ? nil : "it fails", hasResponded: hasResponded))
             }
             checkLiveness(of: instance)
         }

@@ -1,7 +1,6 @@
 import FoundationEssentials
 import KVRollouts
 import MartletClientCommand
-import MartletFileAccess
 import MartletSettings
 
 /// Turns values into the files, the directory and the environment that a program reads.
@@ -17,44 +16,35 @@ struct Delivery {
         }
     }
 
-    /// New content where the program does not look for it.
-    struct StagedCopy {
-        let path: String
-        let remove: () -> Void
-    }
-
     /// Linux's limit on `NAME=value`, with the zero byte at its end.
     private static let maxVariableBytes: Int = 128 << 10
     /// A key such as `path` rarely means to replace one of these.
     private static let systemVariables: Set<[UInt8]> = Set(
         ["HOME", "LD_LIBRARY_PATH", "LD_PRELOAD", "PATH", "SHELL"].map { Array($0.utf8) })
 
+    let selection: KeySelection
     private let expansion: SettingsReader.Expansion?
     private let setsEnvironment: Bool
     private var files: [SyncedFile]
-    private(set) var directory: SyncedDirectory?
+    private var directory: SyncedDirectory?
     /// The warnings about the last values, so that each is printed only once.
     private(set) var warnings: Set<String> = []
-    /// The keys of the last values that nothing reads, such as the files of inactive profiles.
+    /// The keys of the last values that nothing reads: excluded ones, and the files of inactive
+    /// profiles.
     private(set) var ignoredKeys: Set<Data> = []
-    /// The keys of the last values that none of the outputs can represent.
-    private(set) var omittedKeys: Set<Data> = []
 
-    init(_ options: DeliveryOptions, setsEnvironment: Bool = false) {
+    init(
+        _ options: DeliveryOptions, optionalPrefixes: [[UInt8]] = [], setsEnvironment: Bool = false
+    ) {
+        selection = KeySelection(
+            exclusions: options.exclude, optionalPrefixes: Set(optionalPrefixes),
+            allowsEmpty: options.allowEmpty)
         expansion = options.expansion
         self.setsEnvironment = setsEnvironment
         files = [(options.env, SettingList.Format.variables), (options.json, .json)].compactMap {
             path, format in path.map { SyncedFile($0, format) }
         }
         directory = options.dir.map(SyncedDirectory.init)
-    }
-
-    /// The error that protects a program from a rebuilt cluster, or from a mistyped prefix.
-    static func noKeys(under prefixes: [PrefixValues]) -> CommandFailure {
-        let names: [String] = prefixes.map { String(rawBytes: $0.prefix).shellQuoted }
-        return CommandFailure(
-            "no key starts with \(names.joined(separator: " or ")); import the configuration, "
-                + "or add --allow-empty")
     }
 
     /// Computes the content and prints new warnings, without writing anything.
@@ -76,41 +66,51 @@ struct Delivery {
         }
     }
 
-    private mutating func renderSilently(_ prefixes: [PrefixValues]) throws(CommandFailure)
-        -> Content
+    private mutating func renderSilently(_ stored: [PrefixValues]) throws(CommandFailure) -> Content
     {
-        var content = Content()
-        var found: [String] = []
+        let prefixes: [PrefixValues] = try selection.apply(to: stored)
         var readers: [SettingList.Format: SettingsReader] = [:]
         for format in Set(files.map(\.format) + (setsEnvironment ? [.variables] : [])) {
             readers[format] = try SettingsReader(prefixes, as: format, expansion: expansion)
         }
-        var omittedByOutput: [Set<Data>] = []
+        try Self.checkSystemVariables(readers[.variables]?.list.settings ?? [], prefixes)
+        var content = Content()
+        var found: [String] = readers.values.flatMap(\.warnings)
+        var outputs: [(name: String, omissions: [Omission])] = []
+        if setsEnvironment, let reader = readers[.variables] {
+            var omissions: [Omission] = reader.omissions
+            content.environment = Self.environment(reader.environment, omissions: &omissions)
+            outputs.append(("the environment", omissions))
+        }
         for file in files {
             guard let reader = readers[file.format] else { continue }
-            omittedByOutput.append(reader.omittedKeys)
-            let (bytes, notes) = file.content(of: reader.list)
+            let (bytes, omissions, notes) = file.content(of: reader.list)
             content.files.append(bytes)
-            found += (reader.omissions + notes).map { "\(file.path): \($0)" }
+            outputs.append((file.path, reader.omissions + omissions))
+            found += notes.map { "\(file.path): \($0)" }
         }
-        if setsEnvironment, let reader = readers[.variables] {
-            found += reader.omissions
-            let variables: SettingList = reader.environment
-            content.environment = Self.environment(variables, warnings: &found)
-            let oversized: [SettingList.Setting] = variables.settings.filter {
-                !Self.fitsVariable($0)
+        if let directory {
+            var omissions: [Omission] = []
+            content.directory = SyncedDirectory.files(for: prefixes, omissions: &omissions)
+            outputs.append((directory.path, omissions))
+        }
+        try Omission.check(outputs.map(\.omissions), of: prefixes)
+        for (name, omissions) in outputs {
+            found += omissions.map {
+                "\(name) lacks \(String(rawBytes: $0.key).shellQuoted), because \($0.reason)"
             }
-            omittedByOutput.append(
-                reader.omittedKeys.union(oversized.map { Data($0.origin.rawBytes) }))
         }
-        if directory != nil {
-            content.directory = SyncedDirectory.files(for: prefixes, warnings: &found)
-            omittedByOutput.append([])
-        }
-        omittedKeys = omittedByOutput.reduce(omittedByOutput.first ?? []) { $0.intersection($1) }
-        warnings = Set(found + readers.values.flatMap(\.warnings))
+        warnings = Set(found)
         let inactive: [String] = readers.values.flatMap(\.files).filter { !$0.isApplied }.map(\.key)
         ignoredKeys = directory == nil ? Set(inactive.map { Data($0.rawBytes) }) : []
+        for (all, selected) in zip(stored, prefixes) where all.values.count != selected.values.count
+        {
+            // Prefixes can overlap, and another one may deliver the key.
+            let excluded: [[UInt8]] = all.values.keys.filter { key in
+                prefixes.allSatisfy { $0.values[key] == nil }
+            }
+            ignoredKeys.formUnion(excluded.map { Data($0) })
+        }
         return content
     }
 
@@ -124,42 +124,61 @@ struct Delivery {
         for index in files.indices { try files[index].write(content.files[index]) }
     }
 
+    /// Ends a change of the files. Call it before the program is told of that change.
+    func removeReplacedFiles() async { await directory?.removeReplacedVersions() }
+
+    /// Whether this or an earlier run has left values on the disk.
+    var hasFiles: Bool {
+        directory?.hasFiles == true || files.contains { $0.existingContent?.isEmpty == false }
+    }
+
     /// The content on the disk, with `other` for what is not there.
     func existing(or other: Content) -> Content {
         var content: Content = other
         content.directory = directory?.existingFiles ?? other.directory
-        content.files = zip(files, other.files).map {
-            (try? FileIO.read(FileDestination.regularFile($0.path))) ?? $1
-        }
+        content.files = zip(files, other.files).map { $0.existingContent ?? $1 }
         return content
     }
 
     /// Stages the directory, or else the first file.
-    mutating func stage(_ content: Content) throws(CommandFailure) -> StagedCopy {
+    func stage(_ content: Content) throws(CommandFailure) -> StagedCopy {
         if let copy = try directory?.stage(content.directory) { return copy }
         return try files[0].stage(content.files[0])
     }
 
-    private static func fitsVariable(_ setting: SettingList.Setting) -> Bool {
-        setting.name.count + setting.value.count + 2 <= maxVariableBytes
+    private static func checkSystemVariables(
+        _ settings: [SettingList.Setting], _ prefixes: [PrefixValues]
+    ) throws(CommandFailure) {
+        guard let setting = settings.first(where: { systemVariables.contains($0.name) }) else {
+            return
+        }
+        throw Omission(
+            key: setting.key,
+            reason: "it would replace the program's \(String(rawBytes: setting.name))",
+            remedy: "rename the setting"
+        ).failure(in: prefixes)
     }
 
-    private static func environment(_ list: SettingList, warnings: inout [String])
+    private static func environment(_ list: SettingList, omissions: inout [Omission])
         -> [[UInt8]: [UInt8]]
     {
         var environment: [[UInt8]: [UInt8]] = [:]
         for setting in list.settings {
-            guard fitsVariable(setting) else {
-                warnings.append(
-                    "\(String(rawBytes: setting.name)) is omitted, because a variable is limited "
-                        + "to 128 KiB; use --dir, --json or --expand")
+            let value: [UInt8] = EnvironmentFile.value(setting.value)
+            let obstacle: String? =
+                if setting.name.count + value.count + 2 > maxVariableBytes {
+                    "would exceed the limit of 128 KiB"
+                } else if setting.name.contains(where: "=\0".utf8.contains) {
+                    "has an invalid name"
+                } else {
+                    nil
+                }
+            guard let obstacle else {
+                environment[setting.name] = value
                 continue
             }
-            if systemVariables.contains(setting.name) {
-                warnings.append(
-                    "warning: a key sets the command's \(String(rawBytes: setting.name))")
-            }
-            environment[setting.name] = EnvironmentFile.value(setting.value)
+            let name: String = String(rawBytes: setting.name).shellQuoted
+            omissions.append(Omission(key: setting.key, reason: "the variable \(name) \(obstacle)"))
         }
         return environment
     }

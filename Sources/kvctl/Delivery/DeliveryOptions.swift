@@ -25,6 +25,15 @@ struct DeliveryOptions: ParsableArguments {
         completion: .directory)
     var dir: String?
 
+    @Option(
+        help: ArgumentHelp(
+            "Leave out the keys that match, relative to their prefix. The patterns are those of "
+                + "import. Can be repeated.", valueName: "glob"))
+    var exclude: [PathPattern] = []
+
+    @Flag(help: "Deliver the values even if a prefix has no keys.")
+    var allowEmpty: Bool = false
+
     @Flag(help: "Expand YAML, JSON, TOML, .properties and .env documents into their settings.")
     var expand: Bool = false
 

@@ -24,6 +24,11 @@ enum EnvironmentFile {
         return (variable.first ?? 0) <= 0x39 ? [underscore] + variable : variable
     }
 
+    /// Whether shells and systemd accept this name.
+    static func canHold(name: [UInt8]) -> Bool {
+        (name.first ?? 0) > 0x39 && name.allSatisfy { isAlphanumeric($0) || $0 == underscore }
+    }
+
     /// Strips what editors add: a byte-order mark, and trailing LF and CRLF.
     static func value(_ bytes: [UInt8]) -> [UInt8] {
         guard bytes.last == 0x0a || bytes.hasByteOrderMark else { return bytes }

@@ -54,7 +54,8 @@ struct ExpandedSettings {
             }
             return SettingList.Setting(
                 name: entry.name, value: entry.value, identity: entry.identity, list: entry.list,
-                origin: entry.origin, spelling: entry.spelling, fallback: entry.fallback)
+                key: entry.key, origin: entry.origin, spelling: entry.spelling,
+                fallback: entry.fallback)
         }
         return SettingList(settings: settings, lists: lists)
     }

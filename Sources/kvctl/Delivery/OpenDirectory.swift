@@ -1,3 +1,4 @@
+import CMartletGuard
 import Glibc
 import MartletClientCommand
 import MartletSettings
@@ -62,8 +63,8 @@ final class OpenDirectory: Sendable {
 
     /// Returns false if it cannot be created, which includes that the name exists.
     @discardableResult
-    func makeDirectory(_ name: [UInt8]) -> Bool {
-        FileIO.withPath(name) { mkdirat(descriptor, $0, 0o755) } == 0
+    func makeDirectory(_ name: [UInt8], mode: mode_t = 0o755) -> Bool {
+        FileIO.withPath(name) { mkdirat(descriptor, $0, mode) } == 0
     }
 
     /// Creates a read-only file that does not exist yet.
@@ -74,11 +75,14 @@ final class OpenDirectory: Sendable {
         guard file >= 0 else { throw failure("cannot create", name) }
         defer { close(file) }
         try FileIO.writeAll(content, to: file, name: describe(name))
-        guard fsync(file) == 0 else { throw failure("cannot sync", name) }
     }
 
-    /// Makes the directory's entries durable, where the file system supports that.
-    func sync() { fsync(descriptor) }
+    /// Makes all writes to the directory's file system durable, at the cost of one flush.
+    func syncFileSystem() throws(CommandFailure) {
+        guard martlet_sync_file_system(descriptor) == 0 else {
+            throw FileIO.failure("cannot sync", String(rawBytes: path))
+        }
+    }
 
     /// Gives a file of another directory the same name in this one.
     func hardLink(_ name: [UInt8], from other: OpenDirectory) -> Bool {

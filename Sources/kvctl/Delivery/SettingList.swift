@@ -28,12 +28,14 @@ struct SettingList {
     }
 
     struct Setting {
-        let name: [UInt8]
+        var name: [UInt8]
         var value: [UInt8]
         /// Equal for two settings of which only one can be in the output.
         let identity: [UInt8]
         /// The identity of the list that the setting is part of.
         var list: [UInt8]?
+        /// Empty if it comes from no single key.
+        var key: [UInt8] = []
         /// The key, and the line of a document.
         var origin: String = ""
         var spelling = Spelling()

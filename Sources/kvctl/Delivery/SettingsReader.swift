@@ -1,4 +1,3 @@
-import FoundationEssentials
 import MartletClientCommand
 import MartletConfigDocuments
 import MartletSettings
@@ -29,13 +28,11 @@ struct SettingsReader {
     private var springProfiles: [String] = []
     private(set) var files: [(key: String, isApplied: Bool, reason: String)] = []
     private(set) var list = SettingList()
-    /// The keys that the format cannot represent, with the reason.
-    private(set) var omissions: [String] = []
-    /// The keys that the omissions are about.
-    private(set) var omittedKeys: Set<Data> = []
+    /// The keys that the format cannot represent.
+    private(set) var omissions: [Omission] = []
     /// Warnings that do not depend on the format.
     private(set) var warnings: [String] = []
-    private var lostNameCauses: Set<String> = []
+    private var hasWarnedOfLostNames: Bool = false
 
     /// Reads the prefixes, of which a later one overrides an earlier one. This fails only with
     /// `--expand`: for an invalid document, colliding names, or an unknown profile or layer.
@@ -79,8 +76,7 @@ struct SettingsReader {
             guard documentFormat(of: key) == nil, let reason = obstacle(for: key, prefix) else {
                 return true
             }
-            omissions.append("\(String(rawBytes: key)) is omitted, because \(reason)")
-            omittedKeys.insert(Data(key))
+            omissions.append(Omission(key: key, reason: reason))
             return false
         }
         if let warning = neighbors.warning {
@@ -109,16 +105,16 @@ struct SettingsReader {
             var name: [UInt8] = prefix.name(of: key)
             if format == .variables { name = EnvironmentFile.variable(name) }
             if let other = owners[name] {
-                omissions.append(
-                    "\(String(rawBytes: key)) is omitted, because \(String(rawBytes: other)) "
-                        + "already maps to \(String(rawBytes: name))")
-                omittedKeys.insert(Data(key))
+                guard prefix.values[other] != prefix.values[key] else { continue }
+                let reason: String =
+                    "\(String(rawBytes: other).shellQuoted) sets \(String(rawBytes: name)) too"
+                omissions.append(Omission(key: key, reason: reason, remedy: "rename one of them"))
                 continue
             }
             owners[name] = key
             list.settings.append(
                 .init(
-                    name: name, value: prefix.values[key] ?? [], identity: name,
+                    name: name, value: prefix.values[key] ?? [], identity: name, key: key,
                     origin: String(rawBytes: key)))
         }
         return list
@@ -164,6 +160,7 @@ struct SettingsReader {
             layers += try result.get().map { (directory.rawBytes, $0) }
         }
         let hasSpringFiles: Bool = layers.contains(where: \.layer.isSpring)
+        var dotNetNames = DotNetNames()
         for index in prefixes.indices {
             var settings = ExpandedSettings(
                 format, hasSpringFiles: hasSpringFiles)
@@ -172,13 +169,16 @@ struct SettingsReader {
                     continue
                 }
                 try settings.add(layer, format, key: key, directory: directory)
-                if self.format == .variables { warnOfLostNames(in: layer, key: key) }
+                guard self.format == .variables else { continue }
+                warnOfLostNames(in: layer, key: key)
+                if layer.isDotNet { dotNetNames.add(layer.settings, directory: directory) }
             }
             for (key, plain) in plainKeys where plain.prefix == index {
                 try settings.add(key: key, name: plain.name.rawBytes, value: plain.value)
             }
             list.override(with: settings.list)
         }
+        dotNetNames.rename(in: &list)
         omitUnsetFallbacks()
         for verdict in resolved.verdicts {
             let key = String(rawBytes: documents[verdict.file] ?? [])
@@ -246,7 +246,7 @@ struct SettingsReader {
     private mutating func omitUnsetFallbacks() {
         for setting in list.settings
         where setting.fallback?.hasDefault == false && !Self.yieldsToEnvironment(setting) {
-            omissions.append(
+            warnings.append(
                 "\(setting.origin) is omitted, because nothing sets \(String(rawBytes: setting.name))"
             )
         }
@@ -294,19 +294,13 @@ struct SettingsReader {
 
     /// Only the program knows which settings are maps, so any name that could lose counts.
     private mutating func warnOfLostNames(in layer: DocumentLayer, key: [UInt8]) {
-        guard layer.isSpring || layer.isDotNet else { return }
+        guard layer.isSpring, !hasWarnedOfLostNames else { return }
         let names: String.UTF8View = layer.settings.settings().map(\.name).joined().utf8
-        let cause: String
-        if layer.isSpring {
-            guard !names.allSatisfy(Self.springVariableBytes.contains) else { return }
-            cause = "Spring reads the keys of a map from variables without their case, - and _"
-        } else {
-            guard names.contains(where: ".[".utf8.contains) else { return }
-            cause = ".NET does not read nested settings from these variables"
-        }
-        guard lostNameCauses.insert(cause).inserted else { return }
+        guard !names.allSatisfy(Self.springVariableBytes.contains) else { return }
+        hasWarnedOfLostNames = true
         warnings.append(
-            "warning: \(cause); deliver \(String(rawBytes: key)) with --dir instead of --expand")
+            "warning: Spring reads the keys of a map from variables without their case, - and _; "
+                + "deliver \(String(rawBytes: key)) with --dir instead of --expand")
     }
 
     private mutating func warnOfOtherFormat(_ key: [UInt8]) {

@@ -4,43 +4,54 @@ import MartletSettings
 
 /// A directory with one file per key, all of which change together.
 ///
-/// Each version of the files is a hidden directory, and the link `..data` names the current one.
-/// Every visible file is a link through `..data`, so replacing that one link changes them all. A
-/// link's target also shows that kvctl wrote it, and nothing else is ever replaced or removed.
-/// Afterwards each changed file's link is replaced by an equal one, for programs that read the file
-/// which an inotify event names.
+/// The link `..data` names the current version of the files. Every visible file is a link through
+/// it, so replacing that one link changes them all. A link's target also shows that kvctl wrote it,
+/// and nothing else is ever replaced or removed. Afterwards each changed file's link is replaced by
+/// an equal one, for programs that read the file which an inotify event names.
+///
+/// Programs watch and walk this directory, so it holds as little else as possible:
+///
+/// - Versions and links are prepared in one permanent subdirectory. A watch of the directory itself
+///   therefore gets one event for a hidden name, `..data`.
+/// - A replaced version is removed before the program is told of the change.
+/// - The copy for a check is made elsewhere; see `StagedCopy`.
+///
+/// The versions cannot be outside, because the directory may be all that a container has mounted.
 struct SyncedDirectory {
     /// File contents by relative path.
     typealias Files = [[UInt8]: [UInt8]]
 
     private static let slash: UInt8 = KeyPathMapping.slash
     private static let currentLink: [UInt8] = Array("..data".utf8)
-    private static let versionPrefix: [UInt8] = Array("..martlet-".utf8)
-    /// How long a replaced version stays, for readers that are still in it.
-    private static let retention: Duration = .seconds(2)
+    /// Begins the name of `versions`, and that of each version which 0.10.0 has left beside it.
+    private static let ownPrefix: [UInt8] = Array("..martlet-".utf8)
+    private static let versions: [UInt8] = ownPrefix + "versions".utf8
+    /// Where a file or a link is made, before it is moved into place.
+    private static let scratch: [UInt8] = FileTree.join(versions, Array(".new".utf8))
+    /// How long a replaced version stays. A reader that has just followed `..data` is still in it.
+    private static let retention: Duration = .milliseconds(100)
     /// PATH_MAX, less room for the directory's own path and for the way up to `..data`.
     private static let maxPathBytes: Int = 1_024
 
-    private let path: String
+    let path: String
     /// Holds the lock that excludes a second writer.
     private var root: OpenDirectory?
     private var current: OpenDirectory?
     private var written: Files = [:]
-    /// The versions to remove after the next change, and the paths that have a link into them.
-    private var oldVersions: [[UInt8]] = []
+    /// The paths that may have a link.
     private var oldPaths: Set<[UInt8]> = []
 
     init(_ path: String) { self.path = path }
 
     /// The files for these keys, named as by `kvctl export`. A later prefix replaces a whole file.
-    static func files(for prefixes: [PrefixValues], warnings: inout [String]) -> Files {
+    static func files(for prefixes: [PrefixValues], omissions: inout [Omission]) -> Files {
         var files: Files = [:]
         for prefix in prefixes {
             for (key, value) in prefix.values {
                 let parts = KeyPathMapping.path(ofKey: Array(key[prefix.prefix.count...]))
                 let path = Array(parts.joined(separator: [slash]))
                 if let reason = omissionReason(for: parts, pathBytes: path.count) {
-                    warnings.append("\(String(rawBytes: key)) gets no file, because \(reason)")
+                    omissions.append(Omission(key: key, reason: reason, remedy: "rename it"))
                 } else {
                     files[path] = value
                 }
@@ -56,7 +67,7 @@ struct SyncedDirectory {
 
     private static func omissionReason(for parts: [[UInt8]], pathBytes: Int) -> String? {
         if pathBytes > maxPathBytes { return "its path exceeds \(maxPathBytes) bytes" }
-        if parts[0] == currentLink || parts[0].starts(with: versionPrefix) {
+        if parts[0] == currentLink || parts[0].starts(with: ownPrefix) {
             return "kvctl uses that name itself"
         }
         // Git and others run commands from their metadata.
@@ -84,7 +95,7 @@ struct SyncedDirectory {
 
     // MARK: - Writing
 
-    /// Makes these files the directory's content.
+    /// Makes these files the directory's content. Call `removeReplacedVersions` afterwards.
     mutating func write(_ files: Files) throws(CommandFailure) {
         let root: OpenDirectory = try openRoot()
         let directories: [[UInt8]] = Self.directories(of: files.keys)
@@ -93,24 +104,21 @@ struct SyncedDirectory {
         try checkForOtherFiles(at: unlinked, files, directories, root)
 
         let previous: Files = current == nil ? existingFiles ?? [:] : written
-        // New links are made here, because each one would be another event in the directory itself.
-        let scratch: [UInt8] = Self.newVersionName()
-        guard root.makeDirectory(scratch) else { throw FileIO.failure("cannot write to", path) }
-        defer { root.removeTree(scratch) }
-
-        let name: [UInt8] = Self.newVersionName()
+        root.makeDirectory(Self.versions)
+        let name: [UInt8] = FileTree.join(
+            Self.versions, Array(String(UInt64.random(in: 0 ... .max), radix: 16).utf8))
         do throws(CommandFailure) {
             let version: OpenDirectory = try writeVersion(name, files, directories, root)
             // A link that is made now leads nowhere until the switch, so its file appears with it.
             for directory in directories { root.makeDirectory(directory) }
             for path in unlinked { _ = Self.link(path, root) }
             oldPaths.formUnion(unlinked)
-            try Self.replace(Self.currentLink, withLinkTo: name, madeIn: scratch, root)
+            try Self.replace(Self.currentLink, withLinkTo: name, root)
             current = version
             written = files
         } catch {
             removeLinks(except: current == nil ? nil : written, root)
-            root.removeTree(name)
+            for leftover in [name, Self.scratch] { root.removeTree(leftover) }
             throw error
         }
         // These come first, because Kratos pauses for a second at each file that it cannot read.
@@ -120,36 +128,26 @@ struct SyncedDirectory {
         for path in changed where Self.isOwnLink(path, root) {
             let link: [UInt8] = Self.target(of: path)
             // The last step tries again, and reports a failure.
-            guard (try? Self.replace(path, withLinkTo: link, madeIn: scratch, root)) != nil else {
+            guard (try? Self.replace(path, withLinkTo: link, root)) != nil else {
                 break
             }
             remaining.remove(path)
         }
         removeLinks(except: files, root)
-        Task.detached(priority: .background) { [oldVersions] in
-            try? await Task.sleep(for: Self.retention)
-            oldVersions.forEach(root.removeTree)
-        }
-        oldVersions = [name]
         oldPaths = Set(files.keys)
         // Until now, an identical file or an old link or directory may have been in the way.
         for directory in directories { root.makeDirectory(directory) }
         for path in remaining {
-            try Self.replace(path, withLinkTo: Self.target(of: path), madeIn: scratch, root)
+            try Self.replace(path, withLinkTo: Self.target(of: path), root)
         }
     }
 
-    /// Writes a version to which no link leads.
-    mutating func stage(_ files: Files) throws(CommandFailure) -> Delivery.StagedCopy {
-        let root: OpenDirectory = try openRoot()
-        let name: [UInt8] = Self.newVersionName()
-        do throws(CommandFailure) {
-            _ = try writeVersion(name, files, Self.directories(of: files.keys), root)
-        } catch {
-            root.removeTree(name)
-            throw error
+    func stage(_ files: Files) throws(CommandFailure) -> StagedCopy {
+        try StagedCopy(of: path) { (parent, name) throws(CommandFailure) in
+            let copy: OpenDirectory = try Self.makeTree(
+                name, Self.directories(of: files.keys), parent)
+            for (path, content) in files { try copy.createFile(path, content) }
         }
-        return Delivery.StagedCopy(path: root.describe(name)) { root.removeTree(name) }
     }
 
     /// What this or an earlier run has published.
@@ -164,13 +162,24 @@ struct SyncedDirectory {
         OpenDirectory(FileTree.join(path.rawBytes, Self.currentLink))?.names.isEmpty == false
     }
 
-    /// Removes all versions but the current one now. They may hold rotated secrets.
-    func removeReplacedVersions() {
-        guard let root else { return }
-        let current: [UInt8]? = root.linkTarget(Self.currentLink)
-        for name in root.names where name.starts(with: Self.versionPrefix) && name != current {
-            root.removeTree(name)
+    /// Removes all versions but the current one. A program that walks the directory would find their
+    /// deleted files and old values.
+    func removeReplacedVersions() async {
+        guard let root, case let replaced = Self.replacedVersions(root), !replaced.isEmpty else {
+            return
         }
+        try? await Task.sleep(for: Self.retention)
+        replaced.forEach(root.removeTree)
+    }
+
+    private static func allVersions(_ root: OpenDirectory) -> [[UInt8]] {
+        root.names.filter { $0.starts(with: ownPrefix) && $0 != versions }
+            + (OpenDirectory(versions, in: root)?.names ?? []).map { FileTree.join(versions, $0) }
+    }
+
+    private static func replacedVersions(_ root: OpenDirectory) -> [[UInt8]] {
+        let current: [UInt8]? = root.linkTarget(currentLink)
+        return allVersions(root).filter { $0 != current }
     }
 
     /// Creates and locks the directory, and finds what an earlier run has left in it.
@@ -187,12 +196,13 @@ struct SyncedDirectory {
         }
         guard
             root.kind(Self.currentLink) == nil
-                || root.linkTarget(Self.currentLink)?.starts(with: Self.versionPrefix) == true
+                || root.linkTarget(Self.currentLink)?.starts(with: Self.ownPrefix) == true
         else { throw Self.conflict(Self.currentLink, root) }
-        oldVersions = root.names.filter { $0.starts(with: Self.versionPrefix) }
-        oldPaths = Set(oldVersions.flatMap { OpenDirectory($0, in: root)?.files ?? [] })
+        guard [nil, S_IFDIR].contains(root.kind(Self.versions)) else {
+            throw Self.conflict(Self.versions, root)
+        }
+        oldPaths = Set(Self.allVersions(root).flatMap { OpenDirectory($0, in: root)?.files ?? [] })
         self.root = root
-        removeReplacedVersions()
         return root
     }
 
@@ -223,23 +233,33 @@ struct SyncedDirectory {
     private func writeVersion(
         _ name: [UInt8], _ files: Files, _ directories: [[UInt8]], _ root: OpenDirectory
     ) throws(CommandFailure) -> OpenDirectory {
-        guard root.makeDirectory(name), let version = OpenDirectory(name, in: root) else {
-            throw FileIO.failure("cannot write to", path)
-        }
-        for directory in directories where !version.makeDirectory(directory) {
-            throw version.failure("cannot create", directory)
-        }
+        let version: OpenDirectory = try Self.makeTree(name, directories, root)
         for (path, content) in files {
             if let current, written[path] == content, version.hardLink(path, from: current) {
                 continue
             }
-            try version.createFile(path, content)
+            // A program that watches the whole tree must not find half of a file.
+            root.remove(Self.scratch)
+            try root.createFile(Self.scratch, content)
+            guard root.rename(Self.scratch, to: FileTree.join(name, path)) else {
+                throw version.failure("cannot create", path)
+            }
         }
         // After a power failure, the link must not lead to empty or missing files.
-        for directory in directories { OpenDirectory(directory, in: version)?.sync() }
-        version.sync()
-        root.sync()
+        try root.syncFileSystem()
         return version
+    }
+
+    private static func makeTree(_ name: [UInt8], _ directories: [[UInt8]], _ parent: OpenDirectory)
+        throws(CommandFailure) -> OpenDirectory
+    {
+        guard parent.makeDirectory(name), let top = OpenDirectory(name, in: parent) else {
+            throw FileIO.failure("cannot write to", String(rawBytes: parent.path))
+        }
+        for directory in directories where !top.makeDirectory(directory) {
+            throw top.failure("cannot create", directory)
+        }
+        return top
     }
 
     /// Removes the links of old paths that are not among these files, and the directories that
@@ -265,17 +285,13 @@ struct SyncedDirectory {
         root.symbolicLink(path, to: target(of: path))
     }
 
-    private static func replace(
-        _ path: [UInt8], withLinkTo target: [UInt8], madeIn scratch: [UInt8], _ root: OpenDirectory
-    ) throws(CommandFailure) {
-        let temporary: [UInt8] = FileTree.join(scratch, currentLink)
-        guard root.symbolicLink(temporary, to: target), root.rename(temporary, to: path) else {
+    private static func replace(_ path: [UInt8], withLinkTo target: [UInt8], _ root: OpenDirectory)
+        throws(CommandFailure)
+    {
+        root.remove(scratch)
+        guard root.symbolicLink(scratch, to: target), root.rename(scratch, to: path) else {
             throw root.failure("cannot create the link", path)
         }
-    }
-
-    private static func newVersionName() -> [UInt8] {
-        versionPrefix + String(UInt64.random(in: 0 ... .max), radix: 16).utf8
     }
 
     private static func conflict(_ path: [UInt8], _ root: OpenDirectory) -> CommandFailure {

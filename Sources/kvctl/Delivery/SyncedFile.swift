@@ -1,6 +1,7 @@
 import MartletClientCommand
 import MartletFileAccess
 import MartletJSONCoding
+import MartletSettings
 
 /// A file that mirrors a key range, for programs that read their configuration from a file.
 struct SyncedFile {
@@ -13,12 +14,22 @@ struct SyncedFile {
         self.format = format
     }
 
-    func content(of list: SettingList) -> (bytes: [UInt8], warnings: [String]) {
-        switch format {
-        case .variables: EnvironmentFile.text(of: list.settings)
-        case .json: (Self.json(list.settings), [])
-        }
+    func content(of list: SettingList) -> (
+        bytes: [UInt8], omissions: [Omission], warnings: [String]
+    ) {
+        guard format == .variables else { return (Self.json(list.settings), [], []) }
+        let omissions: [Omission] = list.settings.filter { !EnvironmentFile.canHold(name: $0.name) }
+            .map {
+                let name: String = String(rawBytes: $0.name).shellQuoted
+                return Omission(key: $0.key, reason: "a shell cannot set the variable \(name)")
+            }
+        let (bytes, warnings) = EnvironmentFile.text(
+            of: list.settings.filter { EnvironmentFile.canHold(name: $0.name) })
+        return (bytes, omissions, warnings)
     }
+
+    /// Nil unless the path leads to a regular file.
+    var existingContent: [UInt8]? { try? FileIO.read(FileDestination.regularFile(path)) }
 
     /// Replaces the file atomically, unless its content is unchanged.
     mutating func write(_ content: [UInt8]) throws(CommandFailure) {
@@ -27,15 +38,9 @@ struct SyncedFile {
         written = content
     }
 
-    func stage(_ content: [UInt8]) throws(CommandFailure) -> Delivery.StagedCopy {
-        let name: String = AtomicFile.temporaryPath(beside: path)
-        do throws(FileError) {
-            let file = try AtomicFile(path, stagingPath: name)
-            try file.write(content)
-            try file.stage(isSynced: false)
-            return Delivery.StagedCopy(path: name, remove: file.discard)
-        } catch {
-            throw FileIO.failure(error)
+    func stage(_ content: [UInt8]) throws(CommandFailure) -> StagedCopy {
+        try StagedCopy(of: path) { (parent, name) throws(CommandFailure) in
+            try parent.createFile(name, content)
         }
     }
 

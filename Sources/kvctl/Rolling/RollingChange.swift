@@ -105,9 +105,6 @@ struct RollingChange {
             ("STATE", { $0.state == .stopped ? "held" : $0.state.rawValue }),
             ("AVAILABLE", { $0.available ? "yes" : "no" }),
         ]
-        if statuses.contains(where: { $0.outdated != nil }) {
-            columns.append(("OUTDATED VARIABLES", { $0.outdated?.joined(separator: ",") ?? "" }))
-        }
         if statuses.contains(where: { $0.lastFailure != nil }) {
             columns.append(("LAST FAILURE", { $0.lastFailure ?? "" }))
         }
@@ -121,9 +118,6 @@ struct RollingChange {
 
     func json(outcome: RolloutOutcome? = nil) -> JSON {
         let instances: [JSON] = state.statuses.map { status in
-            let outdated: [(String, JSON)] =
-                status.outdated.map { [("outdated_variables", .array($0.map { .string($0) }))] }
-                ?? []
             let failure: [(String, JSON)] =
                 status.lastFailure.map { [("last_failure", .string($0))] } ?? []
             return .object(
@@ -131,7 +125,7 @@ struct RollingChange {
                     ("name", .string(status.name)), ("revision", .integer(status.revision)),
                     ("state", .string(status.state.rawValue)),
                     ("available", .bool(status.available)), ("healthy", .bool(status.isHealthy)),
-                ] + outdated + failure)
+                ] + failure)
         }
         return JSONObject {
             $0.add("app", .string(name))

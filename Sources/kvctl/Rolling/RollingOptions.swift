@@ -20,7 +20,7 @@ struct RollingOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
             "The program is ready while tcp://HOST:PORT accepts connections, or "
-                + "http[s]://HOST:PORT/PATH returns 2xx or 3xx after redirects on that host.",
+                + "http[s]://HOST:PORT/PATH returns 2xx after redirects on that host.",
             valueName: "url"))
     var ready: ProbeURL?
 
@@ -31,7 +31,8 @@ struct RollingOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "A change fails if the program is not ready after this long. (default: 5m)",
+            "A change fails if the program is not ready this long after its start or reload. "
+                + "(default: 5m)",
             valueName: "time"))
     var readyTimeout: DurationArgument?
 
@@ -43,8 +44,8 @@ struct RollingOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "Once the program has started, /livez fails while this check does. It has the form "
-                + "of --ready.", valueName: "url"))
+            "Once the program has started, /livez fails while this check does, and so does a "
+                + "change on trial. It has the form of --ready.", valueName: "url"))
     var live: ProbeURL?
 
     @Option(help: ArgumentHelp("The Host header of --ready and --live.", valueName: "name"))
@@ -52,10 +53,18 @@ struct RollingOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
+            "Another header of --ready and --live, such as X-Forwarded-Proto:https. Can be repeated.",
+            valueName: "name:value"))
+    var header: [ProbeURL.Header] = []
+
+    @Option(
+        help: ArgumentHelp(
             "The time between withdrawing the keys of --put, or failing /readyz, and a stop. "
                 + "(default: 2s, or 5s with --probes)",
             valueName: "time"))
     var drain: DurationArgument?
+
+    var headers: ProbeURL.Headers { ProbeURL.Headers(host: hostHeader, others: header) }
 
     var hasCheck: Bool { ready != nil || readyCommand != nil }
 
@@ -92,10 +101,14 @@ struct RollingOptions: ParsableArguments {
                 "\(flag) names the program's port; give --probes another one, on which kvctl listens"
             )
         }
-        guard let hostHeader else { return }
-        if ready?.isHTTP != true, live?.isHTTP != true {
-            throw ValidationError("--host-header requires an HTTP URL in --ready or --live")
+        if hostHeader != nil || !header.isEmpty, ready?.isHTTP != true, live?.isHTTP != true {
+            throw ValidationError(
+                "--host-header and --header require an HTTP URL in --ready or --live")
         }
+        if header.contains(where: { $0.name.lowercased() == "host" }) {
+            throw ValidationError("--header cannot set Host; use --host-header")
+        }
+        guard let hostHeader else { return }
         if hostHeader.isEmpty || !hostHeader.utf8.allSatisfy({ 0x21...0x7e ~= $0 && $0 != 0x2f }) {
             throw ValidationError("--host-header must be a host name, such as shop.example.com")
         }
@@ -103,7 +116,7 @@ struct RollingOptions: ParsableArguments {
 
     /// Runs the readiness checks once.
     func check(environment: [String: String]) async -> ProbeURL.Result {
-        var result: ProbeURL.Result = await ready?.check(hostHeader: hostHeader) ?? .init()
+        var result: ProbeURL.Result = await ready?.check(headers) ?? .init()
         guard let readyCommand, result.problem == nil else { return result }
         do throws(CommandFailure) {
             result.problem = try await ShellCheck(

@@ -195,12 +195,10 @@ struct ConfigurationSource: Sendable {
         return nil
     }
 
-    /// Names each prefix that has no keys, unless all are empty, which is an error.
+    /// Points out each empty prefix that has keys with or without a leading slash.
     func noteEmptyPrefixes(of state: ConfigurationState) async {
         for values in state.prefixes where values.values.isEmpty {
-            let hint: String? = await SlashHint(client).hint(forPrefix: values.prefix)
-            let plain: String = "no key starts with \(String(rawBytes: values.prefix).shellQuoted)"
-            SlashHint.note(hint ?? (state.isEmpty ? nil : plain))
+            await SlashHint.note(for: values.prefix, client)
         }
     }
 

@@ -1,7 +1,9 @@
 import FoundationEssentials
 import KVRollouts
 import MartletClientCommand
+import MartletFileAccess
 import MartletRollingCore
+import MartletSettings
 
 /// Renders, validates and writes the values of `kvctl run`.
 struct ProgramDelivery {
@@ -10,7 +12,6 @@ struct ProgramDelivery {
         let state: ConfigurationState
         let content: Delivery.Content
         let ignoredKeys: Set<Data>
-        let omittedKeys: Set<Data>
 
         var stagedRevisions: Set<Int64> { Set(state.staged.values.joined()) }
 
@@ -21,8 +22,7 @@ struct ProgramDelivery {
         }
     }
 
-    /// Both are as in the agent's templates.
-    static let stagedPlaceholder: String = "{{.src}}"
+    /// As in the agent's templates.
     private static let checkTimeout: Duration = .seconds(30)
 
     private let options: RunCommand
@@ -32,20 +32,16 @@ struct ProgramDelivery {
 
     init(_ options: RunCommand) {
         self.options = options
-        delivery = Delivery(options.delivery, setsEnvironment: !options.noVariables)
+        delivery = Delivery(options)
     }
 
     mutating func version(of state: ConfigurationState) throws(CommandFailure) -> ProgramVersion<
         Values
     > {
-        guard options.allowEmpty || !state.isEmpty else {
-            throw Delivery.noKeys(under: state.prefixes)
-        }
         let content: Delivery.Content = try delivery.render(state.prefixes)
         return ProgramVersion(
             values: Values(
-                state: state, content: content, ignoredKeys: delivery.ignoredKeys,
-                omittedKeys: delivery.omittedKeys),
+                state: state, content: content, ignoredKeys: delivery.ignoredKeys),
             revision: state.revision,
             changedAt: state.modified > 0 ? state.modified : state.revision)
     }
@@ -71,20 +67,26 @@ struct ProgramDelivery {
     /// Runs `--check`. A command that does not name the staged copy, such as `nginx -t`, reads the
     /// real paths, so the new files are there while it runs.
     mutating func validate(_ values: Values) async throws(CommandFailure) {
-        guard var command = options.check else { return }
-        var staged: Delivery.StagedCopy?
-        defer { if let staged { staged.remove() } else { restore() } }
-        if command.contains(Self.stagedPlaceholder) {
-            let copy: Delivery.StagedCopy = try delivery.stage(values.content)
-            // nginx and the shell's `.` look for a relative path elsewhere.
-            let base: String =
-                copy.path.hasPrefix("/") ? "" : FileManager.default.currentDirectoryPath + "/"
-            command.replace(Self.stagedPlaceholder, with: (base + copy.path).shellQuoted)
-            staged = copy
-        } else {
-            if published == nil { published = delivery.existing(or: values.content) }
-            try write(values.content)
+        guard let command = options.check else { return }
+        if command.contains(PathPlaceholder.staged) {
+            let copy: StagedCopy = try delivery.stage(values.content)
+            defer { copy.remove() }
+            return try await check(
+                PathPlaceholder.replace(PathPlaceholder.staged, with: copy.path, inShell: command),
+                values)
         }
+        if published == nil { published = delivery.existing(or: values.content) }
+        do throws(CommandFailure) {
+            try await write(values.content)
+            try await check(command, values)
+        } catch {
+            await restore()
+            throw error
+        }
+        await restore()
+    }
+
+    private func check(_ command: String, _ values: Values) async throws(CommandFailure) {
         let check = ShellCheck(
             flag: "--check", command: "exec >&2; " + command, timeout: Self.checkTimeout)
         if let problem = try await check.run(environment: variables(values)) {
@@ -93,28 +95,36 @@ struct ProgramDelivery {
     }
 
     /// Writes the files. After a failure, they have their previous content.
-    mutating func publish(_ values: Values) throws(CommandFailure) {
+    mutating func publish(_ values: Values) async throws(CommandFailure) {
         do throws(CommandFailure) {
-            try write(values.content)
+            try await write(values.content)
             published = values.content
         } catch {
-            restore()
+            await restore()
             throw error
         }
     }
 
-    func finish() { delivery.directory?.removeReplacedVersions() }
-
-    private mutating func restore() {
+    private mutating func restore() async {
         do throws(CommandFailure) {
-            if let published { try write(published) }
+            if let published { try await write(published) }
         } catch {
             Output.printError("cannot restore the previous files: \(error.text)")
         }
     }
 
-    private mutating func write(_ content: Delivery.Content) throws(CommandFailure) {
+    private mutating func write(_ content: Delivery.Content) async throws(CommandFailure) {
         try delivery.writeDirectory(content)
         try delivery.writeFiles(content)
+        await delivery.removeReplacedFiles()
+    }
+}
+
+extension Delivery {
+    init(_ options: RunCommand) {
+        self.init(
+            options.delivery,
+            optionalPrefixes: options.optional.map { DirectoryPrefix($0.rawBytes).bytes },
+            setsEnvironment: options.setsVariables)
     }
 }

@@ -26,7 +26,6 @@ struct ProgramRunner {
     private static let startupCheckInterval: Duration = .milliseconds(200)
     /// For this long, a starting program is checked more often, and failed checks are not logged.
     private static let quietStartup: Duration = .seconds(10)
-    private static let maxOutdatedNames: Int = 5
 
     private let options: RunCommand
     private let client: KVClient
@@ -85,7 +84,6 @@ struct ProgramRunner {
         leaveApplication(last)
         await jobs[.leave]?.value
         await supervisor.finish()
-        delivery.finish()
         await recorder.finish()
         return try result.get()
     }
@@ -317,7 +315,7 @@ struct ProgramRunner {
                     throw error
                 }
             }
-            try delivery.publish(values)
+            try await delivery.publish(values)
             let status: Task<Int32, Never> = try await supervisor.start {
                 [options, variables = delivery.variables(values)] () throws(CommandFailure) in
                 try ChildProcess.startGuarded(
@@ -332,7 +330,7 @@ struct ProgramRunner {
             process = (values, exit)
             observe(values, isReady: false)
         case (.reload(let values), let signal?):
-            try delivery.publish(values)
+            try await delivery.publish(values)
             if signal != ProgramPolicy.noSignal {
                 if await supervisor.isIgnored(signal) { answers.insert(.signalIgnored, at: 0) }
                 await supervisor.notify(signal)
@@ -343,18 +341,9 @@ struct ProgramRunner {
     }
 
     private mutating func observe(_ values: Values, isReady: Bool) {
-        let variables: [String: String] = delivery.variables(values)
         deliveries += 1
-        if options.rolling.hasCheck { beginChecks(variables, isReady: isReady) }
+        if options.rolling.hasCheck { beginChecks(delivery.variables(values), isReady: isReady) }
         if let url = options.rolling.live { beginLivenessChecks(url) }
-        let exported: [String: String] = delivery.variables(process?.values ?? values)
-        let names: [String] = exported.filter { variables[$0.key] != $0.value }.keys.sorted()
-        answers.append(.rolling(.outdatedVariables(Array(names.prefix(Self.maxOutdatedNames)))))
-        guard let first = names.first else { return }
-        Output.printError(
-            "warning: the program's environment keeps the old value of \(first.shellQuoted)"
-                + (names.count > 1 ? " and \(names.count - 1) more" : "")
-                + " until it restarts; if it reads files, add --no-variables")
     }
 
     private mutating func beginChecks(_ variables: [String: String], isReady: Bool) {
@@ -368,7 +357,7 @@ struct ProgramRunner {
                 let result = await options.rolling.check(environment: variables)
                 let problem: String? = result.problem
                 let event: State.Event = .checked(
-                    passed: problem == nil, hasResponded: result.hasResponded)
+                    problem: problem, hasResponded: result.hasResponded)
                 events.send(.checked(event, delivery: deliveries))
                 isStarting = isStarting && problem != nil && .now < endOfQuiet
                 guard !isStarting, !Task.isCancelled else { continue }
@@ -382,9 +371,9 @@ struct ProgramRunner {
 
     /// They have a task of their own, so that a slow readiness check does not delay them.
     private mutating func beginLivenessChecks(_ url: ProbeURL) {
-        begin(.liveness) { [hostHeader = options.rolling.hostHeader, events, deliveries] in
+        begin(.liveness) { [headers = options.rolling.headers, events, deliveries] in
             while (try? await Task.sleep(for: Self.checkInterval)) != nil {
-                let problem: String? = await url.check(hostHeader: hostHeader).problem
+                let problem: String? = await url.check(headers).problem
                 events.send(.checked(.checkedLiveness(problem: problem), delivery: deliveries))
             }
         }

@@ -7,16 +7,17 @@ extension RunCommand {
     func printExplanation(_ source: ConfigurationSource) async throws {
         let state: ConfigurationState = try await source.read()
         await source.noteEmptyPrefixes(of: state)
-        guard allowEmpty || !state.isEmpty else { throw Delivery.noKeys(under: state.prefixes) }
-        var files = Delivery(delivery, setsEnvironment: !noVariables)
+        var files = Delivery(self)
         let variables: [String: String] = try files.render(state.prefixes).variables
         let reader = try SettingsReader(
-            state.prefixes, as: noVariables && delivery.env == nil ? .json : .variables,
+            files.selection.apply(to: state.prefixes),
+            as: setsVariables || delivery.env != nil ? .variables : .json,
             expansion: delivery.expansion)
-        let settings: [[String]] = (noVariables ? reader.list : reader.environment).settings
+        let settings: [[String]] = (setsVariables ? reader.environment : reader.list).settings
             .compactMap {
                 let name = String(rawBytes: $0.name)
-                guard let value = noVariables ? String(rawBytes: $0.value) : variables[name] else {
+                guard let value = setsVariables ? variables[name] : String(rawBytes: $0.value)
+                else {
                     return nil
                 }
                 return [name, $0.origin] + (showValues ? [value] : [])

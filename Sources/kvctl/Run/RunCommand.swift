@@ -3,6 +3,7 @@ import Glibc
 import KVClient
 import KVRollouts
 import MartletClientCommand
+import MartletFileAccess
 import MartletRollingCore
 import MartletSettings
 
@@ -16,7 +17,8 @@ struct RunCommand: AsyncParsableCommand {
             The keys under each prefix become environment variables: "/shop/db/host" is DB_HOST. \
             A later prefix overrides an earlier one. --env, --json and --dir also write the values \
             to files. With --expand, a key named like application.yaml or .env contributes its \
-            settings instead of its text.
+            settings instead of its text. The values are invalid if a prefix has no keys, or if a \
+            key fits into none of these outputs.
 
             The program is restarted, or receives --signal, whenever the result changes. If the \
             new values are invalid, or the cluster is unreachable, it keeps the previous ones. \
@@ -28,7 +30,7 @@ struct RunCommand: AsyncParsableCommand {
 
               kvctl run /shared/ /shop/ -- ./shop
               kvctl run /shop/ --expand --config-profile prod --cache shop.cache -- ./shop
-              kvctl run /nginx/ --dir conf.d --no-variables --signal HUP -- nginx -g 'daemon off;'
+              kvctl run /nginx/ --dir conf.d --signal HUP -- nginx -g 'daemon off;'
               kvctl run /shop/ --once -- ./migrate
               kvctl run /shop/ --app shop -- ./shop
             """)
@@ -80,8 +82,8 @@ struct RunCommand: AsyncParsableCommand {
 
     @Option(
         help: """
-            Send this signal on a change, instead of restarting the program. Use none for a program \
-            that watches its files.
+            Send this signal on a change, instead of restarting the program. It then gets only \
+            files, and no variables. Use none for a program that watches its files.
             """)
     var signal: ReloadSignal?
 
@@ -103,8 +105,7 @@ struct RunCommand: AsyncParsableCommand {
     @Option(
         help: """
             A change counts as applied once the program has run this long with it. If the program \
-            exits sooner, it is restarted with the previous values. (default: 5s with --as or \
-            --app, else 0)
+            exits sooner, it is restarted with the previous values. (default: 5s)
             """)
     var minUptime: DurationArgument?
 
@@ -115,8 +116,10 @@ struct RunCommand: AsyncParsableCommand {
         completion: .file())
     var cache: String?
 
-    @Flag(help: "Run the program even if no prefix has any keys.")
-    var allowEmpty: Bool = false
+    @Option(
+        help: ArgumentHelp(
+            "Let this one of the prefixes have no keys. Can be repeated.", valueName: "prefix"))
+    var optional: [String] = []
 
     @Flag(help: "Set no environment variables, and only write the files.")
     var noVariables: Bool = false
@@ -148,7 +151,7 @@ struct RunCommand: AsyncParsableCommand {
             throw ValidationError("--signal and --stop-signal must differ")
         }
         if check?.allSatisfy(\.isWhitespace) == true { throw ValidationError("--check is empty") }
-        if check?.contains(ProgramDelivery.stagedPlaceholder) == true, !delivery.hasFiles {
+        if check?.contains(PathPlaceholder.staged) == true, !delivery.hasFiles {
             throw ValidationError("{{.src}} in --check requires --dir, --env or --json")
         }
         if cache == "" { throw ValidationError("--cache has an empty name") }
@@ -161,7 +164,8 @@ struct RunCommand: AsyncParsableCommand {
         if rolling.drain != nil, !registers {
             throw ValidationError("--drain requires --put or --probes")
         }
-        if signal?.number == ProgramPolicy.noSignal { try validateWatchedFiles() }
+        if let signal { try validateReload(by: signal) }
+        try validateOptionalPrefixes()
         for pair in registration.put where rolling.app != nil {
             if prefixes.contains(where: {
                 pair.key.starts(with: DirectoryPrefix($0.rawBytes).bytes)
@@ -177,16 +181,31 @@ struct RunCommand: AsyncParsableCommand {
         }
     }
 
-    private func validateWatchedFiles() throws {
+    private func validateReload(by signal: ReloadSignal) throws {
         guard delivery.hasFiles else {
-            throw ValidationError("--signal none requires --dir, --env or --json")
+            throw ValidationError(
+                "--signal requires --dir, --env or --json, because a running program's variables "
+                    + "cannot change; without --signal, kvctl restarts the program")
         }
-        if check?.contains(ProgramDelivery.stagedPlaceholder) == false {
+        if signal.number == ProgramPolicy.noSignal, check?.contains(PathPlaceholder.staged) == false
+        {
             throw ValidationError(
                 "with --signal none, --check must read {{.src}}; otherwise the program would load "
                     + "the files before they have passed")
         }
     }
+
+    private func validateOptionalPrefixes() throws {
+        let read: [[UInt8]] = prefixes.map { DirectoryPrefix($0.rawBytes).bytes }
+        for name in optional where !read.contains(DirectoryPrefix(name.rawBytes).bytes) {
+            throw ValidationError(
+                "--optional \(name.shellQuoted) is none of the prefixes; list it among them too, "
+                    + "because their order decides which value wins")
+        }
+    }
+
+    /// After a reload, the variables of the start would hide the files' newer values.
+    var setsVariables: Bool { !noVariables && signal == nil }
 
     /// A job only reads its application's proven version, and is none of its instances.
     var joinedApp: ApplicationKeys? { once ? nil : rolling.app }
@@ -195,11 +214,9 @@ struct RunCommand: AsyncParsableCommand {
 
     var policy: ProgramPolicy {
         let isRolling: Bool = joinedApp != nil
-        let isSubscribed: Bool = delivery.subscriber != nil && !once
-        let isReported: Bool = isRolling || isSubscribed
         return ProgramPolicy(
             name: command[0], reloadSignal: signal?.number,
-            minimumUptime: minUptime?.duration ?? (isReported ? Subscriber.settlingTime : .zero),
+            minimumUptime: minUptime?.duration ?? (once ? .zero : Subscriber.settlingTime),
             checksReadiness: rolling.hasCheck, checksLiveness: rolling.live != nil,
             registers: isRolling && registers, drain: rolling.drainTime,
             rejoinTime: rolling.probes == nil ? .zero : rolling.drainTime,
@@ -217,15 +234,6 @@ struct RunCommand: AsyncParsableCommand {
         if policy.registers, !rolling.hasCheck {
             Output.printError(
                 "warning: without --ready, the program gets requests before it can serve")
-        }
-        if signal != nil, !delivery.hasFiles {
-            Output.printError(
-                "warning: a running program's environment cannot change; with --signal, add --env, "
-                    + "--json or --dir")
-        } else if signal != nil, !noVariables {
-            Output.printError(
-                "warning: with --signal, the variables of the first start stay, and may hide the "
-                    + "files' newer values; add --no-variables")
         }
         // Servers use HUP to reload, and the JVM uses QUIT for a thread dump.
         try await Supervisor.supervise(

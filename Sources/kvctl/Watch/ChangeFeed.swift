@@ -18,8 +18,6 @@ struct ChangeFeed: Sendable {
     /// True for files and commands, which need the current values. Printed events must be complete
     /// instead, so a compaction or a rejection ends them.
     let keepsState: Bool
-    /// Nil if the empty range of a rebuilt store is delivered like any other state.
-    let rebuildGuard: RebuildGuard?
 
     private var updates: ConfigurationRange {
         if let subscriber { return .subscriber(subscriber.updates) }
@@ -34,20 +32,7 @@ struct ChangeFeed: Sendable {
         var tracker = KeyTracker()
         var hasInitialState: Bool = false
         var isInterrupted: Bool = false
-        var rebuildGuard: RebuildGuard? = rebuildGuard
-        // The deletions of a rebuilt store, which are delivered with its first keys.
-        var withheld: [Etcd.Event] = []
-        func offer(_ batch: ChangeBatch, _ origin: Origin) async {
-            if tracker.isEmpty, await rebuildGuard?.admitsEmptyRange() == false {
-                withheld += batch.events
-                return
-            }
-            guard !withheld.isEmpty else { return await take(batch, origin) }
-            let events: [Etcd.Event] = exchange(&withheld, with: []) + batch.events
-            await take(ChangeBatch(events: events, revision: batch.revision), .difference)
-        }
         for await update in updates.retryingRejections() {
-            await rebuildGuard?.updateOrigin(for: update)
             switch update {
             case .state(let pairs, let revision):
                 if isInterrupted, hasInitialState { Output.note("kvctl: the watch resumed") }
@@ -58,12 +43,12 @@ struct ChangeFeed: Sendable {
                     hasInitialState = true
                     await take(batch, .initialState)
                 } else if !batch.events.isEmpty {
-                    await offer(batch, .difference)
+                    await take(batch, .difference)
                 }
             case .changes(let events, let revision):
                 if keepsState { tracker.follow(events) }
                 let batch = ChangeBatch(events: events, revision: revision)
-                await offer(batch, subscriber == nil ? .history : .difference)
+                await take(batch, subscriber == nil ? .history : .difference)
             case .interrupted(let error):
                 let hasStateToKeep: Bool = keepsState && hasInitialState
                 guard error.isRetryable || hasStateToKeep else { throw error }

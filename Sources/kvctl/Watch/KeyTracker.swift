@@ -5,8 +5,6 @@ import KVClient
 struct KeyTracker {
     private var fingerprints: [Data: Int] = [:]
 
-    var isEmpty: Bool { fingerprints.isEmpty }
-
     /// The value counts too, because a rebuilt cluster uses the same revisions again.
     private static func fingerprint(_ pair: Etcd.KeyValue) -> Int {
         var hasher = Hasher()

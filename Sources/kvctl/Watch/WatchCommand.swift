@@ -21,7 +21,8 @@ struct WatchCommand: AsyncParsableCommand {
             "config/db/host" becomes the variable DB_HOST, or the JSON property "db/host". With \
             --expand, a key named like application.yaml, app.json, app.properties or .env \
             contributes its settings instead: server.port becomes SERVER_PORT. If a document is \
-            invalid, the file keeps its content and the command does not run.
+            invalid, a key fits into no file, or no key is left, the files keep their content and \
+            the command does not run.
 
             --dir keeps a directory equal to the prefix, with one file per key. All files change \
             together, and files that kvctl did not write are left alone.
@@ -54,9 +55,6 @@ struct WatchCommand: AsyncParsableCommand {
 
     @OptionGroup(title: "Delivery options") var delivery: DeliveryOptions
 
-    @Flag(help: "If the prefix has no keys, always empty the files, and do not warn.")
-    var allowEmpty: Bool = false
-
     @Option(help: "Wait this long after a change, and merge further changes into one run.")
     var debounce: DurationArgument?
 
@@ -80,6 +78,9 @@ struct WatchCommand: AsyncParsableCommand {
         }
         if delivery.expand, delivery.env == nil, delivery.json == nil {
             throw ValidationError("--expand requires --env or --json")
+        }
+        if !delivery.exclude.isEmpty, !delivery.hasFiles {
+            throw ValidationError("--exclude requires --env, --json or --dir")
         }
         let isInterval: Bool = !range.prefix && !range.isSingleKey
         if delivery.dir != nil, range.key.isEmpty || isInterval {
@@ -125,17 +126,14 @@ struct WatchCommand: AsyncParsableCommand {
         // The hint must not delay the start of the watch.
         let hint = Task { if !delivery.hasFiles { await range.noteNoMatch(client) } }
         defer { hint.cancel() }
-        // `--dir` keeps its files whenever the prefix is empty.
-        let needsGuard: Bool = delivery.hasFiles && delivery.dir == nil && !allowEmpty
         let feed = ChangeFeed(
             client: client, options: options, subscriber: reader,
-            keepsState: !command.isEmpty || delivery.hasFiles,
-            rebuildGuard: needsGuard ? RebuildGuard(client, keys) : nil)
+            keepsState: !command.isEmpty || delivery.hasFiles)
         if feed.keepsState {
             let runner = WatchRunner(
                 feed: feed, delivery: delivery.hasFiles ? delivery : nil, emptyValues: emptyValues,
                 command: command, runsInitially: initial, debounce: debounce?.duration,
-                onFailure: onError, allowsEmpty: allowEmpty,
+                onFailure: onError,
                 checkEmptyStart: { try await checkEmptyStart(client) })
             return try await Supervisor.supervise(runner.run)
         }
@@ -147,7 +145,7 @@ struct WatchCommand: AsyncParsableCommand {
         }
     }
 
-    /// Keeps a slip from emptying the files and restarting the application.
+    /// A slip is an error even with `--allow-empty`, or with the files of an earlier run.
     private func checkEmptyStart(_ client: KVClient) async throws {
         let hints = SlashHint(client)
         let slip: String? =
@@ -157,8 +155,6 @@ struct WatchCommand: AsyncParsableCommand {
                 await hints.hint(forPrefix: emptyValues.prefix)
             }
         if let slip { throw CommandFailure.usage(slip) }
-        Output.printError(
-            "warning: no key matches \(range.key.shellQuoted), so the files are empty")
     }
 }
 

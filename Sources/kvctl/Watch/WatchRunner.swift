@@ -31,8 +31,7 @@ struct WatchRunner {
     let runsInitially: Bool
     let debounce: Duration?
     let onFailure: FailurePolicy
-    let allowsEmpty: Bool
-    /// Called before files are first written without any keys. It throws to prevent that.
+    /// Called if the watch starts without any keys. It throws if the range is a slip.
     let checkEmptyStart: @Sendable () async throws -> Void
 
     private var subscriber: Subscription? { feed.subscriber }
@@ -80,7 +79,6 @@ struct WatchRunner {
         -> Int32
     {
         var files: Files? = delivery.map { Files(delivery: Delivery($0), values: emptyValues) }
-        defer { files?.delivery.directory?.removeReplacedVersions() }
         // Without a command, merge pending changes, because only a file's latest content matters.
         let debounce = command.isEmpty ? debounce ?? .zero : debounce
         var retry: Retry?
@@ -200,29 +198,28 @@ extension WatchRunner {
         case invalid
     }
 
-    /// Writes the files. Invalid values throw if there is no earlier valid version.
+    /// Writes the files. Invalid values throw if there are no earlier files to keep.
     fileprivate func update(_ outputs: inout Files?, with batch: ChangeBatch) async throws -> Update
     {
         guard var files = outputs.take() else { return .written }
         defer { outputs = files }
         let ignoredBefore: Set<Data> = files.delivery.ignoredKeys
-        let hadKeys: Bool = !files.values.values.isEmpty
         files.values.apply(batch.events)
         subscriber?.reports.describeProgram { [files] in
             $0.comparison = files.delivery.comparison(of: [files.values])
         }
-        let losesAllFiles: Bool =
-            !allowsEmpty && files.values.values.isEmpty
-            && files.delivery.directory?.hasFiles == true
-        if !files.isWritten, batch.events.isEmpty, !losesAllFiles { try await checkEmptyStart() }
+        if !files.isWritten, batch.events.isEmpty { try await checkEmptyStart() }
         let content: Delivery.Content
+        var areValuesValid: Bool = false
         do throws(CommandFailure) {
-            if losesAllFiles { throw Delivery.noKeys(under: [files.values]) }
             content = try files.delivery.render([files.values])
+            areValuesValid = true
             try files.delivery.writeDirectory(content)
         } catch {
             await subscriber?.reportFailure(error.text, at: batch.revision)
-            guard onFailure == .retry, files.isWritten else { throw error }
+            // At a start, no later write would help with a directory that kvctl cannot write.
+            guard onFailure == .retry, files.isWritten || !areValuesValid && files.delivery.hasFiles
+            else { throw error }
             Output.printError("\(error.text); keeping the previous values")
             return .invalid
         }
@@ -232,13 +229,9 @@ extension WatchRunner {
         {
             return .ignored
         }
-        if hadKeys, files.values.values.isEmpty, !allowsEmpty {
-            Output.printError(
-                "warning: \(String(rawBytes: files.values.watchedKey).shellQuoted) has no keys left, so "
-                    + "the files are now empty; --allow-empty hides this warning")
-        }
         try await reportingFailure(at: batch.revision) { try files.delivery.writeFiles(content) }
         files.written = content
+        await files.delivery.removeReplacedFiles()
         return .written
     }
 

@@ -90,10 +90,7 @@ struct WriteWait {
         try await findReaders()
         guard waits.count == outcomes.count else { return nil }
         let replaced: [Data] = try await values.differences(client)
-        guard !replaced.isEmpty else {
-            try checkOmissions()
-            return .applied
-        }
+        guard !replaced.isEmpty else { return .applied }
         obstacle = CommandFailure(
             "the store no longer has what was written to \(list(replaced)); see: "
                 + globals.connection.suggestion("kvctl history \(list([replaced[0]]))"))
@@ -119,20 +116,6 @@ struct WriteWait {
         throw CommandFailure(
             "the values are stored, but \(subject) reads \(values.name). Check the names, or start "
                 + "one with kvctl run --app \(name ?? "NAME"); --wait covers no other readers")
-    }
-
-    /// Fails if an instance is up to date without a written key.
-    private func checkOmissions() throws(CommandFailure) {
-        for wait in waits {
-            for instance in wait.state.statuses {
-                let omitted: [Data] = values.select(instance.omitted ?? []) { $0 }
-                guard !omitted.isEmpty else { continue }
-                throw CommandFailure(
-                    "\(wait.app.name): \(instance.name) cannot pass \(list(omitted)) to its program, "
-                        + "and its log says why. Change the key, or deliver it as a file with --dir"
-                )
-            }
-        }
     }
 
     /// Fails if some subscribers get a staged value in place of a written one.

@@ -4,8 +4,8 @@ source ./harness.sh
 local_member
 script shop <<'END'
 trap 'echo "reloaded $(cat live/http/port)"' HUP
-echo "started $HTTP_PORT ${DB_HOST-}"
-[ "$HTTP_PORT" != 0 ] || exit 1
+echo "started ${HTTP_PORT-} ${DB_HOST-}"
+[ "${HTTP_PORT-}" != 0 ] || exit 1
 while :; do sleep 0.05; done
 END
 

@@ -20,13 +20,13 @@ struct ProgramProbeTests {
         "the probes follow the program, and a watcher of files gets no signal",
         arguments: [
             "health", "declared_liveness", "drains", "alone", "stop_signals", "requests",
-            "watched_files",
+            "watched_files", "slow_reloads",
         ])
     func scenario(name: String) throws {
         try PythonScript.check("programs/probes.py", [name, PythonScript.programs])
     }
 
-    @Test("a check gives a kubelet's verdict", .needs(.openssl))
+    @Test("a check follows redirects as a kubelet does, and fails at any other", .needs(.openssl))
     func verdicts() throws { try scenario(name: "verdicts") }
 }
 

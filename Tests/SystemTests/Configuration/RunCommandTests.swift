@@ -146,7 +146,10 @@ struct RunCommandTests {
             "run", "/app", "--once", "--cache", harness.path("cache"), "--", "true")
         let slip = try await once("app/")
         #expect(slip.output == "" && slip.errors.contains("did you mean /app/"), "\(slip.errors)")
-        #expect(try await once("/app", "/typo").errors.contains("no key starts with /typo/"))
+        let typo = try await once("/app", "/typo")
+        #expect(typo.output == "" && typo.errors.contains("--optional /typo/"), "\(typo.errors)")
+        #expect(try await once("/app", "/typo", "--optional", "/typo/").exitCode() == 7)
+        #expect(try await once("/app", "--optional", "/typo").exitCode() == 2)
         try "mine".write(toFile: harness.path("notes"), atomically: true, encoding: .utf8)
         #expect(try await once("/app", "--cache", harness.path("notes")).exitCode() == 2)
         #expect(try await once("none/", "--allow-empty").exitCode() == 0)
@@ -177,7 +180,9 @@ struct RunCommandTests {
     @Test("a program without a handler for the reload signal is started again")
     func noHandler() async throws {
         _ = try await harness.client.put("app/x", "1")
-        let runner = try run("app/", "--signal", "USR2", script: "echo $X >> seen")
+        let runner = try run(
+            "app/", "--dir", harness.path("live"), "--signal", "USR2",
+            script: "echo $(cat live/x) $X >> seen")
         try await expect("seen", ["1"], runner)
         _ = try await harness.client.put("app/x", "2")
         try await expect("seen", ["1", "2"], runner)
@@ -224,10 +229,11 @@ struct RunCommandTests {
         try await expect("seen", ["good", "bad", "good"], runner)
     }
 
-    @Test("without --min-uptime, a program that fails after a change ends kvctl")
+    @Test("with --min-uptime 0, a program that fails after a change ends kvctl")
     func failure() async throws {
         _ = try await harness.client.put("app/x", "1")
-        let runner = try run("app/", script: "echo $X >> seen; [ $X = 1 ] || exit 6")
+        let runner = try run(
+            "app/", "--min-uptime", "0", script: "echo $X >> seen; [ $X = 1 ] || exit 6")
         try await expect("seen", ["1"], runner)
         _ = try await harness.client.put("app/x", "2")
         #expect(try await runner.exitCode() == 6)

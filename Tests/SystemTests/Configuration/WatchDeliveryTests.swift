@@ -52,10 +52,8 @@ struct WatchDeliveryTests {
         #expect(
             try harness.kvctl("watch", "app/", "--prefix", "--env", harness.path("env")).code == 2)
         #expect(text("env") == "PORT=79\n")
-        let typo = try harness.start([
-            "watch", "/typo/", "--prefix", "--json", harness.path("json"),
-        ])
-        try await eventually("\(typo.errors)") { typo.errors.contains("no key matches /typo/") }
+        let typo = try harness.kvctl("watch", "/typo/", "--prefix", "--json", harness.path("json"))
+        #expect(typo.code == 1 && typo.errors.contains("--allow-empty") && text("json") == nil)
         let slash = try harness.kvctl("watch", "app/", "--dir", harness.path("live"))
         #expect(slash.code == 2 && slash.errors.contains("did you mean /app/"), "\(slash.errors)")
         #expect(!FileManager.default.fileExists(atPath: harness.path("live")))

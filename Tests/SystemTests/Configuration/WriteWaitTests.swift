@@ -5,7 +5,8 @@ struct WriteWaitTests {
     @Test(
         "a wait succeeds only if all instances run the values",
         arguments: [
-            "applications", "hidden_values", "omitted_values", "lapsed_instances", "permissions",
+            "applications", "hidden_values", "undeliverable_values", "excluded_values",
+            "lapsed_instances", "permissions",
             "pauses", "unready_canaries",
         ])
     func scenario(name: String) throws {

@@ -65,6 +65,8 @@ int martlet_outlives_terminal(int number) {
 
 int martlet_memory_file(void) { return memfd_create("kvctl", MFD_CLOEXEC); }
 
+int martlet_sync_file_system(int descriptor) { return syncfs(descriptor); }
+
 // MARK: - The rules for a process tree
 
 static void end_by(struct martlet_tree *tree, int64_t deadline) {
@@ -224,6 +226,7 @@ static pid_t start_command(char *const command[], char **environment,
     if (child == 0) {
         prctl(PR_SET_PDEATHSIG, options.death_signal);
         if (getppid() != parent) _exit(127);
+        if (options.has_own_group) setpgid(0, 0);
         claim_variables(environment);
         sigset_t none;
         sigemptyset(&none);

@@ -202,7 +202,7 @@ def omitted_keys(martlet: Martlet) -> None:
     assert "STOPPED by vm:26009" in status.stdout and "undo --revision 786" in status.stdout, status
     unpack(RELEASE_0_10, "client")
     martlet.stop("store")
-    job = martlet.kvctl(ROOT, *"run forge/ --once --cache client/forge-1.cache -- printenv HEAT".split())
+    job = martlet.kvctl(ROOT, *"run forge/ --once --dir live --cache client/forge-1.cache -- printenv HEAT".split())
     assert job.stdout == "1\n", job
 
 

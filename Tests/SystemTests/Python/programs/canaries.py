@@ -128,7 +128,7 @@ def readiness(store):
 
 
 def first_keys(store):
-    start(store, [], ["plain", "/new/", "--allow-empty"], ["web", "/app/", "/new/", "--app=web"])
+    start(store, [], ["plain", "/new/", "--allow-empty"], ["web", "/app/", "/new/", "--optional=/new/", "--app=web"])
     store.kvctl("rollout", "start", "/new/limit", "1", "--to=100%")
     assert wait(store, "/new/limit") == 0
     store.kvctl("compact", str(json.loads(store.kvctl("put", "other", "1", "-w", "json").stdout)["header"]["revision"]))

@@ -50,7 +50,8 @@ def placeholders(martlet: Martlet) -> None:
         martlet.kvctl("del", "--prefix", "p/")
         for key, value in keys.items():
             martlet.kvctl("put", f"p/{key}", value)
-        return under(martlet, f"env -i {variables}", *"run p/a/ p/b/ --expand --once".split(), *flags, "--", "env")
+        return under(martlet, f"env -i {variables}", *"run p/a/ p/b/ --optional p/a/ --expand --once".split(), *flags,
+                     "--", "env")
 
     def expect(expected: str, keys: dict[str, str], variables: str = "", *flags: str) -> None:
         result = run(keys, variables, *flags)
@@ -139,7 +140,7 @@ def files(martlet: Martlet) -> None:
     for value in "12":
         martlet.kvctl("put", "app/v", value)
         martlet.kvctl(*"run app/ --once --dir live -- true".split())
-    assert [path.read_text() for path in Path("live").glob("..martlet-*/v")] == ["2"]
+    assert [path.read_text() for path in Path("live").glob("..martlet-*/*/v")] == ["2"]
 
     martlet.kvctl("del", "app/v")
     martlet.kvctl("put", "app/v", "3", "--ttl", "1h")
@@ -154,7 +155,8 @@ def files(martlet: Martlet) -> None:
     martlet.kvctl("del", "app/v")
     assert wait_for(lambda: "--allow-empty" in martlet.log("watch"))
     martlet.kill("watch")
-    assert "--allow-empty" in martlet.kvctl(*watch, check=False).stderr and Path("live/v").read_text() == "3"
+    assert "--allow-empty" in martlet.kvctl(*watch, "--on-error=stop", check=False).stderr
+    assert Path("live/v").read_text() == "3"
     start(martlet, "watch", *watch, "--allow-empty")
     assert wait_for(lambda: not Path("live/v").exists())
 
@@ -216,6 +218,7 @@ def stopping(martlet: Martlet) -> None:
     program = """
         for s in TERM QUIT; do trap "echo $s >>$0; exit 0" $s; done
         for s in HUP USR1; do trap "echo $s >>$0" $s; done
+        [ -n "$V" ] || . ./file
         echo $V >>$0
         while :; do sleep 0.1; done"""
 
@@ -232,7 +235,6 @@ def stopping(martlet: Martlet) -> None:
               "--", "sh", "-c", program, name)
         expect(name, "1")
         assert wait_for(lambda name=name: is_registered(name))
-    assert "--no-variables" in martlet.log("drains")
     martlet.kvctl("put", "app/v", "2")
 
     expect("quits", "1 QUIT 2")
@@ -245,7 +247,6 @@ def stopping(martlet: Martlet) -> None:
     assert martlet.processes["leaves"].wait(HANG_SECONDS) == 0
 
     expect("drains", "1 HUP")
-    assert wait_for(lambda: "old value of V " in martlet.log("drains"))
     martlet.processes["drains"].terminate()
     assert wait_for(lambda: not is_registered("drains"))
     martlet.processes["drains"].send_signal(signal.SIGUSR1)

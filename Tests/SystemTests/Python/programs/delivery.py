@@ -13,7 +13,7 @@ from pathlib import Path
 
 from harness.martlet import Martlet
 from harness.processes import wait_for
-from programs.deliverers import KINDS, WITHOUT_SECRET, Deliverer
+from programs.deliverers import KINDS, Deliverer
 
 MANUAL = Path(__file__).resolve().parents[4] / "docs/reference/delivery.md"
 KEY = "/app/app.yaml"
@@ -59,7 +59,7 @@ class Situation:
 
 SITUATIONS = {
     "Empty prefix": Situation(
-        "no key|last key|" + MISSING, begin=lambda store: store.root("del", "--prefix", "/app/")),
+        "no key|" + MISSING, begin=lambda store: store.root("del", "--prefix", "/app/")),
     "Broken document": Situation(r"line \d", bad_value="[1"),
     "Rejected value": Situation("failed|rejected|check exits", bad_value="four"),
     "Late failure": Situation("failed", bad_value="99"),
@@ -103,8 +103,6 @@ def outcome(deliverer: Deliverer, good: str, situation: Situation) -> str:
         return "Waits"
     if value == good and deliverer.has_saved(good):
         return "Keeps"
-    if value == good + WITHOUT_SECRET:
-        return "Partial"
     return "Takes" if value == situation.bad_value else value
 
 
@@ -168,11 +166,6 @@ def check(store: Store, name: str, probe: str) -> None:
     await_value([
         deliverer for moment, deliverers in groups.items()
         for deliverer, word in zip(deliverers, rows[moment], strict=True) if word != "Exits"], REPAIRED)
-    if name == "Empty new cluster":
-        # The new cluster is now their own, so a deletion there takes effect.
-        deletion = SITUATIONS["Empty prefix"]
-        deletion.begin(store)
-        expect(groups["Running"], documented("Empty prefix")["Running"], REPAIRED, deletion)
 
 
 if __name__ == "__main__":

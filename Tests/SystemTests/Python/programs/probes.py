@@ -24,7 +24,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         if os.path.exists("silent") and self.path != "/live" or os.environ["V"] == "hang":
             return
-        self.send_response(500 if os.path.exists("dead" if self.path == "/live" else "outage") else 200)
+        is_dead = os.path.exists("dead") or os.environ["V"] == "dead"
+        self.send_response(500 if (is_dead if self.path == "/live" else os.path.exists("outage")) else 200)
         self.end_headers()
 server = http.server.HTTPServer((sys.argv[1], int(sys.argv[2])), Handler)
 pathlib.Path("pid").write_text(str(os.getpid()))
@@ -93,23 +94,29 @@ def declared_liveness(martlet: Martlet) -> None:
         Path(fault).unlink()
         expect(api, 200, 200)
     assert martlet.log("pod").count("the liveness check fails") == 1
+    result = martlet.kvctl("put", "app/v", "dead", "--wait", check=False)
+    assert result.returncode == 1 and "liveness check: /live returns status 500" in result.stdout, result
+    assert wait_for(lambda: starts()[-2:] == ["dead", "2"])
     for flags, advice in (
             ("--ready tcp://localhost:1 --live tcp://localhost:1", "--probes"),
             ("--ready tcp://localhost:1 --host-header shop", "HTTP URL"),
             ("--ready http://localhost:1/ --host-header http://shop", "host name"),
+            ("--ready http://localhost:1/ --header Host:shop", "--host-header"),
+            ("--ready http://localhost:1/ --header https", "name:value"),
             ("--ready http://:1/", "--ready")):
         result = martlet.kvctl(*f"run app/ --app shop {flags} -- true".split(), check=False)
         assert result.returncode != 0 and advice in result.stderr, result
 
 
 class Site(http.server.BaseHTTPRequestHandler):
-    """/to/LOCATION redirects, /hops/N does so N times, and /host needs the name shop.example."""
+    """/to/LOCATION redirects, /hops/N does so N times, and /host needs the name shop.example. All need a header."""
 
     def do_GET(self) -> None:
         _, kind, rest = f"{self.path}/".split("/", 2)
         rest = rest[:-1]
         location = rest if kind == "to" else f"/hops/{int(rest) - 1}" if kind == "hops" and rest != "0" else None
         fails = kind == "fail" or kind == "host" and self.headers["Host"] != "shop.example"
+        fails |= self.headers["X-Forwarded-Proto"] != "https"
         self.send_response(301 if location else 500 if fails else 200)
         if location:
             self.send_header("Location", location)
@@ -123,7 +130,7 @@ class Site(http.server.BaseHTTPRequestHandler):
 
 
 def verdicts(martlet: Martlet) -> None:
-    """The expected results are those of the kubelet's prober and of Go's HTTP client."""
+    """The expected results are those of the kubelet's prober and of Go's HTTP client, except for another host."""
     servers = [martlet.enter_context(http.server.ThreadingHTTPServer((HOST, 0), Site)) for _ in range(2)]
     certificate = pki.leaf(None, names="DNS:another.example")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -133,22 +140,49 @@ def verdicts(martlet: Martlet) -> None:
         threading.Thread(target=server.serve_forever, daemon=True).start()
     port, secure_port = (server.server_port for server in servers)
     plain, secure = f"http://{HOST}:{port}", f"https://{HOST}:{secure_port}"
-    passing = [
-        f"{secure}/", f"{plain}/hops/9", f"{plain}/to//host", f"{plain}/cut/20000",
-        f"{plain}/to/http://localhost:{port}/fail"]
+    passing = [f"{secure}/", f"{plain}/hops/9", f"{plain}/to//host", f"{plain}/cut/20000"]
     failing = [
         f"{plain}/to//fail", f"{plain}/hops/10", f"{plain}/to/{plain}/host", f"{plain}/cut/5",
-        f"{plain}/to/{secure}/fail"]
+        f"{plain}/to/{secure}/fail", f"{plain}/to/http://localhost:{port}/"]
     martlet.kvctl("put", "app/v", "1")
     ports = dict(zip(passing + failing, free_ports(len(passing + failing)), strict=True))
     # A pass shows in /readyz, and a failure in /livez. Neither code is the initial one.
     for url, probes in ports.items():
         ready = url if url in passing else f"tcp://{HOST}:{port}"
         start(martlet, f"--ready={ready}", f"--live={url}", f"--probes={HOST}:{probes}", "--host-header=shop.example",
-              "--", "sleep", "1200", name=f"pod{probes}")
+              "--header=X-Forwarded-Proto: https", "--", "sleep", "1200", name=f"pod{probes}")
     for url, probes in ports.items():
         expected = 200, 200 if url in passing else 503
         assert wait_for(lambda p=probes, e=expected: codes(Api(p)) == e), (url, martlet.log(f"pod{probes}"))
+    assert wait_for(lambda: f"redirects to http://localhost:{port}/," in martlet.log(f"pod{ports[failing[-1]]}"))
+
+
+def slow_reloads(martlet: Martlet) -> None:
+    """A reload that fails three checks leaves the balancer, and fails only at --ready-timeout."""
+    def begin(timeout: str) -> Api:
+        api = Api(*free_ports(1))
+        start(martlet, "--dir=live", "--signal=none", f"--probes={HOST}:{api.port}", "--drain=0",
+              f"--ready-timeout={timeout}", "--ready-command=test -e $(cat live/v).loaded || exit 9", "--",
+              "sh", "-c", "echo up >>starts; exec sleep 1200")
+        expect(api, 200, 200)
+        assert wait_for(lambda: instance_count(martlet) == 1)
+        martlet.kvctl(*"rollout status --app shop --wait".split())
+        return api
+
+    martlet.kvctl("put", "app/v", "1")
+    Path("1.loaded").touch()
+    api = begin("1h")
+    martlet.kvctl("put", "app/v", "2")
+    expect(api, 503, 200)
+    Path("2.loaded").touch()
+    martlet.kvctl(*"rollout status --app shop --wait".split())
+    assert starts() == ["up"]
+    martlet.processes["pod"].terminate()
+    martlet.processes["pod"].wait(HANG_SECONDS)
+
+    begin("1s")
+    result = martlet.kvctl("put", "app/v", "3", "--wait", check=False)
+    assert result.returncode == 1 and "--ready-timeout: --ready-command exits with 9" in result.stdout, result
 
 
 def instance_count(martlet: Martlet) -> int:
@@ -221,7 +255,7 @@ def requests(martlet: Martlet) -> None:
 
 def watched_files(martlet: Martlet) -> None:
     martlet.kvctl("put", "app/v", "1")
-    start(martlet, *"--dir live --no-variables --signal none -- sh -c".split(), "echo up >>starts; exec sleep 1200")
+    start(martlet, *"--dir live --signal none -- sh -c".split(), "echo up >>starts; exec sleep 1200")
     assert wait_for(lambda: martlet.kvctl(*"rollout status --app shop".split(), check=False).returncode == 0)
     martlet.kvctl("put", "app/v", "2")
     martlet.kvctl(*"rollout status --app shop --wait".split())
@@ -232,4 +266,5 @@ def watched_files(martlet: Martlet) -> None:
 
 
 if __name__ == "__main__":
-    run_scenario(health, declared_liveness, verdicts, drains, alone, stop_signals, requests, watched_files)
+    run_scenario(health, declared_liveness, verdicts, drains, alone, stop_signals, requests, watched_files,
+                 slow_reloads)

@@ -191,22 +191,22 @@ def canaries(martlet: Martlet) -> None:
 
 def reloads(martlet: Martlet) -> None:
     script = """
+        [ -z "$V" ] || exit 2; V=$(cat $0.live/v)
         echo $V >>$0.starts; [ $V != typo ] || exit 1
         trap 'echo HUP >>$0.starts' HUP; echo $$ >$0.pid
         while :; do sleep 0.1; done"""
-    flags = "--dir=live", "--signal=HUP", "--cache=cache"
+    flags = "--dir=web.live", "--signal=HUP", "--cache=cache"
     martlet.kvctl("put", "app/v", "1")
     start(martlet, "web", "1", *flags, script=script)
     settle(martlet)
     martlet.kvctl("put", "app/v", "typo")
     settle(martlet)
-    assert status(martlet)["instances"][0]["outdated_variables"] == ["V"]
     stop(martlet, "web")
     start(martlet, "web", "typo 1 HUP", *flags, script=script)
     settle(martlet)
     # That another instance has reloaded these values does not show that a program can start with them.
     shutil.copy("cache", "copy")
-    start(martlet, "next", "typo 1 HUP", "--dir=next", "--signal=HUP", "--cache=copy", script=script)
+    start(martlet, "next", "typo 1 HUP", "--dir=next.live", "--signal=HUP", "--cache=copy", script=script)
 
 
 def markers(martlet: Martlet, kind: str) -> list[str]:
@@ -249,6 +249,7 @@ def checks(martlet: Martlet) -> None:
     for flag, command, file in (
         ("--dir=my files", "! grep bad {{.src}}/v", "my files/v"), ("--dir=live", "! grep bad live/v", "live/v"),
         ("--env=env", "cd /; ! grep bad {{.src}}", "env"), ("--json=json", "[ $V != bad ]", "json"),
+        ("--json=a b.json", 'ls "$(dirname "{{.src}}")"/*.json && grep -v bad "{{.src}}" | grep v', "a b.json"),
     ):
         flags = flag, "--put=svc/web=1", "--drain=0", "--check", f"cat '{file}' >>published; {command}"
         Path("published").write_text("")
@@ -267,7 +268,9 @@ def checks(martlet: Martlet) -> None:
         martlet.kvctl("put", "app/v", "bad")
         assert martlet.kvctl("run", "app/", flag, "--check", command, "--", "true", check=False).returncode == 1
         assert "2" in Path(file).read_text()
-    assert not list(Path().glob(".martlet-*"))
+    result = martlet.kvctl(*"run app/ --dir live --once --check".split(), "echo {{.src}}", "--", "true")
+    copy = Path(result.stderr.strip())
+    assert copy.name == "live" and not copy.is_relative_to(Path("live").resolve()) and not copy.parent.exists()
     result = martlet.kvctl("run", "app/", "--check", "echo why; false", "--", "echo", "started", check=False)
     assert result.returncode == 1 and not result.stdout and "why" in result.stderr, result
 
@@ -306,12 +309,8 @@ def profiles(martlet: Martlet) -> None:
     martlet.kvctl("put", "app/application-dev.yml", "v: 3")
     martlet.kvctl("del", "app/application-dev.yml")
     martlet.kvctl("put", "app/application-prod.yml", "v: 4")
-    martlet.kvctl("del", "--prefix", "app/")
-    expect(martlet, "web", "1 4 none")
-    assert martlet.log("web").count("with --dir") == martlet.log("web").count("no keys left") == 1
-    for value, warnings in ('{"Port": 1}', 0), ('{"Logging": {"Level": 1}}', 1):
-        martlet.kvctl("put", "app/appsettings.json", value)
-        assert martlet.kvctl(*"run app/ --expand --once -- true".split()).stderr.count("with --dir") == warnings
+    expect(martlet, "web", "1 4")
+    assert martlet.log("web").count("with --dir") == 1
 
 
 def jobs(martlet: Martlet) -> None:

@@ -141,8 +141,9 @@ def groups(martlet: Martlet) -> None:
     for name, wrapper in ours.items():
         cases = {"TERM": [7]}
         if name in ("run", "watch"):
-            # KILL can end the guard before it has reported the start.
-            cases |= {"ALRM": [7], "KILL": [126, 137]}
+            cases |= {"ALRM": [7], "KILL": [137]}
+            command = ["setsid", *wrapper, "sh", "-c", "trap 'exit 7' TERM; kill -TERM -$$; exit 1"]
+            assert martlet.start(name, command).wait(HANG_SECONDS) == 7, name
         for number, codes in cases.items():
             command = ["setsid", *wrapper, "sh", "-c", f"trap : TERM ALRM; kill -{number} 0; exit 7"]
             assert martlet.start(name, command).wait(HANG_SECONDS) in codes, (name, number)
@@ -209,7 +210,7 @@ def killed(martlet: Martlet) -> None:
 
 def restarts(martlet: Martlet) -> None:
     run = wrappers(martlet)["run"][:-1]
-    script = "./worker & until [ $V = 3 -a -e crash ]; do sleep 0.05; done; exit 1"
+    script = "./worker & V=$(cat live/v); until [ $V = 3 -a -e crash ]; do sleep 0.05; done; exit 1"
     process = martlet.start("run", [*run, "--signal=USR1", "--dir=live", "--min-uptime=1h", "--", "sh", "-c", script])
     worker = take("worker.pid")
     for value in ("2", "3", None):

@@ -125,13 +125,31 @@ def hidden_values(martlet: Martlet) -> None:
         assert code == 1 and cause in log, log
 
 
-def omitted_values(martlet: Martlet) -> None:
+def undeliverable_values(martlet: Martlet) -> None:
     kvctl(martlet, "put /shop/db/host old")
     start(martlet, "web")
+    first = Path("web.pid").read_text()
     Path("binary").write_bytes(b"\0")
-    for key, value in ("/shop/db_host", "new"), ("/shop/logo", "--file binary"):
-        assert f"web cannot pass {key} to its program" in kvctl(martlet, f"put {key} {value} {WAIT}", 1)
+    Path("list").write_text("1" * (128 << 10))
+    for name, value in ("db_host", "new"), ("logo", "--file binary"), ("deny", "--file list"), ("path", "/api"):
+        assert f"--exclude /{name}" in kvctl(martlet, f"put /shop/{name} {value} {WAIT}", 1)
+        kvctl(martlet, f"del /shop/{name}")
+    assert Path("web.pid").read_text() == first
     kvctl(martlet, f"put /shop/v 1 {WAIT}")
+
+
+def excluded_values(martlet: Martlet) -> None:
+    """A watch runs its command for every revision, so the count of its runs is exact."""
+    kvctl(martlet, "put /shop/v 1")
+    start(martlet, "web", "/shop/ --exclude tls/")
+    background(martlet, "watch", "watch /shop/ --prefix --exclude tls/ --env env -- sh -c 'cat env >>runs'")
+    assert wait_for(lambda: Path("runs").read_text() == "V=1\n")
+    first = Path("web.pid").read_text()
+    Path("binary").write_bytes(b"\0")
+    kvctl(martlet, f"put /shop/tls/key --file binary {WAIT}")
+    assert Path("web.pid").read_text() == first
+    kvctl(martlet, f"put /shop/v 2 {WAIT}")
+    assert runs("web") == "2" and wait_for(lambda: Path("runs").read_text() == "V=1\nV=2\n")
 
 
 def lapsed_instances(martlet: Martlet) -> None:
@@ -207,4 +225,5 @@ def unready_canaries(martlet: Martlet) -> None:
 
 
 if __name__ == "__main__":
-    run_scenario(applications, hidden_values, omitted_values, lapsed_instances, permissions, pauses, unready_canaries)
+    run_scenario(applications, hidden_values, undeliverable_values, excluded_values, lapsed_instances, permissions,
+                 pauses, unready_canaries)

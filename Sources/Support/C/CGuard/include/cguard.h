@@ -26,6 +26,9 @@ int martlet_outlives_terminal(int number);
 /// Creates a file in memory. Swift's Glibc module lacks `memfd_create`.
 int martlet_memory_file(void);
 
+/// Calls `syncfs`, which that module lacks too.
+int martlet_sync_file_system(int descriptor);
+
 // MARK: - The rules for a process tree
 
 enum __attribute__((enum_extensibility(closed))) martlet_tree_event {
@@ -77,8 +80,8 @@ struct martlet_guard_options {
     int death_signal;
     /// Replaces the command's stdin and stdout by /dev/null.
     bool is_quiet;
-    /// Makes the guard the leader of a new process group. The command is only a member, so it can
-    /// still start a session.
+    /// Gives the guard and the command a new process group each. The guard then survives a KILL to
+    /// either of the other groups, and the command can name its group by its own process ID.
     bool has_own_group;
 };
 
