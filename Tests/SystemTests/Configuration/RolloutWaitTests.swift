@@ -52,7 +52,7 @@ struct RolloutWaitTests {
             try await subscribe("web-1,tier=canary", "app/", "--prefix"),
             try await subscribe("web-2", "app/", "--prefix"),
             // This key is a prefix of the staged one.
-            try await subscribe("web-3,tier=canary", "app/p"),
+            try await subscribe("web-3,tier=canary", "app/p", "--allow-empty"),
         ]
         defer { for watch in watches { watch.send(SIGTERM) } }
         try start(to: "tier=canary")

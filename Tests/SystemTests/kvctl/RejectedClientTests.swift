@@ -10,7 +10,8 @@ struct RejectedClientTests {
         let root: Etcdctl = Etcdctl(cluster: cluster, user: "root:secret")
         let commands: [[String]] = [
             ["watch", "/alice/", "--prefix"], ["watch", "/alice/", "--prefix", "--as", "a"],
-            ["run", "/alice/"], ["run", "/alice/", "/alice/more/", "--as", "b"],
+            ["run", "/alice/"],
+            ["run", "/alice/", "/alice/more/", "--optional", "/alice/more/", "--as", "b"],
         ]
         let files: [String] = commands.indices.map { cluster.directory.path + "/\($0).env" }
         func start() throws -> [BackgroundCommand] {
