@@ -56,6 +56,8 @@ final class FleetInstance {
     /// Nil while no program runs.
     var values: FleetValues?
     var loadedAt: Int = 0
+    /// Whether it has served with the values of its last start or reload.
+    var hasServedSinceLoad: Bool = false
     var hangsAt: Int = .max
     var hasReadSinceCheck: Bool = false
     /// Invalidates what was scheduled for an earlier program.

@@ -135,6 +135,7 @@ extension FleetModel {
     {
         instance.values = values
         instance.loadedAt = now
+        instance.hasServedSinceLoad = false
         instance.hangsAt = values.behavior == .hangs ? now : .max
         instance.epoch += 1
         instance.history.append(values.behavior)
@@ -173,6 +174,7 @@ extension FleetModel {
             let serves: Bool = !hangs && !instance.machine.isSick
             let seen: Int = serves == instance.isServing ? repeats : 0
             setServing(serves, instance)
+            if serves { instance.hasServedSinceLoad = true }
             promises?.noteCheck(of: instance)
             check(
                 instance, after: Self.checkInterval, repeats: instance.backlog == nil ? seen + 1 : 0

@@ -175,10 +175,9 @@ final class Promises {
             if hasServed(instance, for: minimumUptime) { noteProof(of: value, by: instance) }
             return
         }
-        let wasServing: Bool = instance.servingChangedAt > instance.loadedAt
         let isOverdue: Bool =
             model.now - instance.loadedAt + FleetModel.checkInterval >= readyTimeout
-        if wasServing || isOverdue { noteFailure(of: instance, with: value) }
+        if instance.hasServedSinceLoad || isOverdue { noteFailure(of: instance, with: value) }
     }
 
     private func noteProof(of value: FleetValue, by instance: FleetInstance) {
