@@ -96,6 +96,8 @@ def empty_store(martlet: Martlet) -> None:
         return "the store was rebuilt" in "".join(states(martlet))
 
     martlet.kvctl("snapshot", "save", "without-keys")
+    # A watch recognizes a new store by its lower revision, which the agent's own first writes must not reach.
+    Gateway(martlet.members["store"]).write("/other/", dict.fromkeys(map(str, range(15)), ""), at_once=1)
     Gateway(martlet.members["store"]).write("/deny/", {"1": "a", "2": "b"})
     template(martlet, contents='{{range ls "/deny"}}{{.Value}}{{end}}')
     martlet.start_agent("a")
