@@ -17,13 +17,17 @@ public struct SubscriberStatus: Equatable, Sendable {
     public var isInRollout = false
     /// Why it failed to apply the latest configuration; empty after a success.
     public var failureReason = ""
+    /// The revision that `failureReason` or `obstacle` is about; otherwise 0.
+    package var triedRevision: Int64 = 0
+    /// What keeps it from applying the latest values, although it has not rejected them.
+    package var obstacle: String = ""
     /// Distinguishes readers of one range under one name, such as an agent's templates and its
     /// Consul clients. Usually empty.
     package var reader: String = ""
     /// Whether `range` is known to be one key.
-    var isKey: Bool = false
+    package var isKey: Bool = false
     /// The record revisions of the rollouts that it has applied.
-    var appliedRollouts: [Int64]?
+    package var appliedRollouts: [Int64]?
     /// The record revisions of the rollouts that alter nothing for its program, whether or not they
     /// select it.
     package var unaffectedBy: [Int64]?
@@ -93,6 +97,8 @@ public struct SubscriberStatus: Equatable, Sendable {
         if isKey { members.append(("isKey", .bool(true))) }
         if !reader.isEmpty { members.append(("reader", .string(reader))) }
         if !failureReason.isEmpty { members.append(("refusal", .string(failureReason))) }
+        if !obstacle.isEmpty { members.append(("obstacle", .string(obstacle))) }
+        if triedRevision > 0 { members.append(("tried", .integer(triedRevision))) }
         if !subscriber.labels.isEmpty {
             let labels = subscriber.labels.sorted { $0.key < $1.key }
             members.append(("labels", .object(labels.map { ($0.key, .string($0.value)) })))
@@ -124,6 +130,9 @@ public struct SubscriberStatus: Equatable, Sendable {
                 case "revision":
                     report.revision =
                         Int64(String(decoding: try reader.readNumber(), as: UTF8.self)) ?? 0
+                case "tried":
+                    report.triedRevision = Int64(String(untrusted: try reader.readNumber())) ?? 0
+                case "obstacle": report.obstacle = String(untrusted: try reader.readString())
                 case "inRollout": report.isInRollout = try reader.readBool()
                 case "isKey": report.isKey = try reader.readBool()
                 case "reader":
@@ -151,6 +160,8 @@ public struct SubscriberStatus: Equatable, Sendable {
             return nil
         }
         self = report
+        // 0.10.0 does not say which revision has failed. It is at most that of the report.
+        if triedRevision == 0, !failureReason.isEmpty { triedRevision = pair.modRevision }
         if range.hasSuffix(readerSuffix) { range.removeLast(readerSuffix.count) }
     }
 

@@ -105,6 +105,20 @@ public actor SubscriberStatusReporter {
         if report != published { publisher.declare(report) }
     }
 
+    /// Like `refresh`, but also says why a revision is not applied. An empty text withdraws that.
+    package func reportObstacle(_ text: String, at revision: Int64) {
+        let published: SubscriberStatus = report
+        report.obstacle = revision > report.revision ? text : ""
+        if !report.obstacle.isEmpty {
+            report.triedRevision = revision
+        } else if report.failureReason.isEmpty {
+            report.triedRevision = 0
+        }
+        guard isPublished else { return }
+        assessProgram()
+        if report != published { publisher.declare(report) }
+    }
+
     private func assessProgram() {
         let program: Program = program.withLock { $0 }
         var unaffectedBy: [Int64] = []
@@ -168,6 +182,8 @@ public actor SubscriberStatusReporter {
     ) async throws(KVClientError) {
         report.revision = revision
         report.failureReason = ""
+        report.obstacle = ""
+        report.triedRevision = 0
         accepted = rollouts
         report.isInRollout = !accepted.isEmpty
         try await publish()
@@ -184,6 +200,8 @@ public actor SubscriberStatusReporter {
         _ reason: String, at revision: Int64 = .max
     ) async throws(KVClientError) {
         report.failureReason = reason.isEmpty ? "no reason was given" : reason
+        report.triedRevision =
+            revision == .max ? max(deliveries.last?.revision ?? 0, report.revision) : revision
         let rollouts = takeRollouts(at: revision)
         report.isInRollout = !rollouts.isEmpty
         let isLater = deliveries.first.map { $0.revision > report.revision } ?? false

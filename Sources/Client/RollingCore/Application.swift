@@ -75,7 +75,7 @@ package struct Application: Sendable {
         /// True if the failed values are the proven version.
         var isCatchUp: Bool?
 
-        var summary: String { "\(instance): \(reason)" }
+        package var summary: String { "\(instance): \(reason)" }
     }
 
     /// The last revision of a prefix that has reached all of its readers. It has no lease.
@@ -87,6 +87,20 @@ package struct Application: Sendable {
         package init(revision: Int64, isOpen: Bool = false) {
             self.revision = revision
             self.isOpen = isOpen
+        }
+    }
+
+    /// What the store keeps of an instance for up to a day after its status has expired.
+    package struct Trace: Equatable, Sendable {
+        package let name: String
+        package let prefixes: [Prefix]
+        /// Revoking it forgets the instance.
+        package let lease: Int64
+
+        package init(name: String, prefixes: [Prefix], lease: Int64) {
+            self.name = name
+            self.prefixes = prefixes
+            self.lease = lease
         }
     }
 
@@ -108,6 +122,8 @@ package struct Application: Sendable {
     package var revision: Int64
     /// By the random ID of the instance's process, with the revision of the last write.
     package var instances: [String: (status: Instance, written: Int64)] = [:]
+    /// By the same ID. They take no part in any decision about a change.
+    package var traces: [String: Trace] = [:]
     /// A permanent key for each turn. One without its instance shows that the turn was lost.
     package var turns: [String: Int64] = [:]
     package var proven: [Prefix: (record: Proven, written: Int64)] = [:]
@@ -125,6 +141,13 @@ package struct Application: Sendable {
 
     package func statuses(except id: String) -> [Instance] {
         instances.compactMap { $0.key == id ? nil : $0.value.status }
+    }
+
+    /// The instances that have vanished without leaving, and have no successor of their name.
+    package var lostInstances: [Trace] {
+        let names: Set<String> = Set(instances.values.map(\.status.name))
+        return traces.filter { instances[$0.key] == nil && !names.contains($0.value.name) }.values
+            .sorted { ($0.name, $0.lease) < ($1.name, $1.lease) }
     }
 
     /// The proven version that a new instance starts with; nil for the newest values.

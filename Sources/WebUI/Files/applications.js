@@ -20,6 +20,7 @@ const keysRead = 10000;
  * @property {string} name
  * @property {Uint8Array} root The prefix of its keys.
  * @property {object[]} instances Their statuses, each with its `options` if it has recorded them.
+ * @property {{name: string, prefixes: string[]}[]} lost The `options` of the instances that have vanished without leaving.
  * @property {{prefix: Uint8Array, revision: number}[]} changed With the last revision before the change.
  * @property {object} [failure]
  * @property {string} [stop] What has stopped its change, according to an instance.
@@ -38,7 +39,7 @@ const keysRead = 10000;
 const lists = (prefixes, prefix) => !Array.isArray(prefixes) || prefixes.includes(toBase64(prefix));
 
 /**
- * Those that have an instance or a stopped change.
+ * Those that have an instance, even a lost one, or a stopped change.
  * @param {AbortSignal | null} signal
  * @returns {Promise<Application[]>}
  */
@@ -49,7 +50,7 @@ export async function readApplications(signal) {
   for (const { key, value, mod_revision: written } of kvs.map(pairOf)) {
     const [name, kind, id] = keyText(key.subarray(appsPrefix.length)).split('/');
     const root = key.subarray(0, key.indexOf(0x2f, appsPrefix.length) + 1);
-    if (!applications.has(name)) applications.set(name, { name, root, instances: [], changed: [] });
+    if (!applications.has(name)) applications.set(name, { name, root, instances: [], lost: [], changed: [] });
     const [application, record] = [applications.get(name), readRecord(value)];
     if (kind === 'failure' && typeof record.reason === 'string') {
       // A higher revision is from before the cluster was rebuilt.
@@ -63,11 +64,13 @@ export async function readApplications(signal) {
     }
     // The keys are in order, so the status has been read.
     if (kind === 'options' && statuses.has(`${name}/${id}`)) statuses.get(`${name}/${id}`).options = record;
+    else if (kind === 'options' && typeof record.name === 'string'
+      && !application.instances.some((each) => each.name === record.name)) application.lost.push(record);
     if (kind === 'proven' && record.isOpen) {
       application.changed.push({ prefix: key.subarray(root.length + 'proven/'.length), revision: Number(record.revision) });
     }
   }
-  return [...applications.values()].filter(({ instances, failure }) => instances.length > 0 || failure);
+  return [...applications.values()].filter(({ instances, lost, failure }) => instances.length + lost.length > 0 || failure);
 }
 
 /** @returns {HTMLElement | null} A remark for a user who may not read all applications. */
@@ -185,7 +188,7 @@ async function undo(application, evidence) {
  * @param {(action: () => Promise<string | false>) => void} act Runs an action, which returns what it has done.
  */
 export function applicationView(application, page, act) {
-  const { name, root, instances, stall } = application;
+  const { name, root, instances, lost, stall } = application;
   const cause = stopCauseOf(application);
   const evidence = evidenceOf(application).filter(({ prefix }) => mayRead(prefixSpan(prefix)));
   const availability = ({ available, unhealthy }) => (available ? 'yes' : unhealthy ? 'no, unhealthy or starting' : 'no');
@@ -206,6 +209,9 @@ export function applicationView(application, page, act) {
         mayWrite(prefixSpan(root)) && button('Retry', () => act(() => retry(application)))),
     ],
     stall && el('p', { class: 'warning' }, `The change has stalled: ${stall}. For the next step, run `,
+      el('code', {}, statusCommand(application))),
+    lost.length > 0 && el('p', { class: 'warning' },
+      `Lost, and perhaps still serving old values: ${lost.map((each) => each.name).join(', ')}. For the next step, run `,
       el('code', {}, statusCommand(application))),
     el('div', { class: 'scroll' }, el('table', {},
       el('thead', {}, el('tr', {}, heads.map((head) => el('th', { scope: 'col' }, head)))),

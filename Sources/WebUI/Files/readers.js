@@ -21,6 +21,7 @@ const maxVersions = 10;
  * @property {string} name
  * @property {number} revision 0 if it is unknown.
  * @property {import('./precedence.js').Rival[]} rivals
+ * @property {boolean} [isLost]
  * @property {boolean} [isStaged] Whether it runs the staged value of the key's rollout.
  * @property {boolean} [mayLagRollout] Whether it runs some staged values, although the key has no rollout.
  */
@@ -32,7 +33,7 @@ const maxVersions = 10;
  * @returns {number}
  */
 function runningRevision({ state, reason, revision = 0, seen = 0, prefixes }, proven) {
-  if (state === 'ready' && !reason) return Math.max(revision, seen);
+  if (['ready', 'starting'].includes(state) && !reason) return Math.max(revision, seen);
   // It reports one revision, but may have started with this prefix's proven version and newer values of another.
   const isAmbiguous = prefixes.length > 1 && revision > proven?.revision;
   return isAmbiguous ? 0 : revision;
@@ -62,7 +63,10 @@ export function readersOf(key, reports, applications, rollout) {
   });
   // An instance with --as is also a subscriber of that name.
   const names = new Set(instances.map(({ name }) => name));
-  return [...instances, ...subscribers.filter(({ name }) => !names.has(name))];
+  const lost = applications.flatMap((application) => application.lost)
+    .filter(({ prefixes }) => listedKeys(prefixes).some((prefix) => startsWith(key, prefix)))
+    .map(({ name }) => ({ name, revision: 0, rivals: [], isLost: true }));
+  return [...instances, ...subscribers.filter(({ name }) => !names.has(name)), ...lost];
 }
 
 /**
@@ -155,7 +159,8 @@ export class ReaderList {
     for (const reader of stable) {
       const { name, revision, mayLagRollout } = reader;
       const staged = mayLagRollout && await stagedAt(revision);
-      result.push({ name, label: this.label(staged || await stableAt(revision)) + await remarkOn(reader) });
+      const label = reader.isLost ? 'Lost, with an unknown version' : this.label(staged || await stableAt(revision));
+      result.push({ name, label: label + await remarkOn(reader) });
     }
     return result;
   }

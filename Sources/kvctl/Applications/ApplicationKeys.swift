@@ -8,8 +8,9 @@ import MartletTextDecoding
 
 /// The argument of `--app`, and the stored form of its `Application`.
 struct ApplicationKeys: ExpressibleByArgument, Equatable, Sendable {
-    /// What the web UI needs of an instance's command line. No other instance reads it.
-    struct Options: Encodable, Sendable {
+    /// What the web UI needs of an instance's command line. It is also the instance's trace.
+    struct Options: Codable, Sendable {
+        let name: String
         /// A later one overrides an earlier one.
         let prefixes: [Data]
         /// The keys of `--put`, which do not exist while the instance is unavailable.
@@ -27,11 +28,12 @@ struct ApplicationKeys: ExpressibleByArgument, Equatable, Sendable {
 
     var all: KeyRange { .prefix(key("")) }
     var failure: [UInt8] { key("failure") }
-    var probe: [UInt8] { key("probe") }
+    var barrier: [UInt8] { key("probe") }
     var retry: [UInt8] { key("retry") }
     var skip: [UInt8] { key("skip") }
     func turn(_ id: String) -> [UInt8] { key("turns/\(id)") }
     private func instance(_ id: String) -> [UInt8] { key("instances/\(id)") }
+    private func options(_ id: String) -> [UInt8] { key("options/\(id)") }
     private func proven(_ prefix: Application.Prefix) -> [UInt8] { key("proven/") + prefix }
     private func key(_ rest: String) -> [UInt8] { Self.root + "\(name)/\(rest)".utf8 }
 
@@ -40,10 +42,12 @@ struct ApplicationKeys: ExpressibleByArgument, Equatable, Sendable {
         return application(pairs, revision)
     }
 
-    /// Like `read`, but fails if the application has neither an instance nor a failure.
+    /// Like `read`, but fails if the application has no instance, not even a lost one, and no failure.
     func readExisting(_ client: KVClient) async throws -> Application {
         let state: Application = try await read(client)
-        guard state.instances.isEmpty, state.failure == nil else { return state }
+        guard state.instances.isEmpty, state.traces.isEmpty, state.failure == nil else {
+            return state
+        }
         throw CommandFailure(
             "no instance of \(name.shellQuoted) is running; check the name, or start one with "
                 + "kvctl run --app \(name.shellQuoted)")
@@ -106,6 +110,11 @@ struct ApplicationKeys: ExpressibleByArgument, Equatable, Sendable {
                 ?? Application.Instance(
                     name: id, state: .unready)
             state.instances[id] = exists ? (status, written) : nil
+        case options(id):
+            let options: Options? = try? JSONDecoder().decode(Options.self, from: pair.value)
+            state.traces[id] = options.map {
+                Application.Trace(name: $0.name, prefixes: $0.prefixes, lease: pair.lease)
+            }
         case turn(id): state.turns[id] = exists ? written : nil
         case proven(prefix):
             // The next instance that is up to date replaces an unreadable record.
@@ -119,15 +128,16 @@ struct ApplicationKeys: ExpressibleByArgument, Equatable, Sendable {
             // A revision from before the cluster was rebuilt would also stop every fix.
             let failedRevision: Int64 = state.failure?.revision ?? 0
             if failedRevision > written { state.failure?.revision = written }
-        case probe: state.probe = written
+        case barrier: state.probe = written
         case retry: state.retry = written
         case skip: state.skip = written
         default: break
         }
     }
 
-    func transaction(_ write: Application.Write, _ options: Options, lease: Int64) -> KVTransaction
-    {
+    func transaction(
+        _ write: Application.Write, _ options: Options, lease: Int64, traceLease: Int64
+    ) -> KVTransaction {
         let id: String = write.id
         var conditions: [KVTransaction.Condition] = [
             .modRevision(of: instance(id), .equal, write.basis.instances[id]?.written ?? 0),
@@ -138,10 +148,12 @@ struct ApplicationKeys: ExpressibleByArgument, Equatable, Sendable {
         }
         var operations: [KVTransaction.Operation] = [
             .put(instance(id), Self.encoded(write.status), lease: lease),
-            .put(key("options/\(id)"), Self.encoded(options), lease: lease),
             write.status.state == .updating
                 ? .put(turn(id), write.status.name) : .delete(.key(turn(id))),
         ]
+        if write.basis.traces[id]?.lease != traceLease {
+            operations.append(.put(self.options(id), Self.encoded(options), lease: traceLease))
+        }
         for (kind, text) in [("stopped", write.stopReason), ("stalled", write.status.stall)] {
             let marker: [UInt8] = key("\(kind)/\(id)")
             operations.append(text.map { .put(marker, $0, lease: lease) } ?? .delete(.key(marker)))

@@ -11,8 +11,12 @@ import MartletSettings
 /// that the turn was lost. An orderly exit deletes that key, unless the turn is lost, and stores
 /// any unreported failure. Only then does it revoke the lease, because the next instance could
 /// otherwise take the failed values.
+///
+/// The instance's trace has a lease of its own, which lasts a day. It shows that the instance is
+/// lost if its status expires, until an orderly exit or a replacement revokes that lease.
 actor ApplicationSession {
     private static let retryPause: Duration = .milliseconds(500)
+    private static let traceSeconds: Int64 = 24 * 60 * 60
 
     nonisolated let id = String(UInt64.random(in: 0 ... .max), radix: 16)
     private let client: KVClient
@@ -21,19 +25,39 @@ actor ApplicationSession {
     private let options: ApplicationKeys.Options
     /// Holds only the lease. The status is part of transactions that `RollingState` decides.
     private let lease: KeyReconciler
+    private let traceLease: KeyReconciler
     private var task: Task<Void, Never>?
+    private var succession: Succession
     private var rejection: KVClientError?
 
     init(
         _ client: KVClient, _ keys: ApplicationKeys, _ registration: RegistrationOptions,
-        prefixes: [[UInt8]]
+        name: String, prefixes: [[UInt8]]
     ) {
         self.client = client
         self.keys = keys
         self.registration = registration
         options = ApplicationKeys.Options(
-            prefixes: prefixes.map { Data($0) }, put: registration.put.map { Data($0.key) })
+            name: name, prefixes: prefixes.map { Data($0) },
+            put: registration.put.map { Data($0.key) })
         lease = KeyReconciler(client, ttlSeconds: registration.ttl.seconds, isManaged: nil)
+        traceLease = KeyReconciler(client, ttlSeconds: Self.traceSeconds, isManaged: nil)
+        succession = Succession(id: id, name: name, ttl: .seconds(registration.ttl.seconds))
+    }
+
+    nonisolated var name: String { options.name }
+
+    /// Forgets the lost instances that this one replaces, once their statuses have expired.
+    func replacePredecessors(in states: AsyncStream<Application>) async {
+        let start: ContinuousClock.Instant = .now
+        for await state in states {
+            for trace in succession.candidates(in: state, at: .now - start) {
+                // Of several new instances, only one succeeds.
+                guard (try? await client.leaseRevoke(trace.lease)) != nil else { continue }
+                succession.hasReplaced = true
+                if trace.name != name { break }
+            }
+        }
     }
 
     /// Checks the permissions without writing. The operations are in the branch of a transaction
@@ -58,16 +82,26 @@ actor ApplicationSession {
     func commit(_ write: Application.Write) async -> Bool? {
         if task == nil {
             lease.declare([])
-            task = Task { [lease] in await lease.run() }
+            traceLease.declare([])
+            task = Task { [lease, traceLease] in
+                async let _ = traceLease.run()
+                await lease.run()
+            }
         }
         var leaseID: Int64 = 0
+        var traceID: Int64 = 0
         do throws(KVClientError) {
             leaseID = try await lease.settle()
-            return try await client.commit(keys.transaction(write, options, lease: leaseID))
-                .succeeded
+            traceID = try await traceLease.settle()
+            return try await client.commit(
+                keys.transaction(write, options, lease: leaseID, traceLease: traceID)
+            ).succeeded
         } catch {
             if error.kind == .refused(.notFound) {
-                lease.noteLoss(ofLease: leaseID)
+                for (holder, id) in [(lease, leaseID), (traceLease, traceID)]
+                where (try? await client.leaseTimeToLive(id).ttl) ?? 0 < 0 {
+                    holder.noteLoss(ofLease: id)
+                }
             } else if error != rejection, !Task.isCancelled {
                 rejection = error
                 Output.printError("cannot report to the other instances: \(error); retrying")
@@ -85,6 +119,7 @@ actor ApplicationSession {
         var operations: [KVTransaction.Operation] = losesTurn ? [] : [.delete(.key(keys.turn(id)))]
         if let failure { operations.append(.put(keys.failure, ApplicationKeys.encoded(failure))) }
         guard (try? await client.commit(KVTransaction(then: operations))) != nil else { return }
+        try? await traceLease.end()
         try? await lease.end()
     }
 }

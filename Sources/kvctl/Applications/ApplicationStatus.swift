@@ -1,5 +1,6 @@
 import KVClient
 import MartletClientCommand
+import MartletJSONCoding
 import MartletRollingCore
 
 /// `kvctl rollout status --app`: shows a rolling change, and with `--wait` waits for its outcome.
@@ -25,9 +26,15 @@ struct ApplicationStatus {
         }
         let change: RollingChange = await wait.change.explained(client, globals)
         let printer: Printer = globals.printer
-        Output.write(
-            printer.format == .json
-                ? printer.jsonLine(change.json(outcome: outcome)) : change.text(printer))
+        let lost: [Reader] = wait.state.lostInstances.map {
+            Reader(lost: $0.name, app: app.name, lease: $0.lease, globals)
+        }
+        if printer.format == .json {
+            let more: [(String, JSON)] = lost.isEmpty ? [] : [("lost", .array(lost.map(\.json)))]
+            Output.write(printer.adding(more).jsonLine(change.json(outcome: outcome)))
+        } else {
+            Output.write(change.text(printer) + TerminalLines.bytes(lost.compactMap(\.lossNotice)))
+        }
         if let outcome, let failure = change.failure(of: outcome, limit: loop.limit) {
             throw failure
         }

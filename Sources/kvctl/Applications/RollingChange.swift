@@ -70,13 +70,16 @@ struct RollingChange {
             "kvctl rollout retry --app \(name.shellQuoted)\(skipsUnready ? " --skip-unready" : "")")
     }
 
-    func textWithTitle(_ printer: Printer) -> [UInt8] {
+    func title(_ printer: Printer) -> [UInt8] {
         var title = TextBuilder()
         title.line("rolling change of --app \(printer.cell(Data(name.utf8)))")
-        return title.bytes + text(printer)
+        return title.bytes
     }
 
-    func text(_ printer: Printer) -> [UInt8] {
+    func text(_ printer: Printer) -> [UInt8] { summary(printer) + table(printer) }
+
+    /// What holds the change, and what to do about it.
+    func summary(_ printer: Printer) -> [UInt8] {
         var head = TextBuilder()
         if let reason = state.stopReason { head.line("STOPPED by \(reason)") }
         for line in causes.flatMap({ $0.lines(printer) }) { head.line(line) }
@@ -93,7 +96,7 @@ struct RollingChange {
             let names: String = unready.joined(separator: ", ")
             head.line("UNREADY or still starting, which counts against --max-unavailable: \(names)")
         }
-        return head.bytes + table(printer)
+        return head.bytes
     }
 
     private func table(_ printer: Printer) -> [UInt8] {

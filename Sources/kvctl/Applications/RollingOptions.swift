@@ -12,8 +12,8 @@ struct RollingOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "The number of instances of --app that may be unavailable together, or a percentage "
-                + "such as 25%. (default: 1)",
+            "The number of instances of --app that may be unavailable together, or a percentage. "
+                + "(default: 25%)",
             valueName: "n"))
     var maxUnavailable: UnavailableLimit?
 
@@ -59,7 +59,19 @@ struct RollingOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "The time between withdrawing the keys of --put, or failing /readyz, and a stop. "
+            "Drain this instance, which an agent has registered, while the program restarts or is "
+                + "unready. kvctl service show lists the IDs.", valueName: "name/id"))
+    var service: ServiceDrain.Target?
+
+    @Option(
+        help: ArgumentHelp(
+            "Key prefix of service instances, for --service. (default: /services/)",
+            valueName: "prefix"))
+    var instances: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "The time between withdrawing --put or --service, or failing /readyz, and a stop. "
                 + "(default: 2s, or 5s with --probes)",
             valueName: "time"))
     var drain: DurationArgument?
@@ -73,16 +85,20 @@ struct RollingOptions: ParsableArguments {
 
     var configuresTurns: Bool {
         maxUnavailable != nil || hasCheck || readyTimeout != nil || drain != nil || probes != nil
+            || service != nil
     }
 
     func validate() throws {
         if app == nil, configuresTurns {
             throw ValidationError(
-                "--max-unavailable, --drain, --probes and the --ready options require --app NAME, "
-                    + "with the same name on every instance")
+                "--max-unavailable, --drain, --probes, --service and the --ready options require "
+                    + "--app NAME, with the same name on every instance")
         }
         if maxUnavailable?.isValid == false {
             throw ValidationError("--max-unavailable must be at least 1, or from 1% to 100%")
+        }
+        if instances != nil, service == nil {
+            throw ValidationError("--instances requires --service")
         }
         try validateProbeURLs()
         if readyCommand == "" { throw ValidationError("--ready-command is empty") }

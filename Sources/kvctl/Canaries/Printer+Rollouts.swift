@@ -5,18 +5,19 @@ import MartletJSONCoding
 import MartletSettings
 
 extension Printer {
-    /// The rollouts, each subscriber's status, and the rolling changes.
+    /// The rollouts, the rolling changes and the readers.
     ///
     /// - Parameters:
     ///   - causes: for the prefixes of rollouts that have failed.
     ///   - outcome: the result of a wait.
     func rollouts(
         _ state: Rollouts.State, _ causes: [[UInt8]: FailedChange], _ changes: [RollingChange],
-        outcome: RolloutOutcome?
+        _ readers: [Reader], outcome: RolloutOutcome?
     ) -> [UInt8] {
         if format == .json {
             var result: [(String, JSON)] = outcome.map { [("outcome", .string($0.rawValue))] } ?? []
             if !changes.isEmpty { result.append(("apps", .array(changes.map { $0.json() }))) }
+            result.append(("readers", .array(readers.map(\.json))))
             return jsonLine(.object(Self.json(state) + result))
         }
         var text = TextBuilder()
@@ -36,23 +37,8 @@ extension Printer {
             for line in causes[entry.rollout.prefix]?.lines(self) ?? [] { text.line(line) }
         }
         if state.entries.isEmpty, changes.isEmpty { text.line("no rollout is in progress") }
-        var lines = AlignedLines()
-        for report in state.reports {
-            let labels = report.subscriber.labels.sorted { $0.key < $1.key }
-                .map { "\($0.key)=\($0.value)" }
-            lines.add([
-                "  " + report.subscriber.name, cell(Data(report.label.utf8)),
-                report.isStarting
-                    ? "starting" : report.revision == 0 ? "" : "revision \(report.revision)",
-                report.isInRollout ? "staged values" + (report.isUnready ? ", not ready" : "") : "",
-                report.failureReason.isEmpty
-                    ? "" : "FAILED: \(cell(Data(report.failureReason.utf8)))",
-                labels.joined(separator: ","),
-            ])
-        }
-        text.raw(Array(lines.text.utf8))
-        for change in changes { text.raw(change.textWithTitle(self)) }
-        return text.bytes
+        for change in changes { text.raw(change.title(self) + change.summary(self)) }
+        return text.bytes + self.readers(readers)
     }
 
     /// What the listing shows of a canary rollout or a rolling change.

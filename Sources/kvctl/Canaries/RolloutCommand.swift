@@ -65,8 +65,10 @@ struct RolloutCommand: AsyncParsableCommand {
 
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show each subscriber's applied revision and failures.",
+            abstract: "Show which readers run the current values, and which keys the others lack.",
             discussion: """
+                Readers are the instances of kvctl run --app, agents, and subscribers with a name.
+
                 With --wait, exits with 0 once all selected subscribers, and at least one, are \
                 ready with the staged values, or the rollout is promoted. Values that affect any \
                 subscriber must affect a selected one. It exits with 1 if a \
@@ -77,7 +79,7 @@ struct RolloutCommand: AsyncParsableCommand {
                 or was reverted for lack of confirmation.
                 """)
 
-        @Argument(help: "The key or key prefix (default: all rollouts).")
+        @Argument(help: "The key or key prefix (default: all keys).")
         var prefix: String?
 
         @Option(help: ArgumentHelp("Show this application's rolling change.", valueName: "name"))
@@ -111,7 +113,7 @@ struct RolloutCommand: AsyncParsableCommand {
             var wait = try await RolloutWait(rollouts, prefix: text, waiting, globals)
             let outcome: RolloutOutcome = try await wait.run()
             let state: Rollouts.State = wait.state.overlapping(wait.entry.rollout.prefix)
-            await write(state, [], outcome, rollouts.client)
+            try await write(state, [], of: text, outcome, rollouts.client)
             try wait.check(outcome)
         }
 
@@ -126,16 +128,35 @@ struct RolloutCommand: AsyncParsableCommand {
         }
 
         private func write(
-            _ state: Rollouts.State, _ changes: [RollingChange], _ outcome: RolloutOutcome?,
-            _ client: KVClient
-        ) async {
+            _ state: Rollouts.State, _ changes: [RollingChange], of text: String,
+            _ outcome: RolloutOutcome?, _ client: KVClient
+        ) async throws {
             var causes: [[UInt8]: FailedChange] = [:]
             for entry in state.entries where !entry.failures.isEmpty {
                 causes[entry.rollout.prefix] = await FailedChange(entry, client, globals)
             }
             var explained: [RollingChange] = []
             for change in changes { explained.append(await change.explained(client, globals)) }
-            Output.write(globals.printer.rollouts(state, causes, explained, outcome: outcome))
+            let readers: [Reader] = try await readers(of: text, client)
+            Output.write(
+                globals.printer.rollouts(state, causes, explained, readers, outcome: outcome))
+        }
+
+        private func readers(of text: String, _ client: KVClient) async throws -> [Reader] {
+            let reports: [ReaderReport] = ReaderReport.all(
+                try await ifPermitted { try await client.subscriberStatuses() },
+                try await ifPermitted { try await ApplicationKeys.readAll(client) })
+            var view = try await ReaderView(
+                of: .ranges(Subtree(text: text).ranges), client, globals)
+            return try await view.readers(reports)
+        }
+
+        private func ifPermitted<Item>(_ read: () async throws -> [Item]) async throws -> [Item] {
+            do {
+                return try await read()
+            } catch let error as KVClientError where error.kind == .refused(.permissionDenied) {
+                return []
+            }
         }
 
         private func show(_ text: String, _ rollouts: Rollouts) async throws {
@@ -143,7 +164,7 @@ struct RolloutCommand: AsyncParsableCommand {
             let prefix: [UInt8] = DirectoryPrefix(text.rawBytes).bytes
             let state: Rollouts.State = all.overlapping(prefix)
             let changes: [RollingChange] = allChanges.filter { $0.overlaps(prefix) }
-            await write(state, changes, nil, rollouts.client)
+            try await write(state, changes, of: text, nil, rollouts.client)
             guard state.entries.isEmpty, changes.isEmpty, let twin = SlashHint.twin(of: prefix)
             else { return }
             guard let other = all.overlapping(twin).entries.first else {
@@ -190,12 +211,15 @@ struct RolloutCommand: AsyncParsableCommand {
             discussion: """
                 Fails unless all selected subscribers, and at least one, have applied the staged \
                 values. Without -m, the change history records the reason of `rollout start`.
+
+                With --wait, it waits for those subscribers, promotes, and then waits for all other \
+                readers, as put --wait does.
                 """)
 
         @Argument(help: "The rollout's key or key prefix.")
         var prefix: String
 
-        @OptionGroup var waiting: WaitOptions
+        @OptionGroup var waiting: WriteWaitOptions
 
         @Flag(
             inversion: .prefixedNo, help: "Promote only values that the subscribers have applied.")
@@ -226,7 +250,8 @@ struct RolloutCommand: AsyncParsableCommand {
 
         func run() async throws {
             var rollouts = Rollouts(try globals.makeClient(reason: reason))
-            var wait = try await RolloutWait(rollouts, prefix: prefix, waiting, globals)
+            let loop: WaitLoop = waiting.options.begin()
+            var wait = try await RolloutWait(rollouts, prefix: prefix, waiting.options, globals)
             if waiting.wait {
                 let outcome: RolloutOutcome = try await wait.run()
                 try wait.check(outcome)
@@ -241,14 +266,20 @@ struct RolloutCommand: AsyncParsableCommand {
                 reason.text = inherited
                 rollouts = Rollouts(try globals.makeClient(reason: reason))
             }
+            let values: WrittenValues = .keys(
+                Dictionary(entry.values.map { (Rollouts.stableKey($0), $0.value) }) { $1 })
+            var arrival: WriteWait? = try await WriteWait(for: values, waiting, loop, globals)
             let count = try await rollouts.promote(entry, atomicity, globals) { try approve(wait) }
-            Output.write(
-                globals.printer.result(
+            let result: (Printer) -> [UInt8] = {
+                $0.result(
                     "promoted \(Words.count(count, "value"))",
                     [
                         ("prefix", .base64(entry.rollout.prefix)),
                         ("promoted", .integer(Int64(count))),
-                    ]))
+                    ])
+            }
+            if arrival?.printsResult != true { Output.write(result(globals.printer)) }
+            try await arrival?.run(globals.printer, result: result)
         }
     }
 

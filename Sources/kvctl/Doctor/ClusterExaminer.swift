@@ -59,6 +59,10 @@ struct ClusterExaminer: Sendable {
             await addLeaderContact(to: &state.members, asking: own)
             if let serving = own.responders.first(where: { $0.response.readFailure == nil }) {
                 state.blockedChanges = await read(BlockedChange.readAll, at: serving.endpoint)
+                let apps = try? await read(ApplicationKeys.readAll, at: serving.endpoint).get()
+                state.lostInstances = (apps ?? []).flatMap { name, application in
+                    application.lostInstances.map { (name, $0) }
+                }
                 state.access = try? await read(ClusterAccess.read, at: serving.endpoint).get()
                 state.rejections = await read(RejectedValues.readAll, at: serving.endpoint)
             }

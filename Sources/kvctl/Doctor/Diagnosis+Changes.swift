@@ -1,8 +1,9 @@
 import KVClient
 import MartletClientCommand
+import MartletRollingCore
 import MartletSettings
 
-/// Rolling changes that have stopped or stalled, and values that subscribers reject.
+/// Rolling changes that have stopped or stalled, values that subscribers reject, and lost instances.
 extension Diagnosis {
     var changes: [Finding] {
         Self.findings(
@@ -11,6 +12,16 @@ extension Diagnosis {
             + Self.findings(
                 cluster.rejections.map { $0.map(Self.finding) }, of: "subscribers",
                 under: "martlet/instances/")
+            + cluster.lostInstances.map(Self.finding)
+    }
+
+    private static func finding(app: String, lost trace: Application.Trace) -> Finding {
+        Finding(
+            check: .changes, verdict: .warning,
+            text:
+                "the instance \(trace.name.shellQuoted) of \(app.shellQuoted) is lost, and may still "
+                + "serve old values. Restore its access; if it is gone for good, forget it",
+            remedies: [Remedy("kvctl lease revoke \(LeaseText.hex(trace.lease))")])
     }
 
     private static func findings(

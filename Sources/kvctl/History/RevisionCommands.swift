@@ -1,4 +1,5 @@
 import ArgumentParser
+import EtcdWire
 import FoundationEssentials
 import KVClient
 import MartletClientCommand
@@ -74,6 +75,8 @@ struct RollbackCommand: AsyncParsableCommand {
 
               kvctl rollback config --to 10m -m "the new limits were wrong"
               kvctl rollback config/app.yaml --to 1234 --dry-run
+
+            \(WriteWaitOptions.discussion)
             """)
 
     @Argument(help: "The key or key prefix.")
@@ -91,9 +94,14 @@ struct RollbackCommand: AsyncParsableCommand {
 
     @OptionGroup var change: ChangeOptions
 
+    @OptionGroup var waiting: WriteWaitOptions
+
     @OptionGroup var globals: GlobalOptions
 
-    func validate() throws { try everything.check(key) }
+    func validate() throws {
+        try everything.check(key)
+        try waiting.check(isDryRun: dryRun)
+    }
 
     func run() async throws {
         let client = try globals.makeClient(reason: change.reason)
@@ -115,17 +123,25 @@ struct RollbackCommand: AsyncParsableCommand {
         try await UnconfirmedChanges(in: Subtree(text: key).ranges, client).checkNone(globals) {
             key, _ in !differing.contains(key)
         }
+        let permanent: [Data: Etcd.KeyValue?] = present.pairs.filter {
+            $0.value.lease == 0 && !$0.key.starts(with: ReservedKeys.start)
+        }
+        var wait: WriteWait? = try await WriteWait(
+            for: WrittenValues(difference, otherwise: permanent), waiting, waiting.options.begin(),
+            globals)
         guard !difference.items.isEmpty else {
             if present.pairs.isEmpty {
                 await SlashHint.note(forHistoryOf: Subtree(text: key), client)
             }
-            if !dryRun { globals.writeIfJSON(Self.json(revision: reader.revision, changed: 0)) }
-            guard !target.isReconstructed else {
-                return Output.note("kvctl: nothing was changed, but \(Self.caveat(about: target))")
-            }
-            return Output.note(
-                "kvctl: nothing \(whole.unknown.isEmpty && leased.isEmpty ? "" : "else ")differs from revision "
-                    + "\(target.revision)")
+            let members: [(String, JSON)] = Self.json(revision: reader.revision, changed: 0)
+            if !dryRun, wait == nil { globals.writeIfJSON(members) }
+            let other: String = whole.unknown.isEmpty && leased.isEmpty ? "" : "else "
+            Output.note(
+                target.isReconstructed
+                    ? "kvctl: nothing was changed, but \(Self.caveat(about: target))"
+                    : "kvctl: nothing \(other)differs from revision \(target.revision)")
+            try await wait?.run(globals.printer) { $0.jsonLine(.object(members)) }
+            return
         }
         try await StoredRules.check(difference.newValues, client, isDryRun: dryRun)
         try change.check(keyCount: difference.items.count)
@@ -139,12 +155,16 @@ struct RollbackCommand: AsyncParsableCommand {
         }
         let writer = try await ChangeWriter(client, change)
         let revision = try await plan.execute(writer, globals)
-        Output.write(
-            globals.printer.awaitingConfirmation(of: writer).result(
+        let printer: Printer = globals.printer.awaitingConfirmation(of: writer)
+        let result: (Printer) -> [UInt8] = {
+            $0.result(
                 "rolled back \(Words.count(difference.items.count, "key")) to revision \(target.revision)",
-                Self.json(revision: revision, changed: difference.items.count)))
+                Self.json(revision: revision, changed: difference.items.count))
+        }
+        if wait?.printsResult != true { Output.write(result(printer)) }
         if target.isReconstructed { Output.note("kvctl: \(Self.caveat(about: target))") }
         writer.printConfirmationHint(globals)
+        try await wait?.run(printer, result: result)
     }
 
     /// What a rollback to a compacted revision cannot know.

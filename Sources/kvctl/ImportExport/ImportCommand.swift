@@ -112,7 +112,7 @@ struct ImportCommand: AsyncParsableCommand {
         guard dryRun || deployedBy == nil else {
             throw ValidationError("--deployed-by requires --dry-run")
         }
-        if dryRun, waiting.wait { throw ValidationError("--dry-run writes nothing; omit --wait") }
+        try waiting.check(isDryRun: dryRun)
     }
 
     func run() async throws {
@@ -124,7 +124,7 @@ struct ImportCommand: AsyncParsableCommand {
                 origin, for: DirectoryPrefix(prefix.rawBytes), files, client)
         }
         var wait: WriteWait? = try await WriteWait(
-            for: .imported(source, prunes: prune), waiting, loop, client, globals)
+            for: .imported(source, prunes: prune), waiting, loop, globals)
         let (plan, difference) = try await plan(source, client)
         try await StoredRules.check(
             plan.changes.lazy.compactMap { change in

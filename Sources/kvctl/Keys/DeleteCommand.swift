@@ -13,6 +13,8 @@ struct DeleteCommand: AsyncParsableCommand {
               kvctl del KEY
               kvctl del config/ --prefix
               kvctl del FIRST END --range
+
+            \(WriteWaitOptions.discussion)
             """)
 
     @OptionGroup var range: RangeArguments
@@ -30,10 +32,13 @@ struct DeleteCommand: AsyncParsableCommand {
 
     @OptionGroup var change: ChangeOptions
 
+    @OptionGroup var waiting: WriteWaitOptions
+
     @OptionGroup var globals: GlobalOptions
 
     func validate() throws {
         try everything.check(range.key)
+        try waiting.check(isDryRun: dryRun)
         if isRange, range.rangeEnd?.isEmpty ?? true {
             throw ValidationError(
                 "--range needs the start and the end of the range; check for an unset variable")
@@ -58,17 +63,23 @@ struct DeleteCommand: AsyncParsableCommand {
         let client = try globals.makeClient(reason: change.reason)
         try await UnconfirmedChanges(in: [range.range], client).checkNone(globals) { $1.isDeletion }
         if dryRun { return try await show(client) }
+        var wait: WriteWait? = try await WriteWait(
+            for: .deleted(range.range), waiting, waiting.options.begin(), globals)
         let writer = try await ChangeWriter(client, change)
         let response = try await writing(check: checkCommand) { () throws(KVClientError) in
             try await writer.delete(request)
         }
-        guard response.deleted > 0 else {
-            Output.write(globals.printer.delete(response))
-            return await range.noteNoMatch(client)
+        let printer: Printer =
+            response.deleted > 0
+            ? globals.printer.awaitingConfirmation(of: writer) : globals.printer
+        if wait?.printsResult != true { Output.write(printer.delete(response)) }
+        if response.deleted > 0 {
+            writer.printConfirmationHint(globals)
+            await StagedOverrides.warn(in: range.range, client)
+        } else {
+            await range.noteNoMatch(client)
         }
-        Output.write(globals.printer.awaitingConfirmation(of: writer).delete(response))
-        writer.printConfirmationHint(globals)
-        await StagedOverrides.warn(in: range.range, client)
+        try await wait?.run(printer) { $0.delete(response) }
     }
 
     private func show(_ client: KVClient) async throws {

@@ -129,8 +129,7 @@ struct PutCommand: AsyncParsableCommand {
             try await PermanentKeys.checkNone(among: [key.rawBytes], flag: "--ttl", client, globals)
         }
         var wait: WriteWait? = try await WriteWait(
-            for: .put(key: key.rawBytes, value: request.value), waiting, waiting.options.begin(),
-            client, globals)
+            for: .keys([request.key: request.value]), waiting, waiting.options.begin(), globals)
         let writer = try await ChangeWriter(client, change)
         var granted: Etcd.LeaseGrantResponse?
         if let ttl { granted = try await client.leaseGrant(ttlSeconds: ttl.seconds) }

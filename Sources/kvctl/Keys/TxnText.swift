@@ -116,11 +116,7 @@ struct TxnText {
                 guard put.value != nil || put.ignoreValue else {
                     throw CommandFailure.usage("in \"\(line)\": the value is missing")
                 }
-                guard !put.waiting.wait else {
-                    throw CommandFailure.usage(
-                        "in \"\(line)\": a transaction cannot wait; afterwards, run kvctl rollout "
-                            + "status --app NAME --wait")
-                }
+                try checkNoWait(put.waiting, in: line)
                 guard put.ttl == nil else {
                     throw CommandFailure.usage(
                         "in \"\(line)\": a transaction cannot grant a lease; use --lease with the ID "
@@ -136,6 +132,7 @@ struct TxnText {
                     throw CommandFailure.usage(
                         "in \"\(line)\": a transaction has no dry run; use get with --count-only")
                 }
+                try checkNoWait(deletion.waiting, in: line)
                 try checkPermanent(deletion.change, in: line)
                 operation.requestDeleteRange = deletion.request
             default:
@@ -147,6 +144,15 @@ struct TxnText {
             throw .usage("in \"\(line)\": \(KVCtl.message(for: error))")
         }
         return operation
+    }
+
+    private static func checkNoWait(_ options: WriteWaitOptions, in line: String)
+        throws(CommandFailure)
+    {
+        guard options.wait else { return }
+        throw .usage(
+            "in \"\(line)\": a transaction cannot wait; afterwards, run kvctl rollout status --app "
+                + "NAME --wait")
     }
 
     private static func checkPermanent(_ change: ChangeOptions, in line: String)

@@ -30,9 +30,10 @@ struct RegistrationOptions: ParsableArguments {
 /// they expire if kvctl is killed, and a `KeyReconciler` writes them again after an outage. A drain
 /// is timed from the store's confirmation of the withdrawal. If it were timed from the request, a
 /// slow store could leave clients sending requests to a program that has stopped.
-actor KeyRegistration {
+actor KeyRegistration: ProgramRegistration {
     private let client: KVClient
     private let options: RegistrationOptions
+    private let globals: GlobalOptions
     private let keys: KeyReconciler
     private let events: AsyncStream<KeyReconciler.Event>
     private var reconciliation: Task<Void, Never>?
@@ -43,15 +44,24 @@ actor KeyRegistration {
     private var withdrawnAt: ContinuousClock.Instant?
     private var isShuttingDown: Bool = false
 
-    init(_ client: KVClient, _ options: RegistrationOptions) {
+    init(_ client: KVClient, _ options: RegistrationOptions, _ globals: GlobalOptions) {
         let (events, log) = AsyncStream<KeyReconciler.Event>.makeStream()
         let names: Set<[UInt8]> = Set(options.put.map(\.key))
         self.client = client
         self.options = options
+        self.globals = globals
         self.events = events
         keys = KeyReconciler(
             client, ttlSeconds: options.ttl.seconds, isManaged: { names.contains($0) },
             report: { log.yield($0) })
+    }
+
+    func prepare() async throws {
+        do {
+            try await options.checkKeys(client, globals)
+        } catch let error as KVClientError where error.isRetryable {
+            // The registration spares a permanent key anyway.
+        }
     }
 
     /// Grants the lease and writes the keys.

@@ -33,7 +33,7 @@ struct LeaseRunCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try globals.makeClient()
-        let keys = KeyRegistration(client, registration)
+        let keys = KeyRegistration(client, registration, globals)
         try await Supervisor.supervise { supervisor in
             do {
                 try await registration.checkKeys(client, globals)

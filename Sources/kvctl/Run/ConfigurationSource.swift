@@ -22,7 +22,7 @@ struct ConfigurationState: Sendable {
 /// Where `kvctl run` gets its values: the cluster or the cache file.
 ///
 /// Other clients may change several prefixes in one transaction, whose parts reach separate watches
-/// at different times. With several prefixes or a probe, an event therefore only triggers a read of
+/// at different times. With several prefixes or a barrier, an event therefore only triggers a read of
 /// all prefixes at one revision, so no state holds half of a transaction. A failed read is
 /// repeated, because no further event may come. The cache file names its prefixes and is ignored if
 /// they differ, so a command does not start with values that were saved for other prefixes.
@@ -43,7 +43,7 @@ struct ConfigurationSource: Sendable {
     let cache: ConfigurationCache?
     /// A key whose change makes the source read the values again. With one, each state also says when
     /// its values were written, which an application's instances and jobs need.
-    var probe: [UInt8]?
+    var barrier: [UInt8]?
     private let triggers:
         (stream: AsyncStream<Void>, continuation: AsyncStream<Void>.Continuation) =
             AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
@@ -74,7 +74,7 @@ struct ConfigurationSource: Sendable {
 
     /// Passes on the current state and then each new one, until the task is cancelled. Call it once.
     func follow(_ take: @escaping @Sendable (Update) -> Void) async {
-        guard prefixes.count == 1, probe == nil else { return await followSeveral(take) }
+        guard prefixes.count == 1, barrier == nil else { return await followSeveral(take) }
         var values = PrefixValues(prefix: prefixes[0])
         for await update in updates(ofPrefix: 0) {
             switch update {
@@ -98,7 +98,7 @@ struct ConfigurationSource: Sendable {
         await withDiscardingTaskGroup { group in
             // A subscriber hears nothing of a promotion, but the proven version must move past it.
             let stable: [KeyRange] = subscriptions.isEmpty ? [] : prefixes.map { .prefix($0) }
-            for range in probe.map({ [KeyRange.key($0)] + stable }) ?? [] {
+            for range in barrier.map({ [KeyRange.key($0)] + stable }) ?? [] {
                 group.addTask {
                     for await _ in client.follow(range).retryingRejections() { reread() }
                 }

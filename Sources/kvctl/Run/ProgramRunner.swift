@@ -19,7 +19,8 @@ struct ProgramRunner {
 
     /// Work in the background. A new task cancels the previous one of its kind.
     private enum Job {
-        case values, application, timer, check, liveness, recall, proven, write, leave, stop
+        case values, application, succession, timer, check, liveness, recall, proven, write, leave,
+            stop
     }
 
     private static let checkInterval: Duration = .seconds(1)
@@ -31,7 +32,7 @@ struct ProgramRunner {
     private let client: KVClient
     private let source: ConfigurationSource
     private let supervisor: Supervisor
-    private let registration: KeyRegistration?
+    private let registration: (any ProgramRegistration)?
     private let application: ApplicationSession?
     private let probes: ProbeStatus?
     private var recorder: OutcomeRecorder
@@ -47,15 +48,23 @@ struct ProgramRunner {
     init(
         _ options: RunCommand, _ client: KVClient, _ source: ConfigurationSource,
         _ supervisor: Supervisor
-    ) {
+    ) throws {
         self.options = options
         self.client = client
         self.source = source
         self.supervisor = supervisor
-        registration =
-            options.registration.put.isEmpty ? nil : KeyRegistration(client, options.registration)
+        if let service = options.rolling.service {
+            registration = try ServiceDrain(client, service, options)
+        } else if !options.registration.put.isEmpty {
+            registration = KeyRegistration(client, options.registration, options.globals)
+        } else {
+            registration = nil
+        }
+        let owner: ProcessIdentity = .current
+        let name: String = source.subscriptions.first?.identity.name ?? "\(owner.host):\(owner.pid)"
         application = options.joinedApp.map {
-            ApplicationSession(client, $0, options.registration, prefixes: source.prefixes)
+            ApplicationSession(
+                client, $0, options.registration, name: name, prefixes: source.prefixes)
         }
         probes = options.rolling.probes.map { _ in ProbeStatus() }
         events = ProgramEvents(debounce: options.debounce?.duration)
@@ -132,11 +141,7 @@ struct ProgramRunner {
     private mutating func initialState(given state: ConfigurationState) async throws -> State {
         await source.noteEmptyPrefixes(of: state)
         try await application?.checkPermissions()
-        do {
-            try await options.registration.checkKeys(client, options.globals)
-        } catch let error as KVClientError where error.isRetryable {
-            // An outage must not prevent the start. The registration spares such a key anyway.
-        }
+        try await registration?.prepare()
         recorder.record(comparison: delivery.comparison(of: state))
         var newest: State.Version?
         var readFailure: CommandFailure?
@@ -163,6 +168,8 @@ struct ProgramRunner {
     /// An outage must not prevent the start, but a missing permission does.
     private mutating func join(isOnline: Bool) async throws -> RollingState<Values>? {
         guard let application, let keys = options.rolling.app else {
+            // `--service` requires `--app`.
+            let registration = registration as? KeyRegistration
             do throws(KVClientError) {
                 if isOnline { try await registration?.start() }
             } catch {
@@ -180,14 +187,18 @@ struct ProgramRunner {
             await polled
             events.send(.other(.drained))
         }
+        let (states, newest) = AsyncStream<Application>.makeStream(
+            bufferingPolicy: .bufferingNewest(1))
+        begin(.succession) { await application.replacePredecessors(in: states) }
         begin(.application) { [client, events] in
-            await keys.follow(client) { events.send(.other(.rolling(.application($0)))) }
+            await keys.follow(client) {
+                events.send(.other(.rolling(.application($0))))
+                newest.yield($0)
+            }
         }
-        let owner: ProcessIdentity = .current
-        let name: String = source.subscriptions.first?.identity.name ?? "\(owner.host):\(owner.pid)"
         return RollingState(
-            id: application.id, name: name, prefixes: source.applicationPrefixes,
-            limit: options.rolling.maxUnavailable ?? .count(1), policy: options.policy)
+            id: application.id, name: application.name, prefixes: source.applicationPrefixes,
+            limit: options.rolling.maxUnavailable ?? .percentage(25), policy: options.policy)
     }
 
     // MARK: - Events

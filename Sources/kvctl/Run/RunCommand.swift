@@ -162,7 +162,11 @@ struct RunCommand: AsyncParsableCommand {
             )
         }
         if rolling.drain != nil, !registers {
-            throw ValidationError("--drain requires --put or --probes")
+            throw ValidationError("--drain requires --put, --service or --probes")
+        }
+        if rolling.service != nil, !registration.put.isEmpty {
+            throw ValidationError(
+                "--put registers the program, and --service names an agent's registration; use one")
         }
         if let signal { try validateReload(by: signal) }
         try validateOptionalPrefixes()
@@ -210,7 +214,9 @@ struct RunCommand: AsyncParsableCommand {
     /// A job only reads its application's proven version, and is none of its instances.
     var joinedApp: ApplicationKeys? { once ? nil : rolling.app }
 
-    private var registers: Bool { !registration.put.isEmpty || rolling.probes != nil }
+    private var registers: Bool {
+        !registration.put.isEmpty || rolling.service != nil || rolling.probes != nil
+    }
 
     var policy: ProgramPolicy {
         let isRolling: Bool = joinedApp != nil
@@ -229,7 +235,7 @@ struct RunCommand: AsyncParsableCommand {
         var source = try ConfigurationSource(
             client, prefixes: prefixes.map { DirectoryPrefix($0.rawBytes).bytes },
             subscriber: delivery.subscriber, cachePath: cache)
-        source.probe = rolling.app?.probe
+        source.barrier = rolling.app?.barrier
         if explain { return try await printExplanation(source) }
         if policy.registers, !rolling.hasCheck {
             Output.printError(
@@ -239,7 +245,7 @@ struct RunCommand: AsyncParsableCommand {
         try await Supervisor.supervise(
             reloadSignals: [SIGHUP, SIGQUIT], stopSignal: stopSignal?.number ?? SIGTERM
         ) { [source] supervisor in
-            var runner = ProgramRunner(self, client, source, supervisor)
+            var runner = try ProgramRunner(self, client, source, supervisor)
             return try await runner.run()
         }
     }

@@ -30,6 +30,8 @@ struct UndoCommand: AsyncParsableCommand {
 
               kvctl undo config --dry-run
               kvctl undo --revision 1234
+
+            \(WriteWaitOptions.discussion)
             """)
 
     /// The change to revert, and how it was chosen.
@@ -77,6 +79,8 @@ struct UndoCommand: AsyncParsableCommand {
 
     @OptionGroup var change: ChangeOptions
 
+    @OptionGroup var waiting: WriteWaitOptions
+
     @OptionGroup var globals: GlobalOptions
 
     var printer: Printer { globals.printer }
@@ -92,6 +96,7 @@ struct UndoCommand: AsyncParsableCommand {
     }
 
     func validate() throws {
+        try waiting.check(isDryRun: dryRun)
         if argument == "" {
             throw ValidationError(
                 "the prefix is empty; check for an unset variable. For a change of any key, omit it"
@@ -132,22 +137,39 @@ struct UndoCommand: AsyncParsableCommand {
         }
         if asks { try ask(difference) }
 
+        var wait: WriteWait? = try await beginWait(for: difference, skipped, client)
         var reason: ReasonOption = change.reason
         if reason.text.isEmpty { reason.text = "undo \(target.change.name)" }
         let author: KVClient = try globals.makeClient(reason: reason)
         let writer: ChangeWriter =
             difference.items.isEmpty ? ChangeWriter(author) : try await ChangeWriter(author, change)
         let written: Int64 = try await write(&plan, reverting: target.change, marker, writer)
-        Output.write(
-            printer.awaitingConfirmation(of: writer).result(
-                result,
-                [
-                    ("revision", .integer(written)),
-                    ("undone_revision", .integer(target.change.revisions.upperBound)),
-                    ("changed", .integer(Int64(difference.items.count))),
-                ]))
+        let members: [(String, JSON)] = [
+            ("revision", .integer(written)),
+            ("undone_revision", .integer(target.change.revisions.upperBound)),
+            ("changed", .integer(Int64(difference.items.count))),
+        ]
+        let printer: Printer = printer.awaitingConfirmation(of: writer)
+        if wait?.printsResult != true { Output.write(printer.result(result, members)) }
         writer.printConfirmationHint(globals)
         await marker.clear()
+        try await wait?.run(printer) { $0.result(result, members) }
+    }
+
+    private func beginWait(
+        for difference: StateDifference, _ skipped: Set<Data>, _ client: KVClient
+    )
+        async throws -> WriteWait?
+    {
+        guard waiting.wait else { return nil }
+        var present: [Data: Etcd.KeyValue?] = [:]
+        for batch in Batches.of(Array(skipped), byteCount: \.count) {
+            let pairs: [Data: Etcd.KeyValue] = try await client.pairs(of: batch)
+            for key in batch { present.updateValue(pairs[key], forKey: key) }
+        }
+        return try await WriteWait(
+            for: WrittenValues(difference, otherwise: present), waiting, waiting.options.begin(),
+            globals)
     }
 
     private func chooseTarget(_ reader: ChangeReader) async throws -> Target {

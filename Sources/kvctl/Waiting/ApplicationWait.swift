@@ -4,59 +4,51 @@ import MartletRollingCore
 
 /// The wait until one application's instances run the stored values.
 ///
-/// It writes the probe key. Each instance then reads its values again, and copies the probe's
-/// revision into its status. Without the probe, an instance that has not seen the change yet would
+/// It writes the barrier key. Each instance then reads its values again, and copies the barrier's
+/// revision into its status. Without the barrier, an instance that has not seen the change yet would
 /// look up to date.
-///
-/// An instance's status also vanishes if only its lease has expired, as after a pause of the store.
-/// One that leaves with older values therefore gets some time to return.
 struct ApplicationWait {
-    private static let returnLimit: Duration = .seconds(15)
-
     let app: ApplicationKeys
     /// The last read.
     private(set) var state: Application
-    /// The probe of the previous wait.
-    private let previousProbe: Int64
-    /// The revision of this wait's probe, once it is written.
-    private var probe: Int64?
-    /// The instances that have left before they were up to date, by ID.
-    private var missing: [String: (name: String, until: ContinuousClock.Instant)] = [:]
+    /// The barrier of the previous wait.
+    private let previousBarrier: Int64
+    /// The revision of this wait's barrier, once it is written.
+    private var barrier: Int64?
+    private var departures: Departures = Departures()
 
     init(_ app: ApplicationKeys, _ state: Application) {
         self.app = app
         self.state = state
-        previousProbe = state.probe
+        previousBarrier = state.probe
+        observeDepartures()
     }
 
+    /// - Parameter client: one without a reason, or the change history would record the barrier.
     mutating func refresh(_ client: KVClient) async throws(KVClientError) {
-        if probe == nil { probe = try await client.put(app.probe, []).header.revision }
-        let earlier: Application = state
+        if barrier == nil { barrier = try await client.put(app.barrier, []).header.revision }
         state = try await app.read(client)
-        for (id, instance) in earlier.instances where !isUpToDate(instance.status) {
-            missing[id] = (instance.status.name, .now + Self.returnLimit)
-        }
-        missing = missing.filter { state.instances[$0.key] == nil }
+        observeDepartures()
+    }
+
+    private mutating func observeDepartures() {
+        let statuses: [Application.Instance] = state.statuses
+        departures.observe(
+            present: Set(statuses.map(\.name)),
+            pending: Set(statuses.filter { !isUpToDate($0) }.map(\.name)))
     }
 
     private func isUpToDate(_ instance: Application.Instance) -> Bool {
-        instance.state == .ready && instance.probe >= probe ?? .max
+        instance.state == .ready && instance.probe >= barrier ?? .max
     }
 
-    /// The instances that may still run older values, although they are not on record.
-    var unchecked: [String] {
-        Set(missing.values.map(\.name)).subtracting(state.statuses.map(\.name)).sorted()
-    }
-
-    private var awaited: [String] {
-        unchecked.filter { name in missing.values.contains { $0.name == name && .now < $0.until } }
-    }
+    private var unchecked: [String] { departures.names }
 
     /// Nil while the change is open.
     var outcome: RolloutOutcome? {
-        switch probe.flatMap(state.outcome(ofProbe:)) {
+        switch barrier.flatMap(state.outcome(ofProbe:)) {
         case nil: nil
-        case .applied: awaited.isEmpty ? .applied : nil
+        case .applied: departures.isAwaitingReturn ? nil : .applied
         case .failed: .failed
         case .aborted: .aborted
         }
@@ -77,9 +69,9 @@ struct ApplicationWait {
 
     /// Whether the instances are up to date only because the latest change was reverted.
     func isChangeReverted(_ client: KVClient) async throws -> Bool {
-        guard let probe else { return false }
+        guard let barrier else { return false }
         return try await RevertCheck(state, client).isLatestChangeReverted(
-            before: probe, since: previousProbe)
+            before: barrier, since: previousBarrier)
     }
 }
 

@@ -17,17 +17,17 @@ struct RevertCheck {
         ranges = Set(state.statuses.flatMap { $0.prefixes ?? [] }).map { .prefix([UInt8]($0)) }
     }
 
-    /// Whether the last change before the probe was reverted. False if the caller may not read it.
+    /// Whether the last change before the barrier was reverted. False if the caller may not read it.
     ///
-    /// - Parameter previous: the probe of the previous wait, which has reported older reverts.
-    func isLatestChangeReverted(before probe: Int64, since previous: Int64) async throws -> Bool {
+    /// - Parameter previous: the barrier of the previous wait, which has reported older reverts.
+    func isLatestChangeReverted(before barrier: Int64, since previous: Int64) async throws -> Bool {
         do {
             let outcomes = ConfirmationOutcomes(try await client.lastWills())
-            let reverts: [Etcd.ChangeRecord] = try await reverts(around: probe, outcomes).filter {
-                $0.kv.modRevision > previous && $0.previousRevision < probe
+            let reverts: [Etcd.ChangeRecord] = try await reverts(around: barrier, outcomes).filter {
+                $0.kv.modRevision > previous && $0.previousRevision < barrier
             }
             guard let reverted = reverts.map(\.previousRevision).max() else { return false }
-            guard try await hasChange(after: reverted, before: probe, outcomes) else {
+            guard try await hasChange(after: reverted, before: barrier, outcomes) else {
                 return true
             }
             Output.note(
@@ -41,8 +41,8 @@ struct RevertCheck {
         }
     }
 
-    /// The reverts in each range, back to its last ordinary change before the probe.
-    private func reverts(around probe: Int64, _ outcomes: ConfirmationOutcomes)
+    /// The reverts in each range, back to its last ordinary change before the barrier.
+    private func reverts(around barrier: Int64, _ outcomes: ConfirmationOutcomes)
         async throws -> [Etcd.ChangeRecord]
     {
         var found: [Etcd.ChangeRecord] = []
@@ -51,7 +51,7 @@ struct RevertCheck {
             while let records = try await log.nextRevision() {
                 if try await isRevert(records[0].kv, records[0].note, outcomes) {
                     found += records
-                } else if records[0].kv.modRevision < probe {
+                } else if records[0].kv.modRevision < barrier {
                     break
                 }
             }

@@ -5,18 +5,25 @@ import MartletJSONCoding
 import MartletRollingCore
 import MartletSettings
 
-/// The wait of `put` and `import`: one `ApplicationWait` for each application that reads the values.
+/// The `--wait` of every command that writes values.
 ///
-/// Those only show that the instances run what the store has for them. The wait therefore also
-/// checks that the store still has the written values, and that no canary rollout hides them.
+/// It awaits the `ReaderView` of the written keys. The instances of an application share a verdict
+/// besides, so an `ApplicationWait` awaits them together. The wait also checks that the store still
+/// has the written values, and that no canary rollout hides them.
 struct WriteWait {
-    private let readers: ReadingApplications
+    private let readers: ReaderSearch
     private let loop: WaitLoop
     private let globals: GlobalOptions
     /// An application stays here if its instances leave, because the values may have ended them.
     private var waits: [ApplicationWait] = []
     /// The readers that have no instance, as after a scale to zero.
     private var idle: [String] = []
+    /// The values right after the write; nil until the wait has begun.
+    private var view: ReaderView?
+    /// The readers outside of applications.
+    private var subscribers: [Reader] = []
+    private var departures: Departures = Departures()
+    private var lost: [Reader] = []
     private var hasBegun: Bool = false
     /// Why the wait has failed, if no application's change has.
     private var obstacle: (any Error)?
@@ -27,19 +34,23 @@ struct WriteWait {
     /// Call this before the write: it fails if a permission is missing. Nil without `--wait`.
     init?(
         for values: WrittenValues, _ options: WriteWaitOptions, _ loop: WaitLoop,
-        _ client: KVClient, _ globals: GlobalOptions
+        _ globals: GlobalOptions
     ) async throws {
         guard options.wait else { return nil }
-        readers = ReadingApplications(values: values, named: options.apps, client: client)
+        readers = ReaderSearch(
+            values: values, named: options.apps, client: try globals.makeClient())
         self.loop = loop
         self.globals = globals
         waits = try await loop.retrying(readers.checkPermissions)
+        let names: Set<String> = Set(
+            try await loop.retrying(readers.readSubscribers).map(\.identity.name))
+        departures.observe(present: names, pending: names)
     }
 
     /// Whether the command's result belongs into the same JSON object as the outcome.
     var printsResult: Bool { globals.writeOut == .json }
 
-    /// Waits, prints the applications' status, and throws unless the values have arrived.
+    /// Waits, prints the readers' status, and throws unless the values have arrived.
     ///
     /// - Parameter result: formats the command's result, if `printsResult`.
     mutating func run(_ printer: Printer, result: (Printer) -> [UInt8]) async throws {
@@ -50,12 +61,27 @@ struct WriteWait {
         if printsResult {
             Output.write(result(printer.adding(json(outcome, changes, failure))))
         } else {
-            Output.write(changes.flatMap { $0.textWithTitle(printer) })
+            Output.write(
+                changes.flatMap { $0.title(printer) + $0.text(printer) }
+                    + printer.readers(subscribers))
         }
+        for notice in lost.compactMap(\.lossNotice) { Output.note("kvctl: warning: \(notice)") }
         if let failure { throw failure }
-        guard !idle.isEmpty else { return }
-        Output.note("kvctl: not checked, because no instance is running: \(Words.list(idle))")
+        let omissions: [(cause: String, names: [String])] = [
+            ("no instance is running", idle), ("they have left", departures.names),
+            ("their values are unknown", names(in: .unknown)),
+        ]
+        for (cause, names) in omissions where !names.isEmpty {
+            Output.note("kvctl: not checked, because \(cause): \(Words.list(names))")
+        }
     }
+
+    private func names(in states: Reader.State...) -> [String] {
+        subscribers.filter { states.contains($0.state) }.map(\.name)
+    }
+
+    /// A subscriber that still has staged values is about to get the stable ones.
+    private var pending: [String] { names(in: .pending, .staged) }
 
     // MARK: - Polling
 
@@ -70,20 +96,31 @@ struct WriteWait {
     }
 
     private var progress: String {
-        waits.map { "\($0.app.name): \($0.progress)" }.joined(separator: "; ")
+        var parts: [String] = waits.map { "\($0.app.name): \($0.progress)" }
+        if !subscribers.isEmpty {
+            let total: String = Words.count(subscribers.count, "subscriber")
+            parts.append("\(names(in: .upToDate).count) of \(total) up to date")
+        }
+        if !pending.isEmpty { parts.append("pending: \(Words.list(pending))") }
+        if departures.isAwaitingReturn { parts.append("gone: \(Words.list(departures.names))") }
+        return parts.joined(separator: "; ")
     }
 
     private mutating func look() async throws -> RolloutOutcome? {
-        if !hasBegun {
+        if view == nil {
             try await checkCanaries()
+            view = try await ReaderView(of: values.scope, client, globals)
+        }
+        try await refreshSubscribers()
+        if !hasBegun {
             try await findReaders()
             hasBegun = true
         }
         for index in waits.indices { try await waits[index].refresh(readers.client) }
         let outcomes: [RolloutOutcome?] = waits.map(\.outcome)
-        if outcomes.contains(.failed) { return .failed }
+        if outcomes.contains(.failed) || !names(in: .rejected).isEmpty { return .failed }
         if outcomes.contains(.aborted) { return .aborted }
-        if outcomes.contains(nil) { return nil }
+        if outcomes.contains(nil) || !pending.isEmpty || departures.isAwaitingReturn { return nil }
 
         // Any of these may have happened during the wait.
         try await checkCanaries()
@@ -97,8 +134,16 @@ struct WriteWait {
         return .aborted
     }
 
-    /// Adds the readers that are new. Fails if there is none, or if one of `--app` is missing.
+    private mutating func refreshSubscribers() async throws {
+        let reports: [ReaderReport] = try await readers.readSubscribers()
+        subscribers = try await view?.readers(reports) ?? []
+        departures.observe(present: Set(subscribers.map(\.name)), pending: Set(pending))
+    }
+
+    /// Adds the applications that are new. Fails if there is no reader, or if one of `--app` is missing.
     private mutating func findReaders() async throws {
+        let vanished: [ReaderReport] = try await readers.readLost()
+        lost = try await view?.readers(vanished) ?? []
         idle = []
         for reader in try await readers.read()
         where !waits.contains(where: { $0.app == reader.app }) {
@@ -109,21 +154,23 @@ struct WriteWait {
             }
         }
         let missing: ApplicationKeys? = readers.named.first { !waits.map(\.app).contains($0) }
-        guard waits.isEmpty || missing != nil else { return }
+        let hasReader: Bool = !waits.isEmpty || !subscribers.isEmpty || departures.isAwaitingReturn
+        guard !hasReader || missing != nil else { return }
         let name: String? = (missing?.name ?? idle.first)?.shellQuoted
         let subject: String =
-            name.map { "no running instance of \($0)" } ?? "no running application"
+            name.map { "no running instance of \($0)" } ?? "no running application or subscriber"
         throw CommandFailure(
             "the values are stored, but \(subject) reads \(values.name). Check the names, or start "
-                + "one with kvctl run --app \(name ?? "NAME"); --wait covers no other readers")
+                + "one with kvctl run --app \(name ?? "NAME")")
     }
 
     /// Fails if some subscribers get a staged value in place of a written one.
     private func checkCanaries() async throws {
         let rollouts = Rollouts(client)
         for entry in try await rollouts.entries() where !entry.rollout.isDraft && !entry.isStopped {
+            let written: Set<Data> = Set(values.scope.filter(entry.values.map(Rollouts.stableKey)))
             let hidden: [Data] = try await rollouts.keysDifferingFromStable(
-                values.select(entry.values, by: Rollouts.stableKey))
+                entry.values.filter { written.contains(Rollouts.stableKey($0)) })
             guard !hidden.isEmpty else { continue }
             let prefix: String = String(rawBytes: entry.rollout.prefix).shellQuoted
             throw CommandFailure(
@@ -147,9 +194,19 @@ struct WriteWait {
 
     private func failure(_ overall: RolloutOutcome, _ changes: [RollingChange]) -> CommandFailure? {
         guard overall != .applied else { return nil }
-        let lines: [String] = zip(waits, changes).compactMap { wait, change in
+        var lines: [String] = zip(waits, changes).compactMap { wait, change in
             outcome(of: wait, overall).flatMap { change.failure(of: $0, limit: loop.limit) }
                 .map { "\(change.name): \($0.text)" }
+        }
+        let rejections: [Reader] = subscribers.filter { $0.state == .rejected }
+        if let first = rejections.first {
+            lines.append(
+                "the values are stored, but have failed on \(Words.list(rejections.map(\.name))) "
+                    + "(\(first.cause)); correct the values, or that reader")
+        } else if overall == .timedOut, !pending.isEmpty {
+            lines.append(
+                "timed out after \(loop.limit); the values are stored, but have not reached "
+                    + "\(Words.list(pending)). To wait only for an application, use --app")
         }
         return CommandFailure(
             lines: lines.isEmpty ? ["timed out after \(loop.limit); the values are stored"] : lines,
@@ -163,8 +220,16 @@ struct WriteWait {
     {
         let apps: [JSON] = zip(waits, changes).map { $1.json(outcome: outcome(of: $0, overall)) }
         let cause: String? = failure.map { ($0 as? CommandFailure)?.text ?? "\($0)" }
-        return [("outcome", .string(overall.rawValue)), ("apps", .array(apps))]
-            + (idle.isEmpty ? [] : [("unchecked", .array(idle.map { .string($0) }))])
-            + (cause.map { [("failure", .string($0))] } ?? [])
+        let unchecked: [JSON] = (idle + departures.names + names(in: .unknown)).map(JSON.string)
+        var members: [(String, JSON)] = [
+            ("outcome", .string(overall.rawValue)), ("apps", .array(apps)),
+        ]
+        let lists: [(name: String, items: [JSON])] = [
+            ("subscribers", subscribers.map(\.json)), ("lost", lost.map(\.json)),
+            ("unchecked", unchecked),
+        ]
+        for (name, items) in lists where !items.isEmpty { members.append((name, .array(items))) }
+        if let cause { members.append(("failure", .string(cause))) }
+        return members
     }
 }

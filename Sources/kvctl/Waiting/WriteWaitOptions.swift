@@ -1,12 +1,11 @@
 import ArgumentParser
 
-/// The flags with which `put` and `import` wait until their values have arrived.
+/// The flags with which a command waits until its values have arrived.
 struct WriteWaitOptions: ParsableArguments {
     static let discussion: String = """
-        With --wait, exits with 0 once all instances of every application (kvctl run --app) that \
-        reads the keys run these values. It exits with 1 if a change has stopped, a canary rollout \
-        hides a key, or no application reads the keys; the values stay stored. It does not cover \
-        readers without --app.
+        With --wait, exits with 0 once all readers that kvctl rollout status lists for the keys \
+        run the result. It exits with 1 if one rejects it, a canary rollout hides a key, or nothing \
+        reads the keys; the change stays stored.
         """
 
     @OptionGroup var options: WaitOptions
@@ -21,5 +20,9 @@ struct WriteWaitOptions: ParsableArguments {
 
     func validate() throws {
         guard wait || apps.isEmpty else { throw ValidationError("--app requires --wait") }
+    }
+
+    func check(isDryRun: Bool) throws {
+        if isDryRun, wait { throw ValidationError("--dry-run writes nothing; omit --wait") }
     }
 }

@@ -70,7 +70,7 @@ struct ConsulRolloutTests {
     {
         let client: BackgroundCommand = try block(query, after: last)
         try await eventually("the query blocks") {
-            try kvctl("rollout status").contains("revision \(last.index) ")
+            try kvctl("rollout status -w json").contains(#""revision":\#(last.index),"#)
         }
         try kvctl(line)
         #expect(try await client.exitCode() == 0)

@@ -25,7 +25,7 @@ struct RolloutCommandTests {
         }
         try await eventually("both run") {
             try harness.kvctl("rollout", "status").output.split(separator: "\n")
-                .count { $0.contains("revision") } == 2
+                .count { $0.contains("up to date") } == 2
         }
         _ = try harness.script("mkdir $DIR/new; printf better > $DIR/new/a")
         #expect(

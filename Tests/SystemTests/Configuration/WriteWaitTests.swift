@@ -12,4 +12,11 @@ struct WriteWaitTests {
     func scenario(name: String) throws {
         try PythonScript.check("programs/write_waits.py", [name, PythonScript.programs])
     }
+
+    @Test(
+        "the status and every wait know all readers, and a turn drains an agent's instance",
+        arguments: ["rejections", "commands", "lost_instances", "drains"])
+    func readers(name: String) throws {
+        try PythonScript.check("programs/readers.py", [name, PythonScript.programs])
+    }
 }

@@ -63,6 +63,18 @@ struct RolloutFeedback {
         return .applied(revision)
     }
 
+    /// Why the first of these files is not up to date; empty if all are.
+    static func obstacle(in files: [String: FileState]) -> String {
+        for (path, state) in files.sorted(by: { $0.key < $1.key }) {
+            switch state {
+            case .upToDate: continue
+            case .failed(let failure): return "\(path): \(failure.text)"
+            case .missingData: return "\(path) waits for missing data"
+            }
+        }
+        return ""
+    }
+
     /// Records that these states have been reported.
     ///
     /// - Parameter update: the update count at that time.

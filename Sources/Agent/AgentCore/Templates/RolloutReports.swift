@@ -125,7 +125,9 @@ final class RolloutReports {
                 try await account.reporter.reportApplied(revision: revision)
             case .failed(let reason, let revision):
                 try await account.reporter.reportFailure(reason, at: revision)
-            case nil: await account.reporter.refresh()
+            case nil:
+                await account.reporter.reportObstacle(
+                    RolloutFeedback.obstacle(in: files), at: account.values.revision)
             }
             accounts[prefix]?.values.settle(files, account.values.updateCount)
             denials[prefix] = nil

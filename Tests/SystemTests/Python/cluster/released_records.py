@@ -171,7 +171,7 @@ def recycled_log(martlet: Martlet) -> None:
 def statuses(martlet: Martlet) -> None:
     start_single(martlet, RELEASE_0_9)
     shown = martlet.kvctl(ROOT, "rollout", "status").stdout
-    for text in "staged values, not ready", "has not been read again by: dock-1", "FAILED":
+    for text in "staged values, not ready", "has not been read again by: dock-1", "rejected":
         assert text in shown, shown
     unpack(RELEASE_0_9, "client")
     martlet.start("mill", [

@@ -63,7 +63,7 @@ def result_of(martlet: Martlet, name: str) -> tuple[int, str]:
 
 
 def applications(martlet: Martlet) -> None:
-    assert "no running application reads /shop/v" in kvctl(martlet, f"put /shop/v 1 {WAIT}", 1)
+    assert "no running application or subscriber reads /shop/v" in kvctl(martlet, f"put /shop/v 1 {WAIT}", 1)
     for key in "/shop/secrets/v", "/other/v", "/shop/mail/v":
         kvctl(martlet, f"put {key} 1")
     for name, prefix in ("web", "/shop/"), ("worker", "/shop/"), ("vault", "/shop/secrets/"), ("other", "/other/"):
@@ -182,7 +182,8 @@ def permissions(martlet: Martlet) -> None:
             (" --app web", 'read permission on prefix "martlet/rollouts/"', "read martlet/rollouts/ --prefix"),
             (" --app web", 'read permission on key "/shop/v"', "read /shop/v"),
             ("", 'read permission on prefix "martlet/apps/"', "read martlet/apps/ --prefix"),
-            ("", 'write permission on key "martlet/apps/worker/probe"', "write martlet/apps/worker/probe")):
+            ("", 'write permission on key "martlet/apps/worker/probe"', "write martlet/apps/worker/probe"),
+            ("", 'read permission on prefix "martlet/instances/"', "read martlet/instances/ --prefix")):
         assert missing in kvctl(martlet, put + flags, 1)
         assert martlet.kvctl(ROOT, "get", "/shop/v", "--raw").stdout == "1"
         kvctl(martlet, f"{ROOT} role grant-permission d {grant}")

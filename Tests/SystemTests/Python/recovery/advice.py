@@ -67,7 +67,13 @@ def background(prefix, *arguments):
 def instance(prefix):
     store.write(prefix, PROFILES)
     background(prefix, "--app", prefix[:-1], "--ttl=1h", "--expand", "--config-profile=test")
-    assert wait_for(lambda: store.read(f"martlet/apps/{prefix}"))
+    assert wait_for(lambda: store.read(f"martlet/apps/{prefix}instances/"))
+
+
+def lost_instance(prefix):
+    instance(prefix)
+    martlet.kill(prefix[:-1])
+    kvctl(f"del --prefix martlet/apps/{prefix}instances/", check=True)
 
 
 def leased_crash(prefix):
@@ -128,6 +134,7 @@ TABLE = {
         Row("FailedChange", [instance, "put {p}application-test.yml 'v: ['", ROTATE, STOPPED], UNDO, ROTATED),
         Row("FailedChange", [instance, as_application("k1", "crash"), STOPPED, ROTATE, "put {p}k1 crash2", "del {p}k2",
                              STOPPED], UNDO, ROTATED),
+        Row("ReaderView", [lost_instance, STATUS], "lease revoke [0-9a-f]+", OLD | PROFILES),
         Row("RollingChange", [instance, "put {p}k1 new", STOPPED], r"rollout retry --app \w+", K1 | PROFILES),
     ],
     "rollouts": [

@@ -31,7 +31,8 @@ def evaluate(page: Page, function: str, *arguments: object) -> object:
     if not page.is_loaded:
         page.load("#/rules")
     return page.evaluate(f"""async (...values) => {{
-        const names = ['applications', 'bytes', 'instances', 'prefixdiff', 'rollouts', 'targets', 'undo'];
+        const names = ['applications', 'bytes', 'instances', 'listing', 'prefixdiff', 'readers', 'rollouts',
+            'subscribers', 'targets', 'undo'];
         const ui = Object.assign({{}}, ...await Promise.all(names.map((name) => import(`./${{name}}.js`))));
         return ({function})(...values);
     }}""", *arguments)
@@ -130,6 +131,30 @@ def applications(page: Page) -> None:
         assert swift == expected, (statuses, failure, swift)
 
 
+def readers(page: Page) -> None:
+    revisions = [int((call("kv/put", {"key": b64("r/key"), "value": b64(value)}) if value else
+                      call("kv/deleterange", {"key": b64("r/key")}))["header"]["revision"]) for value in cases.VERSIONS]
+
+    def stored(record: dict) -> str:
+        numbers = {name: revisions[record[name]] for name in record.keys() & {"revision", "seen"}}
+        keys = {name: list(map(b64, record[name])) for name in record.keys() & {"prefixes"}}
+        return json.dumps({**record, **numbers, **keys})
+
+    for records, expected in cases.READERS:
+        replace("martlet/", {key: stored(record) for key, record in records.items()})
+        swift = {each["name"]: "lost" if each["state"] == "lost" else "other" if each["lacks"] else "current"
+                 for each in kvctl_json("rollout", "status", "r/key")["readers"]}
+        labels = evaluate(page, """async () => {
+            const [key, { signal }] = [ui.utf8('r/key'), new AbortController()];
+            const readers = ui.readersOf(key, await ui.readReports(), await ui.readApplications(null), null);
+            return new ui.ReaderList(key, await ui.readKey(key, '0', signal)).labelled(readers, signal);
+        }""")
+        kinds = {"This value": "current", "Lost, with an unknown version": "lost"}
+        script = {each["name"]: kinds.get(each["label"], "other") for each in labels}
+        assert swift == script == expected, (records, swift, labels)
+    replace("martlet/", {})
+
+
 def comparisons(page: Page) -> None:
     lease = call("lease/grant", {"TTL": 3600})["ID"]
     for source, destination, keys, expected in cases.COMPARISONS:
@@ -148,4 +173,4 @@ def comparisons(page: Page) -> None:
         assert swift == script == expected, (source, destination, keys, result, script)
 
 
-run([targets, widenings, selections, rollouts, instances, applications, comparisons], globals())
+run([targets, widenings, selections, rollouts, instances, applications, readers, comparisons], globals())

@@ -86,3 +86,21 @@ COMPARISONS = [
     ("s/", "s", {"s/a": "1"}, None), ("s/", "s/p/", {"s/a": "1"}, None), ("s/p/", "s/", {"s/p/a": "1"}, None),
     ("", "p/", {"s/a": "1"}, None), ("s/", "", {"s/a": "1"}, None), ("martlet/rollouts/values/s/", "p/", {}, None),
 ]
+
+# The values that the key "r/key" has had, oldest first. In the records below, a revision is an index of this list.
+VERSIONS = ["current", "other", None, "current"]
+INSTANCE = {"name": "web", "available": True, "probe": 0, "prefixes": ["r/"]}
+# The reserved keys, and what each reader that is listed has.
+READERS = [
+    ({"instances/web/r/": {"revision": 0}, "instances/db/r/": {"revision": 3}}, {"web": "current", "db": "current"}),
+    ({"instances/web/r/": {"revision": 1}, "instances/db/r/": {"revision": 2}}, {"web": "other", "db": "other"}),
+    ({"instances/web/r/": {"revision": 1, "refusal": "no"}}, {"web": "other"}),
+    ({"instances/web/r/k": {"revision": 1, "isKey": True}, "instances/db/s/": {"revision": 1}}, {}),
+    ({"apps/shop/instances/1": INSTANCE | {"state": "ready", "revision": 1, "seen": 3}}, {"web": "current"}),
+    ({"apps/shop/instances/1": INSTANCE | {"state": "starting", "revision": 1, "seen": 3}}, {"web": "current"}),
+    ({"apps/shop/instances/1": INSTANCE | {"state": "waiting", "revision": 1, "seen": 3},
+      "instances/web/r/": {"revision": 3, "inApp": True}}, {"web": "other"}),
+    ({"apps/shop/options/1": {"name": "web", "prefixes": ["r/"], "put": []}}, {"web": "lost"}),
+    ({"apps/shop/options/1": {"name": "web", "prefixes": ["r/"], "put": []},
+      "apps/shop/instances/2": INSTANCE | {"state": "ready", "revision": 3}}, {"web": "current"}),
+]

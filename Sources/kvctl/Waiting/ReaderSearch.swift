@@ -1,11 +1,12 @@
 import EtcdWire
 import FoundationEssentials
 import KVClient
+import KVRollouts
 import MartletClientCommand
 import MartletRollingCore
 
-/// Finds the applications that read some written values.
-struct ReadingApplications {
+/// Finds the applications and subscribers that read some written values.
+struct ReaderSearch {
     let values: WrittenValues
     /// The applications of `--app`; empty for all.
     let named: [ApplicationKeys]
@@ -13,6 +14,24 @@ struct ReadingApplications {
 
     /// The applications that have ever read the values, and are still on record.
     func read() async throws(KVClientError) -> [ApplicationWait] {
+        try await readAll().filter { isReader($0.state) }.map { ApplicationWait($0.app, $0.state) }
+    }
+
+    func readLost() async throws(KVClientError) -> [ReaderReport] {
+        try await readAll().flatMap { ReaderReport.lostInstances(of: $0.app.name, $0.state) }
+            .filter { values.concerns($0.range) }
+    }
+
+    /// The other readers, which `--app` leaves out.
+    func readSubscribers() async throws(KVClientError) -> [ReaderReport] {
+        guard named.isEmpty else { return [] }
+        return try await client.subscriberStatuses().filter { !$0.isInApplication }
+            .map(ReaderReport.init).filter { values.concerns($0.range) }
+    }
+
+    private func readAll() async throws(KVClientError) -> [(
+        app: ApplicationKeys, state: Application
+    )] {
         var all: [(app: ApplicationKeys, state: Application)] = []
         if named.isEmpty {
             // Reading only the permitted part could miss an application.
@@ -22,7 +41,7 @@ struct ReadingApplications {
         for app in named where !all.contains(where: { $0.app == app }) {
             all.append((app, try await app.read(client)))
         }
-        return all.filter { isReader($0.state) }.map { ApplicationWait($0.app, $0.state) }
+        return all
     }
 
     private func isReader(_ state: Application) -> Bool {
@@ -59,19 +78,19 @@ struct ReadingApplications {
     /// Returns the readers that have an instance. Fails if the user lacks a permission that the wait needs.
     func checkPermissions() async throws -> [ApplicationWait] {
         var running: [ApplicationWait] = []
-        let remedy: String = named.isEmpty ? ". To wait for fewer applications, use --app" : ""
+        let remedy: String = named.isEmpty ? ". To wait only for some applications, use --app" : ""
         do throws(KVClientError) {
             running = try await read().filter { !$0.state.instances.isEmpty }
             for app in named.isEmpty ? running.map(\.app) : named {
-                try await check(.delete(.key(app.probe)))
+                try await check(.delete(.key(app.barrier)))
             }
+            if named.isEmpty { try await check(.get(.prefix(ReservedKeys.instances))) }
         } catch {
             throw Self.explained(error, remedy: remedy)
         }
         do throws(KVClientError) {
             try await check(.get(.prefix(ReservedKeys.rollouts)))
-            // An import reads its keys before it writes.
-            if case .put(let key, _) = values { try await check(.get(.key(key))) }
+            if let range = values.unreadRange { try await check(.get(range)) }
         } catch {
             throw Self.explained(error, remedy: "")
         }

@@ -1,0 +1,16 @@
+/// How clients find the program of `kvctl run`: by the keys of `--put`, or by those of `--service`.
+protocol ProgramRegistration: Actor {
+    /// Fails if the registration cannot work, as for lack of a permission. An outage is no failure.
+    func prepare() async throws
+
+    /// Puts the program into service or takes it out, in the background. Errors are retried.
+    ///
+    /// - Parameter observe: called with the state in the store, once that agrees.
+    func setRegistered(_ isWanted: Bool, observe: @escaping @Sendable (Bool) -> Void)
+
+    /// Takes the program out of service for good, and returns once it has been out for this long.
+    func drain(for time: Duration) async
+
+    /// Revokes the lease, even if a signal has cancelled the task.
+    func end() async
+}

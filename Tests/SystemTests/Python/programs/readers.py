@@ -1,0 +1,189 @@
+"""Which reader runs which value, according to `rollout status` and to every `--wait`.
+
+Usage: readers.py SCENARIO PROGRAMS
+"""
+
+import base64
+import json
+import re
+import shlex
+import signal
+from pathlib import Path
+
+from agent.starts import define
+from harness.martlet import Martlet, run_scenario
+from harness.processes import wait_for
+from programs.write_waits import WAIT, background, kvctl, result_of, runs, scale_to_zero, start, states
+
+DRAIN = "/services/.override:web:drain:"
+
+
+def view(martlet: Martlet, prefix: str = "/shop/") -> dict[str, list[str]]:
+    readers = json.loads(martlet.kvctl("rollout", "status", prefix, "-w", "json").stdout)["readers"]
+    return {each["name"]: [each["state"], *(base64.b64decode(key).decode() for key in each["lacks"])]
+            for each in readers}
+
+
+def start_agent(martlet: Martlet) -> None:
+    """One template rejects the value "bad" of /shop/v, and another needs /shop/w."""
+    define(martlet, "proxy/templates/all.json", {"templates": [
+        {"contents": '{{key "/shop/v"}}', "destination": str(Path("v").resolve()), "check": "! grep bad {{.src}}"},
+        {"contents": '{{key "/shop/w"}}', "destination": str(Path("w").resolve())}]})
+    martlet.start_agent("proxy")
+    assert wait_for(lambda: view(martlet).get("proxy") == ["up_to_date"])
+
+
+def rejections(martlet: Martlet) -> None:
+    for key in "vw":
+        kvctl(martlet, f"put /shop/{key} 1")
+    start(martlet, "web")
+    start_agent(martlet)
+    # The second is a repeated job, and the others are later changes.
+    for change in "v bad", "v bad", "v bad2", "w 2":
+        assert "have failed on proxy" in kvctl(martlet, f"put /shop/{change} {WAIT}", 1)
+    kvctl(martlet, f"put /shop/w 2 {WAIT} --app web")
+    assert view(martlet) == {"web": ["up_to_date"], "proxy": ["rejected", "/shop/v", "/shop/w"]}
+
+    # An earlier rejection does not fail the fix.
+    martlet.processes["proxy"].send_signal(signal.SIGSTOP)
+    background(martlet, "wait", f"put /shop/v 2 {WAIT}")
+    assert wait_for(lambda: "pending: proxy" in martlet.log("wait"))
+    martlet.processes["proxy"].send_signal(signal.SIGCONT)
+    assert result_of(martlet, "wait")[0] == 0 and Path("v").read_text() == runs("web") == "2"
+
+    assert "pending: proxy" in kvctl(martlet, "del /shop/w --wait --timeout 1s", 4)
+    assert wait_for(lambda: "waits for missing data" in kvctl(martlet, "rollout status /shop/w"))
+    assert view(martlet, "/shop/v")["proxy"] == ["up_to_date"]
+
+
+def commands(martlet: Martlet) -> None:
+    for key in "vw":
+        kvctl(martlet, f"put /shop/{key} 1")
+    first = json.loads(kvctl(martlet, "get /shop/v -w json"))["header"]["revision"]
+    start(martlet, "web")
+    background(martlet, "files", "watch /shop/ --prefix --as files --env env")
+    assert wait_for(lambda: "files" in view(martlet))
+
+    def check(line: str, value: str) -> None:
+        result = json.loads(martlet.kvctl(*shlex.split(f"{line} {WAIT} -w json")).stdout)
+        assert result["outcome"] == "applied" and [each["name"] for each in result["subscribers"]] == ["files"]
+        assert runs("web") == value and Path("env").read_text() == (f"V={value}\n" if value else "") + "W=1\n", line
+
+    check("put /shop/v 2 -m reason", "2")
+    assert "reason" not in kvctl(martlet, "blame martlet/")
+    check("undo", "1")
+    check("del /shop/v", "")
+    for _ in range(2):
+        check(f"rollback /shop/ --to {first}", "1")
+    kvctl(martlet, "rollout start /shop/v 3 --to name=files")
+    assert wait_for(lambda: view(martlet) == {"files": ["staged", "/shop/v"], "web": ["up_to_date"]})
+    check("rollout promote /shop/v", "3")
+
+    # Neither an equal value nor a compaction makes a subscriber look outdated.
+    check("put /shop/v 3", "3")
+    kvctl(martlet, f"compaction {json.loads(kvctl(martlet, 'put /other 1 -w json'))['header']['revision']}")
+    check("put /shop/v 3", "3")
+    check("put /shop/v 4", "4")
+
+    kvctl(martlet, "rollout start /shop/v web-crash --to name=files")
+    assert "web: the change has stopped" in kvctl(martlet, f"rollout promote /shop/v {WAIT}", 1)
+    for line in "del /shop/v", "undo", "rollback /shop/ --to 1":
+        kvctl(martlet, f"{line} --dry-run --wait", 2)
+
+
+def lease_of(martlet: Martlet, name: str) -> str:
+    pairs = json.loads(kvctl(martlet, "get --prefix martlet/apps/web/instances/ -w json"))["kvs"]
+    return next(f"{each['lease']:x}" for each in pairs if json.loads(base64.b64decode(each["value"]))["name"] == name)
+
+
+def lost_instances(martlet: Martlet) -> None:
+    def lose(name: str, end: signal.Signals) -> None:
+        martlet.processes[name].send_signal(end)
+        kvctl(martlet, f"lease revoke {lease_of(martlet, name)}")
+
+    def lost() -> list[str]:
+        return [name for name, (state, *_) in view(martlet).items() if state == "lost"]
+
+    kvctl(martlet, "put /shop/v 1")
+    for name in "abcd":
+        start(martlet, name, app="web")
+    scale_to_zero(martlet, "d")
+    assert lost() == []
+    lose("c", signal.SIGSTOP)
+    assert lost() == ["c"]
+    notice = kvctl(martlet, f"put /shop/v 2 {WAIT}")
+    forget = re.search(r"c of web is lost: .* run: kvctl (lease revoke \w+)", notice)[1]
+    assert forget in kvctl(martlet, "rollout status --app web")
+    assert forget in martlet.kvctl("doctor", check=False).stdout
+    # Even a forgotten instance returns, and can be lost again.
+    kvctl(martlet, forget)
+    assert lost() == []
+    martlet.processes["c"].send_signal(signal.SIGCONT)
+    assert wait_for(lambda: states(martlet, "web").get("c") == "ready") and runs("c") == "2"
+
+    # Each new instance replaces one, and prefers its own name.
+    for name in "bc":
+        lose(name, signal.SIGKILL)
+        martlet.kill(name)
+    assert lost() == ["b", "c"]
+    start(martlet, "c", app="web")
+    assert wait_for(lambda: kvctl(martlet, "get --prefix martlet/apps/web/options/ --keys-only").count("options") == 3)
+    assert lost() == ["b"]
+    start(martlet, "e", app="web")
+    assert wait_for(lambda: lost() == [])
+
+
+def drains(martlet: Martlet) -> None:
+    def status() -> str:
+        return json.loads(kvctl(martlet, "service show web -w json"))["instances"][0]["status"]
+
+    def drain() -> str:
+        return martlet.kvctl("get", "--prefix", DRAIN, "--print-value-only").stdout.strip()
+
+    def run() -> None:
+        background(martlet, "web", "run /shop/ --app web --as web --min-uptime 0 --drain 0 --ttl 5s --service web/node "
+                                   "--ready-command 'test ! -e $V.slow' -- sleep 1200")
+        assert wait_for(lambda: states(martlet, "web") == {"web": "ready"})
+
+    kvctl(martlet, "put /shop/v 1")
+    check = {"script": f"test ! -e {Path('down').resolve()} || exit 2", "interval": "1s"}
+    define(martlet, "node/services/web.json", {"service": {"name": "web", "port": 1, "check": check}})
+    martlet.start_agent("node")
+    assert wait_for(lambda: "passing" in martlet.kvctl("service", "show", "web", check=False).stdout)
+    run()
+
+    # The turn lasts until the agent's own check passes.
+    Path("2.slow").touch()
+    background(martlet, "wait", f"put /shop/v 2 {WAIT}")
+    assert wait_for(lambda: status() == "maintenance")
+    Path("down").touch()
+    assert wait_for(lambda: "(critical)" in kvctl(martlet, "service show web"))
+    Path("2.slow").unlink()
+    assert wait_for(lambda: status() == "critical")
+    kvctl(martlet, "rollout status --app web --wait --timeout 1s", 4)
+    Path("down").unlink()
+    assert result_of(martlet, "wait")[0] == 0 and status() == "passing"
+
+    # An operator's drain outlasts a turn, whether it was written before or during it.
+    kvctl(martlet, "service drain web node -m before")
+    kvctl(martlet, f"put /shop/v 3 {WAIT}")
+    assert drain() == "before"
+    kvctl(martlet, "service resume web node")
+    Path("4.slow").touch()
+    background(martlet, "wait", f"put /shop/v 4 {WAIT}")
+    assert wait_for(drain)
+    kvctl(martlet, "service drain web node -m during")
+    Path("4.slow").unlink()
+    assert result_of(martlet, "wait")[0] == 0 and drain() == "during"
+    kvctl(martlet, "service resume web node")
+
+    Path("5.slow").touch()
+    kvctl(martlet, "put /shop/v 5")
+    assert wait_for(drain)
+    martlet.kill("web")
+    assert wait_for(lambda: status() == "passing")
+    assert wait_for(lambda: not martlet.kvctl("get", "--prefix", "/services/.owner:").stdout)
+
+
+if __name__ == "__main__":
+    run_scenario(rejections, commands, lost_instances, drains)
