@@ -18,6 +18,7 @@ struct ApplicationKeys: ExpressibleByArgument, Equatable, Sendable {
     }
 
     static let root: [UInt8] = ReservedKeys.start + "apps/".utf8
+    private static let pausePerInstance: Duration = .milliseconds(1)
 
     let name: String
 
@@ -73,23 +74,27 @@ struct ApplicationKeys: ExpressibleByArgument, Equatable, Sendable {
         }.sorted { $0.app.name < $1.app.name }
     }
 
-    /// Passes on each new state, until the task is cancelled.
+    /// Passes on the newest state after each change, until the task is cancelled.
+    ///
+    /// Every instance sees every other's writes, and its work for one state grows with their number.
+    /// So does the pause between two states, or a large application would spend its time on states
+    /// that are already outdated.
     func follow(_ client: KVClient, _ take: (Application) -> Void) async {
+        let backlog: Backlog = Backlog()
+        async let _ = backlog.fill(
+            from: client.follow(all).retryingRejections {
+                Output.printError("\($0); changes wait until \(name)'s keys are readable")
+            })
         var state = Application()
-        let updates = client.follow(all).retryingRejections {
-            Output.printError("\($0); changes wait until \(name)'s keys are readable")
-        }
-        for await update in updates {
-            switch update {
-            case .state(let pairs, let revision): state = application(pairs, revision)
-            case .changes(let events, _):
-                for event in events {
-                    decode(event.kv, exists: event.type == .put, into: &state)
-                    state.revision = event.kv.modRevision
-                }
-            case .interrupted, .resumed: continue
+        for await _ in backlog.arrivals {
+            guard let changes = backlog.take() else { continue }
+            if changes.isWholeState { state = Application() }
+            for event in changes.events.values {
+                decode(event.kv, exists: event.type == .put, into: &state)
             }
+            state.revision = changes.revision
             take(state)
+            try? await Task.sleep(for: Self.pausePerInstance * state.instances.count)
         }
     }
 
