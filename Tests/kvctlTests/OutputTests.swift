@@ -83,6 +83,9 @@ struct OutputTests {
 
     @Test("strings in JSON are escaped, and an event's bytes come as text or in base64")
     func commandLines() {
+        #expect(
+            JSON.array([.integer(.min), .integer(0), .unsigned(.max)]).text
+                == "[-9223372036854775808,0,18446744073709551615]")
         #expect(JSON.string("a\"\\\n\u{1}").text == #""a\"\\\n\u0001""#)
         var event = Etcd.Event()
         event.kv = kv("k", "")

@@ -1,7 +1,7 @@
 import MartletByteCoding
 
 /// A JSON value for output. Object properties keep their order, so that output is deterministic.
-package indirect enum JSON: Equatable {
+package enum JSON: Equatable {
     case null
     case bool(Bool)
     case integer(Int64)
@@ -33,17 +33,13 @@ package indirect enum JSON: Equatable {
         switch self {
         case .null: out.append(contentsOf: "null".utf8)
         case .bool(let value): out.append(contentsOf: (value ? "true" : "false").utf8)
-        case .integer(let value): out.append(contentsOf: String(value).utf8)
-        case .unsigned(let value): out.append(contentsOf: String(value).utf8)
+        case .integer(let value):
+            if value < 0 { out.append(UInt8(ascii: "-")) }
+            Self.appendDigits(value.magnitude, to: &out)
+        case .unsigned(let value): Self.appendDigits(value, to: &out)
         case .number(let value): out.append(contentsOf: String(value).utf8)
         case .string(let value): Self.appendQuoted(value.utf8, to: &out)
-        case .array(let elements):
-            out.append(UInt8(ascii: "["))
-            for (index, element) in elements.enumerated() {
-                if index > 0 { out.append(UInt8(ascii: ",")) }
-                element.append(to: &out)
-            }
-            out.append(UInt8(ascii: "]"))
+        case .array(let elements): Self.appendArray(elements, to: &out) { $0.append(to: &$1) }
         case .object(let members):
             out.append(UInt8(ascii: "{"))
             for (index, member) in members.enumerated() {
@@ -56,23 +52,57 @@ package indirect enum JSON: Equatable {
         }
     }
 
-    /// Appends UTF-8 bytes as a quoted and escaped JSON string.
-    package static func appendQuoted(_ text: some Sequence<UInt8>, to out: inout [UInt8]) {
-        out.append(UInt8(ascii: "\""))
-        for byte in text {
-            switch byte {
-            case UInt8(ascii: "\""): out.append(contentsOf: "\\\"".utf8)
-            case UInt8(ascii: "\\"): out.append(contentsOf: "\\\\".utf8)
-            case UInt8(ascii: "\n"): out.append(contentsOf: "\\n".utf8)
-            case UInt8(ascii: "\r"): out.append(contentsOf: "\\r".utf8)
-            case UInt8(ascii: "\t"): out.append(contentsOf: "\\t".utf8)
-            case 0..<0x20, 0x7f:
-                let digits = String(byte, radix: 16)
-                out.append(contentsOf: (byte < 0x10 ? "\\u000" : "\\u00").utf8)
-                out.append(contentsOf: digits.utf8)
-            default: out.append(byte)
-            }
+    /// Appends an array whose elements the caller encodes.
+    @inlinable
+    package static func appendArray<Element>(
+        _ elements: [Element], to out: inout [UInt8], _ append: (Element, inout [UInt8]) -> Void
+    ) {
+        out.append(UInt8(ascii: "["))
+        for index in elements.indices {
+            if index > 0 { out.append(UInt8(ascii: ",")) }
+            append(elements[index], &out)
         }
+        out.append(UInt8(ascii: "]"))
+    }
+
+    private static func appendDigits(_ value: UInt64, to out: inout [UInt8]) {
+        if value >= 10 { appendDigits(value / 10, to: &out) }
+        out.append(UInt8(ascii: "0") + UInt8(value % 10))
+    }
+
+    /// Appends UTF-8 bytes as a quoted and escaped JSON string.
+    @inlinable
+    package static func appendQuoted(_ text: some Sequence<UInt8>, to out: inout [UInt8]) {
+        if text.withContiguousStorageIfAvailable({ appendQuoted(buffer: $0, to: &out) }) == nil {
+            Array(text).withUnsafeBufferPointer { appendQuoted(buffer: $0, to: &out) }
+        }
+    }
+
+    @usableFromInline
+    static func appendQuoted(buffer: UnsafeBufferPointer<UInt8>, to out: inout [UInt8]) {
         out.append(UInt8(ascii: "\""))
+        var rest: UnsafeBufferPointer<UInt8> = buffer
+        while let special = rest.firstIndex(where: needsEscape) {
+            out.append(contentsOf: UnsafeBufferPointer(rebasing: rest[..<special]))
+            out.append(contentsOf: escape(rest[special]).utf8)
+            rest = UnsafeBufferPointer(rebasing: rest[(special + 1)...])
+        }
+        out.append(contentsOf: rest)
+        out.append(UInt8(ascii: "\""))
+    }
+
+    private static func needsEscape(_ byte: UInt8) -> Bool {
+        byte < 0x20 || byte == 0x7f || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\")
+    }
+
+    private static func escape(_ byte: UInt8) -> String {
+        switch byte {
+        case UInt8(ascii: "\""): "\\\""
+        case UInt8(ascii: "\\"): "\\\\"
+        case UInt8(ascii: "\n"): "\\n"
+        case UInt8(ascii: "\r"): "\\r"
+        case UInt8(ascii: "\t"): "\\t"
+        default: (byte < 0x10 ? "\\u000" : "\\u00") + String(byte, radix: 16)
+        }
     }
 }

@@ -87,7 +87,7 @@ extension JSONNode {
         }
 
         /// Larger objects get an index.
-        private static let maxUnindexedCount: Int = 8
+        private static let maxUnindexedCount: Int = 16
 
         package private(set) var members: [Member] = []
         private var index: [[UInt8]: Int] = [:]
@@ -103,13 +103,21 @@ extension JSONNode {
             }
         }
 
-        package subscript(name: [UInt8]) -> JSONNode? {
-            guard members.count > Self.maxUnindexedCount else {
-                return members.last { $0.name == name }?.value
-            }
-            return index[name].map { members[$0].value }
+        package subscript(name: [UInt8]) -> JSONNode? { name.withUnsafeBufferPointer(value) }
+
+        package subscript(name: String) -> JSONNode? {
+            var name: String = name
+            return name.withUTF8(value)
         }
 
-        package subscript(name: String) -> JSONNode? { self[Array(name.utf8)] }
+        private func value(named name: UnsafeBufferPointer<UInt8>) -> JSONNode? {
+            let position: Int? =
+                members.count > Self.maxUnindexedCount
+                ? index[Array(name)]
+                : members.indices.last {
+                    members[$0].name.count == name.count && members[$0].name.elementsEqual(name)
+                }
+            return position.map { members[$0].value }
+        }
     }
 }

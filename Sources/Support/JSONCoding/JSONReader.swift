@@ -174,7 +174,8 @@ package struct JSONReader {
             case UInt8(ascii: "\""):
                 text.append(contentsOf: bytes[pieceStart..<offset])
                 offset += 1
-                guard String(validating: text, as: UTF8.self) != nil else {
+                let isASCII: Bool = text.allSatisfy { $0 < 0x80 }
+                guard isASCII || String(validating: text, as: UTF8.self) != nil else {
                     throw fault("the string is not valid UTF-8", at: start)
                 }
                 return text
