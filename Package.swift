@@ -343,7 +343,8 @@ let package = Package(
                 "KVClient", "KVDiscovery", "Logging", "MartletAgentCore", "MartletConfigDocuments",
                 "MartletConsulRecords", "MartletFilePlanning", "MartletLineDiff",
                 "MartletProcessSupport",
-                "MartletTestSupport", "MartletTextDecoding", "NIOCore", "NIOHTTP1", "NIOPosix",
+                "MartletTestSupport", "MartletTextDecoding", "NIOCore", "NIOEmbedded", "NIOHTTP1",
+                "NIOPosix",
             ]),
         tests("Tests/Agent/FilePlanningTests", ["MartletFilePlanning"]),
         tests(

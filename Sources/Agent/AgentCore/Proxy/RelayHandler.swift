@@ -8,16 +8,37 @@ final class RelayHandler: ChannelDuplexHandler {
 
     private var partner: RelayHandler?
     private var context: ChannelHandlerContext?
-    private var wantsRead = false
+    private var wantsRead: Bool = false
+    /// What has arrived before there is a partner; nil from then on. The handler asks for nothing
+    /// that early, but SwiftNIO empties the socket's buffer as soon as the peer has finished sending.
+    private var early: [ByteBuffer]?
+    private var isInputClosed: Bool = false
+    private var begin: ((any Channel, RelayHandler) -> Void)?
 
-    /// Joins two channels of the same event loop.
-    static func join(_ first: any Channel, _ second: any Channel) throws {
-        let left = RelayHandler()
-        let right = RelayHandler()
-        left.partner = right
-        right.partner = left
-        try first.pipeline.syncOperations.addHandler(left)
-        try second.pipeline.syncOperations.addHandler(right)
+    /// The half of an accepted connection.
+    ///
+    /// - Parameter begin: is called when the channel becomes active. Until then it cannot be
+    ///   distinguished from a closed channel.
+    init(begin: @escaping (any Channel, RelayHandler) -> Void) {
+        early = []
+        self.begin = begin
+    }
+
+    private init(partner: RelayHandler) { self.partner = partner }
+
+    /// Starts to relay to a channel of the same event loop. Closes both if one has closed.
+    func join(_ channel: any Channel) {
+        let other: RelayHandler = RelayHandler(partner: self)
+        guard context?.channel.isActive == true, let early = early.take(),
+            (try? channel.pipeline.syncOperations.addHandler(other)) != nil
+        else {
+            context?.close(promise: nil)
+            return channel.close(promise: nil)
+        }
+        partner = other
+        for buffer in early { other.context?.writeAndFlush(NIOAny(buffer), promise: nil) }
+        if isInputClosed { other.close(.output) }
+        readAgain()
     }
 
     func handlerAdded(context: ChannelHandlerContext) { self.context = context }
@@ -27,20 +48,27 @@ final class RelayHandler: ChannelDuplexHandler {
         partner = nil
     }
 
+    func channelActive(context: ChannelHandlerContext) {
+        context.fireChannelActive()
+        begin.take()?(context.channel, self)
+    }
+
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        early?.append(unwrapInboundIn(data))
         partner?.context?.write(NIOAny(unwrapInboundIn(data)), promise: nil)
     }
 
     func channelReadComplete(context: ChannelHandlerContext) { partner?.context?.flush() }
 
     func channelInactive(context: ChannelHandlerContext) {
-        partner?.context?.close(promise: nil)
+        partner?.close(.all)
         context.fireChannelInactive()
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if event as? ChannelEvent == .inputClosed {
-            partner?.context?.close(mode: .output, promise: nil)
+            isInputClosed = true
+            partner?.close(.output)
         }
         context.fireUserInboundEventTriggered(event)
     }
@@ -56,10 +84,20 @@ final class RelayHandler: ChannelDuplexHandler {
 
     func read(context: ChannelHandlerContext) {
         // Apply backpressure while the other channel is not writable.
-        if partner?.context?.channel.isWritable ?? true {
+        if early == nil, partner?.context?.channel.isWritable ?? true {
             context.read()
         } else {
             wantsRead = true
+        }
+    }
+
+    /// A peer that has finished sending still waits for the rest of its response, which SwiftNIO would
+    /// drop in either mode.
+    private func close(_ mode: CloseMode) {
+        guard let context else { return }
+        guard isInputClosed else { return context.close(mode: mode, promise: nil) }
+        context.writeAndFlush(wrapOutboundOut(ByteBuffer())).assumeIsolated().whenComplete { _ in
+            context.close(mode: mode, promise: nil)
         }
     }
 

@@ -35,16 +35,16 @@ package final class TCPProxy: Sendable {
         on eventLoops: any EventLoopGroup, _ clients: ClientBudget
     ) async throws -> any Channel {
         // Each client also needs a connection to an instance.
-        try await ServerBootstrap.listener(on: eventLoops, clients, descriptorsEach: 2)
-            .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
+        // One loop serves a port, because handing a connection to another thread costs a wake-up.
+        // SwiftNIO sets `TCP_NODELAY` on the listener, whose connections inherit it.
+        try await ServerBootstrap.listener(on: eventLoops.next(), clients, descriptorsEach: 2)
             .childChannelOption(.allowRemoteHalfClosure, value: true)
-            // Do not read from the client until the upstream connection is established.
-            .childChannelOption(.autoRead, value: false)
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try channel.pipeline.syncOperations.addHandler(
-                        OnceActive {
-                            clients.isAdmitted($0) ? self.begin($0) : $0.close(promise: nil)
+                        RelayHandler { client, relay in
+                            clients.isAdmitted(client)
+                                ? self.begin(client, relay) : client.close(promise: nil)
                         })
                 }
             }
@@ -94,7 +94,7 @@ package final class TCPProxy: Sendable {
 
     // MARK: - Connections
 
-    private func begin(_ client: any Channel) {
+    private func begin(_ client: any Channel, _ relay: RelayHandler) {
         guard state.withLock({ $0.budget.begin(at: .now) }) else {
             log.warning(
                 "rejected a connection: the proxy is at max_connections or max_new_per_second",
@@ -103,11 +103,13 @@ package final class TCPProxy: Sendable {
         }
         client.closeFuture.whenComplete { _ in self.state.withLock { $0.budget.end() } }
         let key = client.remoteAddress?.ipAddress ?? ""
-        connect(client, key, tried: [])
+        connect(client, relay, key, tried: [])
     }
 
     /// Tries the instances in turn until one accepts the connection.
-    private func connect(_ client: any Channel, _ key: String, tried: Set<ExactText>) {
+    private func connect(
+        _ client: any Channel, _ relay: RelayHandler, _ key: String, tried: Set<ExactText>
+    ) {
         guard let instance = state.withLock({ $0.pool.take(key: key, wasTried: tried.contains) })
         else {
             log.warning(
@@ -116,27 +118,30 @@ package final class TCPProxy: Sendable {
             return client.close(promise: nil)
         }
         let id = instance.id
-        ClientBootstrap(group: client.eventLoop)
+        let bootstrap: ClientBootstrap = ClientBootstrap(group: client.eventLoop)
             .connectTimeout(TimeAmount(definition.connectTimeout))
-            .channelOption(.tcpOption(.tcp_nodelay), value: 1)
             .channelOption(.allowRemoteHalfClosure, value: true)
-            .channelOption(.autoRead, value: false)
-            .connect(host: instance.host, port: instance.port)
-            .whenComplete { result in
-                switch result {
-                case .success(let server): self.join(client, server, id)
-                case .failure:
-                    self.state.withLock { state in
-                        state.pool.fail(id)
-                        state.pool.release(id)
-                    }
-                    guard client.isActive else { return }
-                    self.connect(client, key, tried: tried.union([id.exact]))
-                }
+        // The resolver would take even an IP address to another thread.
+        let connecting: EventLoopFuture<any Channel> =
+            (try? SocketAddress(ipAddress: instance.host, port: instance.port)).map {
+                bootstrap.connect(to: $0)
             }
+            ?? bootstrap.connect(host: instance.host, port: instance.port)
+        connecting.assumeIsolated().whenComplete { result in
+            switch result {
+            case .success(let server): self.join(relay, server, id)
+            case .failure:
+                self.state.withLock { state in
+                    state.pool.fail(id)
+                    state.pool.release(id)
+                }
+                guard client.isActive else { return }
+                self.connect(client, relay, key, tried: tried.union([id.exact]))
+            }
+        }
     }
 
-    private func join(_ client: any Channel, _ server: any Channel, _ id: String) {
+    private func join(_ relay: RelayHandler, _ server: any Channel, _ id: String) {
         let identity = ObjectIdentifier(server)
         state.withLock { state in
             state.pool.succeed(id)
@@ -149,32 +154,6 @@ package final class TCPProxy: Sendable {
                 if state.channels[id.exact]?.isEmpty == true { state.channels[id.exact] = nil }
             }
         }
-        do {
-            try RelayHandler.join(client, server)
-            for channel in [client, server] {
-                channel.setOption(.autoRead, value: true).whenSuccess { channel.read() }
-            }
-            if !client.isActive { server.close(promise: nil) }
-        } catch {
-            client.close(promise: nil)
-            server.close(promise: nil)
-        }
-    }
-}
-
-/// Runs a callback when the channel becomes active. Until then it cannot be distinguished from a
-/// closed channel.
-private final class OnceActive: ChannelInboundHandler, RemovableChannelHandler {
-    typealias InboundIn = ByteBuffer
-
-    private let begin: (any Channel) -> Void
-
-    init(_ begin: @escaping (any Channel) -> Void) { self.begin = begin }
-
-    func channelActive(context: ChannelHandlerContext) {
-        let channel = context.channel
-        context.fireChannelActive()
-        context.pipeline.syncOperations.removeHandler(context: context, promise: nil)
-        begin(channel)
+        relay.join(server)
     }
 }
