@@ -27,7 +27,6 @@ package actor Agent {
 
     private let client: KVClient
     private let settings: AgentSettings
-    private let eventLoops: any EventLoopGroup
     private let registrar: Registrar
     private let monitor: HealthMonitor
     private let templates: TemplateEngine
@@ -47,7 +46,6 @@ package actor Agent {
     ) {
         self.client = client
         self.settings = settings
-        self.eventLoops = eventLoops
         let machine = settings.machine
         let registrar = Registrar(client, settings, log: log)
         clients = dns.clients
@@ -192,7 +190,7 @@ package actor Agent {
     private func serveHTTP() async {
         let server: AgentServer? = await httpPort.bind { @Sendable address in
             try await AgentServer.open(
-                host: address.host, port: address.port, self, on: self.eventLoops)
+                host: address.host, port: address.port, self, on: self.client.eventLoops)
         }
         await server?.run()
     }

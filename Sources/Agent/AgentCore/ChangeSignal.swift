@@ -53,7 +53,10 @@ final class ChangeSignal: Sendable {
     private func arm(_ state: inout State, _ deadline: NIODeadline?) {
         state.timer?.task.cancel()
         state.timer = deadline.map { deadline in
-            let loop = MultiThreadedEventLoopGroup.singleton.any()
+            // A timer on another loop would wake its thread.
+            let loop: any EventLoop =
+                MultiThreadedEventLoopGroup.currentEventLoop
+                ?? MultiThreadedEventLoopGroup.singleton.any()
             let task = loop.scheduleTask(deadline: deadline) {
                 let now = NIODeadline.now()
                 self.resume { $0 <= now }

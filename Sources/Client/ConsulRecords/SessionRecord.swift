@@ -34,7 +34,11 @@ package struct SessionRecord: Equatable, Sendable {
     /// Decodes a key below `ConsulKeys.sessions`.
     package init(_ stored: Etcd.KeyValue) {
         let fields = JSONNode.Object(stored)
-        id = String(untrusted: stored.key.dropFirst(ConsulKeys.sessions.count))
+        id = stored.key.withUnsafeBytes {
+            String(
+                untrusted: UnsafeRawBufferPointer(rebasing: $0.dropFirst(ConsulKeys.sessions.count))
+            )
+        }
         name = fields.string("Name") ?? ""
         node = fields.string("Node") ?? ""
         lockDelayNanoseconds = fields.integer("LockDelay") ?? 0

@@ -82,8 +82,12 @@ final class ConsulAPI: Sendable {
 
     /// Consul merges repeated slashes. 308 keeps a client from turning a write into a read.
     private static func redirect(_ head: HTTPRequestHead) -> HTTPReply? {
-        let path = head.uri.prefix { $0 != "?" }
-        guard path.contains("//") else { return nil }
+        let bytes: Substring.UTF8View = head.uri.utf8.prefix { $0 != UInt8(ascii: "?") }
+        let slash: UInt8 = UInt8(ascii: "/")
+        guard zip(bytes, bytes.dropFirst()).contains(where: { $0 == slash && $1 == slash }) else {
+            return nil
+        }
+        let path: Substring = Substring(bytes)
         var response = HTTPReply(
             text: "", head.method == .GET ? .movedPermanently : .permanentRedirect)
         let location = path.replacing(/\/{2,}/, with: "/") + head.uri[path.endIndex...]

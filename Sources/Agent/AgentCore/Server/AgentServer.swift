@@ -5,6 +5,9 @@ import NIOHTTP1
 import NIOPosix
 
 /// The agent's HTTP server.
+///
+/// It runs on the event loop of the store's client. A thread's wake-up costs more than the work of a
+/// small request, and a read that only passes through to the store then needs no other thread.
 package struct AgentServer: Sendable {
     private typealias Connection = NIOAsyncChannel<NIOHTTPServerRequestFull, HTTPServerResponsePart>
 
@@ -63,7 +66,9 @@ package struct AgentServer: Sendable {
 
     /// Serves a connection, and cancels a blocking query if the client disconnects.
     private func serve(_ connection: Connection) async {
-        let responding = Task { await respond(on: connection) }
+        let responding = Task(executorPreference: EventLoopExecutor(connection.channel.eventLoop)) {
+            await respond(on: connection)
+        }
         connection.channel.closeFuture.whenComplete { _ in responding.cancel() }
         await withTaskCancellationHandler {
             await responding.value
@@ -77,9 +82,12 @@ package struct AgentServer: Sendable {
         let isAdmitted: Bool = clients.isAdmitted(connection.channel)
         try? await connection.executeThenClose { requests, out in
             for try await request in requests {
-                let response: HTTPReply =
+                let response: HTTPReply = await EventLoopExecutor.offLoop(
+                    if: !StoreRoutes.isBrief(request.head)
+                ) {
                     isAdmitted
-                    ? await router.respond(request) : await router.respondToOverflow(request)
+                        ? await router.respond(request) : await router.respondToOverflow(request)
+                }
                 var head = HTTPResponseHead(
                     version: request.head.version, status: response.status,
                     headers: response.headers)

@@ -271,6 +271,25 @@ def keys(api):
     api.put("kv/large", b"x" * (512 << 10))
 
 
+def large_listing(api):
+    """Its index moves with every key, although the agent reads only the first of each large subtree."""
+    names = [f"deep/{group}/{number:03}" for group in "abc" for number in range(300)]
+    for start in range(0, len(names), 60):
+        api.put("txn", json.dumps([{"KV": {"Verb": "set", "Key": name}} for name in names[start:start + 60]]))
+    path = "kv/deep/?keys&separator=/"
+    last = api.get(path)
+    assert last.json == ["deep/a/", "deep/b/", "deep/c/"] and api.get("kv/deep/?keys").json == names
+    for method, key in ("PUT", "b/200"), ("DELETE", "b/200"), ("DELETE", "a/250"), ("PUT", "c/299"):
+        api.put("kv/unrelated", key)
+        assert api.get(path).index == last.index, key
+        waiting = api.block(path, last.index)
+        assert api.call(method, "kv/deep/" + key, method).status == 200
+        changed = waiting.result()
+        assert changed.index > last.index and changed.json == last.json, key
+        last = changed
+    api.call("DELETE", "kv/deep/?recurse")
+
+
 def content(path, response):
     """Consul lists a service's tags in random order."""
     if path == "catalog/services":
@@ -346,5 +365,5 @@ def await_node(martlet):
 
 
 if __name__ == "__main__":
-    run_contract(node_checks, external, local_health, registration, health, filters, cluster, keys, blocking, errors,
-                 settle=await_node)
+    run_contract(node_checks, external, local_health, registration, health, filters, cluster, keys, large_listing,
+                 blocking, errors, settle=await_node)

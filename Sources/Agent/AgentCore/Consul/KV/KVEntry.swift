@@ -1,5 +1,6 @@
 import FoundationEssentials
 import KVClient
+import MartletByteCoding
 import MartletConsulRecords
 import MartletJSONCoding
 
@@ -10,19 +11,77 @@ struct KVEntry: Equatable, Sendable {
     var pair: Etcd.KeyValue
     var flags: UInt64 = 0
     var lock = LockRecord()
+}
 
-    func json(withValue: Bool = true) -> JSON {
-        let session: [(String, JSON)] = lock.holder.map { [("Session", .string($0.session))] } ?? []
-        let fields: [(String, JSON)] = [
-            ("LockIndex", .integer(lock.index)), ("Key", .string(pair.keyText)),
-            ("Flags", .unsigned(flags)),
-            ("Value", pair.value.isEmpty || !withValue ? .null : .base64(pair.value)),
-        ]
-        let indexes: [(String, JSON)] = [
-            ("CreateIndex", .integer(pair.createRevision)),
-            ("ModifyIndex", .integer(pair.modRevision)),
-        ]
-        return .object(fields + session + indexes)
+extension KVEntry {
+    /// Joins a key with its flags and its lock.
+    init(_ pair: Etcd.KeyValue, flags: Etcd.KeyValue?, lock: Etcd.KeyValue?) {
+        self.pair = pair
+        // Flags apply only to the version of the key that was written with them.
+        if let flags, flags.modRevision == pair.modRevision {
+            self.flags = UInt64(flags.valueText) ?? 0
+        }
+        if let lock, let record = LockRecord(lock, of: pair) {
+            self.lock = record
+            self.pair.modRevision = max(pair.modRevision, lock.modRevision)
+        }
+    }
+
+    /// Joins keys with their flags and their locks. All three lists must be in ascending order.
+    static func joining(
+        _ pairs: [Etcd.KeyValue], flags: [Etcd.KeyValue], locks: [Etcd.KeyValue]
+    ) -> [KVEntry] {
+        var flags: ArraySlice<Etcd.KeyValue> = flags[...]
+        var locks: ArraySlice<Etcd.KeyValue> = locks[...]
+        return pairs.map { pair in
+            KVEntry(
+                pair, flags: take(pair.key, under: ConsulKeys.flags, from: &flags),
+                lock: take(pair.key, under: ConsulKeys.locks, from: &locks))
+        }
+    }
+
+    /// Removes the records up to that of a key, and returns that one.
+    private static func take(
+        _ key: Data, under family: [UInt8], from records: inout ArraySlice<Etcd.KeyValue>
+    ) -> Etcd.KeyValue? {
+        while let record = records.first {
+            let (isBefore, isSame): (Bool, Bool) = record.key.withUnsafeBytes { stored in
+                let own = UnsafeRawBufferPointer(rebasing: stored.dropFirst(family.count))
+                return key.withUnsafeBytes {
+                    (own.lexicographicallyPrecedes($0), own.elementsEqual($0))
+                }
+            }
+            guard isBefore || isSame else { return nil }
+            records.removeFirst()
+            if isSame { return record }
+        }
+        return nil
+    }
+
+    /// Appends Consul's encoding. A tree has too many keys to build a `JSON` value for each.
+    func appendJSON(withValue: Bool = true, to out: inout [UInt8]) {
+        out.append(contentsOf: #"{"LockIndex":"#.utf8)
+        JSON.integer(lock.index).append(to: &out)
+        out.append(contentsOf: #","Key":"#.utf8)
+        JSON.string(pair.keyText).append(to: &out)
+        out.append(contentsOf: #","Flags":"#.utf8)
+        JSON.unsigned(flags).append(to: &out)
+        if pair.value.isEmpty || !withValue {
+            out.append(contentsOf: #","Value":null"#.utf8)
+        } else {
+            out.append(contentsOf: #","Value":""#.utf8)
+            Base64.append(pair.value.withUnsafeBytes { [UInt8]($0) }[...], to: &out)
+            out.append(UInt8(ascii: "\""))
+        }
+        if let session = lock.holder?.session {
+            out.append(contentsOf: #","Session":"#.utf8)
+            JSON.string(session).append(to: &out)
+        }
+        out.append(contentsOf: #","CreateIndex":"#.utf8)
+        JSON.integer(pair.createRevision).append(to: &out)
+        out.append(contentsOf: #","ModifyIndex":"#.utf8)
+        JSON.integer(pair.modRevision).append(to: &out)
+        out.append(UInt8(ascii: "}"))
     }
 }
 
@@ -41,22 +100,10 @@ struct StoredKeys: Sendable {
         for pair in found { pairs[Array(pair.key)] = pair }
     }
 
-    func entry(_ key: [UInt8]) -> KVEntry? { pairs[key].map(entry) }
-
-    /// Joins a key with its flags and its lock.
-    func entry(_ pair: Etcd.KeyValue) -> KVEntry {
-        var entry = KVEntry(pair: pair)
-        guard !pairs.isEmpty else { return entry }
-        // Flags apply only to the version of the key that was written with them.
-        if let flags = pairs[ConsulKeys.flags + pair.key], flags.modRevision == pair.modRevision {
-            entry.flags = UInt64(flags.valueText) ?? 0
+    func entry(_ key: [UInt8]) -> KVEntry? {
+        pairs[key].map {
+            KVEntry($0, flags: pairs[ConsulKeys.flags + key], lock: pairs[ConsulKeys.locks + key])
         }
-        if let stored = pairs[ConsulKeys.locks + pair.key], let lock = LockRecord(stored, of: pair)
-        {
-            entry.lock = lock
-            entry.pair.modRevision = max(pair.modRevision, stored.modRevision)
-        }
-        return entry
     }
 
     func isAlive(_ holder: LockRecord.Holder) -> Bool {

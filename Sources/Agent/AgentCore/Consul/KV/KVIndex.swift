@@ -14,8 +14,10 @@ struct KVIndex {
         let staged: Int
 
         init(_ snapshot: KVSnapshot) {
-            count = snapshot.entries.count
-            newestRevision = snapshot.entries.lazy.map(\.pair.modRevision).max() ?? 0
+            count = snapshot.entries.count + snapshot.skippedCount
+            newestRevision = snapshot.entries.reduce(snapshot.newestRevision) {
+                max($0, $1.pair.modRevision)
+            }
             var hasher = Hasher()
             for pair in snapshot.staged.pairs {
                 hasher.combine([UInt8](pair.key))
@@ -78,6 +80,11 @@ struct KVIndex {
         tracked[selection] = next
         note(selection)
         return next.index
+    }
+
+    /// The newest mod revision in the last result of a selection; 0 if it is unknown.
+    func newestRevision(of selection: KVSelection) -> Int64 {
+        tracked[selection]?.fingerprint.newestRevision ?? 0
     }
 
     /// The index of a snapshot for a client that has another result with a higher index than the one

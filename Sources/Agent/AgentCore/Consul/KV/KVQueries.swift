@@ -4,6 +4,7 @@ import KVRollouts
 import Logging
 import MartletConsulRecords
 import NIOCore
+import Synchronization
 
 /// Serves reads of keys and sessions from the store, and holds their blocking queries.
 ///
@@ -24,14 +25,15 @@ actor KVQueries {
 
     private struct Query: Hashable {
         let selection: KVSelection
+        let separator: [UInt8]
         let allowsStale: Bool
     }
 
     /// A read in flight, which queries woken by the same change share.
-    private final class SharedRead {
+    private final class SharedRead: Sendable {
         let after: ChangeSignal?
         let finished = ChangeSignal()
-        var result: Result<Reading, ConsulError>?
+        let result: Mutex<Result<Reading, ConsulError>?> = Mutex(nil)
 
         init(after: ChangeSignal?) { self.after = after }
     }
@@ -75,9 +77,10 @@ actor KVQueries {
     // MARK: - Queries
 
     func query(
-        _ selection: KVSelection, _ options: BlockingOptions, allowsStale: Bool
+        _ selection: KVSelection, separator: [UInt8] = [], _ options: BlockingOptions,
+        allowsStale: Bool
     ) async throws(ConsulError) -> Reading {
-        let query = Query(selection: selection, allowsStale: allowsStale)
+        let query = Query(selection: selection, separator: separator, allowsStale: allowsStale)
         var reading: Reading = try await read(query, after: nil)
         guard options.index > 0 else { return reading }
         // An index that is ahead of the store comes from another cluster.
@@ -86,7 +89,7 @@ actor KVQueries {
             let hasOwnIndex: Bool =
                 subscriber == nil && selection.kind == .key && !reading.snapshot.entries.isEmpty
             if reading.index < options.index,
-                try await differs(reading, selection, at: options.index)
+                try await differs(reading, query, at: options.index)
             {
                 if hasOwnIndex { break }
                 reading.index = index.raise(to: reading.snapshot, selection)
@@ -106,12 +109,13 @@ actor KVQueries {
     /// Whether a client with a higher index than the result's may have another result: from another
     /// agent, from before a restore, or from a rollout that has ended without a trace.
     private func differs(
-        _ reading: Reading, _ selection: KVSelection, at revision: Int64
+        _ reading: Reading, _ query: Query, at revision: Int64
     ) async throws(ConsulError) -> Bool {
         guard subscriber == nil else { return true }
         do {
             let earlier: KVSnapshot = try await store.read(
-                selection, revision: revision, isSerializable: reading.staleness != nil)
+                query.selection, skipping(for: query), revision: revision,
+                isSerializable: reading.staleness != nil)
             return !KVIndex.areEqual(earlier, reading.snapshot)
         } catch {
             guard error.kind == .refused(.outOfRange) else { throw ConsulError(store: error) }
@@ -157,16 +161,24 @@ actor KVQueries {
 
     // MARK: - Reads
 
+    private func skipping(for query: Query) -> KVStore.Skipping {
+        guard !query.separator.isEmpty else { return KVStore.Skipping() }
+        return KVStore.Skipping(
+            separator: query.separator,
+            likelyNewestRevision: index.newestRevision(of: query.selection))
+    }
+
     private func read(_ query: Query) async throws(ConsulError) -> Reading {
         let selection = query.selection
+        let skipping: KVStore.Skipping = skipping(for: query)
         let sent = NIODeadline.now()
         index.note(selection)
         let nextChange: ChangeSignal = signals.next(selection)
         var confirmed: KVSnapshot?
         if !query.allowsStale {
-            confirmed = try await store.readSettled(selection, as: subscriber)
+            confirmed = try await store.readSettled(selection, skipping, as: subscriber)
         } else if await probe.reachesLeader() {
-            confirmed = try? await store.readSettled(selection, as: subscriber)
+            confirmed = try? await store.readSettled(selection, skipping, as: subscriber)
         }
         let snapshot: KVSnapshot
         var staleness: TimeAmount?
@@ -175,7 +187,7 @@ actor KVQueries {
             probe.confirm(sent: sent, revision: snapshot.revision)
         } else {
             hasServedStale = true
-            snapshot = try await store.readStale(selection, as: subscriber)
+            snapshot = try await store.readStale(selection, skipping, as: subscriber)
             staleness =
                 probe.contact.staleness(of: snapshot.revision, at: .now()) ?? .nanoseconds(.max)
         }
@@ -191,7 +203,7 @@ actor KVQueries {
         var shared: SharedRead?
         while true {
             if !query.allowsStale { try probe.checkContact() }
-            if let result = shared?.result { return try result.get() }
+            if let result = shared?.result.withLock({ $0 }) { return try result.get() }
             guard !Task.isCancelled else {
                 throw ConsulError(.internalServerError, "the request was cancelled")
             }
@@ -220,16 +232,20 @@ actor KVQueries {
         if let signal, let shared = reads[query], shared.after === signal { return shared }
         let shared = SharedRead(after: signal)
         if signal != nil { reads[query] = shared }
-        Task {
-            do throws(ConsulError) {
-                shared.result = .success(try await readInTurn(query))
-            } catch {
-                shared.result = .failure(error)
-            }
-            if reads[query] === shared { reads[query] = nil }
-            shared.finished.fire()
-        }
+        Task(executorPreference: EventLoopExecutor.current) { await self.complete(shared, query) }
         return shared
+    }
+
+    private func complete(_ shared: SharedRead, _ query: Query) async {
+        let result: Result<Reading, ConsulError>
+        do throws(ConsulError) {
+            result = .success(try await readInTurn(query))
+        } catch {
+            result = .failure(error)
+        }
+        shared.result.withLock { $0 = result }
+        if reads[query] === shared { reads[query] = nil }
+        shared.finished.fire()
     }
 
     // MARK: - Changes

@@ -23,12 +23,17 @@ struct KVRoutes: Sendable {
         let selection = KVSelection(key: key, kind: kind)
         try checkExposed(selection)
         guard isRead else { return try await write(request, selection) }
+        let separator: [UInt8] =
+            kind == .names ? Array((request["separator"] ?? request["seperator"] ?? "").utf8) : []
         let reading = try await queries.query(
-            selection, BlockingOptions(request), allowsStale: request.has("stale"))
+            selection, separator: separator, BlockingOptions(request),
+            allowsStale: request.has("stale"))
         var snapshot: KVSnapshot = reading.snapshot
         try snapshot.revealEnds(
             on: sessions.node, kind: kind, isConsistent: request.has("consistent"))
-        return Self.response(snapshot, selection, request).indexed(reading)
+        return await EventLoopExecutor.offLoop(if: snapshot.isLarge) {
+            Self.response(snapshot, selection, separator, request).indexed(reading)
+        }
     }
 
     private func checkExposed(_ selection: KVSelection) throws(ConsulError) {
@@ -42,7 +47,8 @@ struct KVRoutes: Sendable {
     // MARK: - Reads
 
     private static func response(
-        _ snapshot: KVSnapshot, _ selection: KVSelection, _ request: ConsulRequest
+        _ snapshot: KVSnapshot, _ selection: KVSelection, _ separator: [UInt8],
+        _ request: ConsulRequest
     ) -> HTTPReply {
         guard let first = snapshot.entries.first else {
             let isRoot = selection.kind == .names && selection.key.isEmpty
@@ -50,8 +56,10 @@ struct KVRoutes: Sendable {
         }
         switch selection.kind {
         case .names:
-            let separator = Array((request["separator"] ?? request["seperator"] ?? "").utf8)
-            return HTTPReply(.strings(names(in: snapshot, under: selection.key, separator)))
+            let listing = KVListing(prefix: selection.key, separator: separator)
+            return HTTPReply(list: listing.names(of: snapshot.entries.lazy.map { $0.pair.key })) {
+                JSON.string(String(decoding: $0, as: UTF8.self)).append(to: &$1)
+            }
         case .key where request.has("raw"):
             // A browser must not run a stored page.
             return HTTPReply(
@@ -60,22 +68,9 @@ struct KVRoutes: Sendable {
                     "X-Content-Type-Options": "nosniff", "Content-Security-Policy": "sandbox",
                 ],
                 body: ByteBuffer(bytes: first.pair.value))
-        case .key, .tree, .sessions: return HTTPReply(.array(snapshot.entries.map { $0.json() }))
+        case .key, .tree, .sessions:
+            return HTTPReply(list: snapshot.entries) { $0.appendJSON(to: &$1) }
         }
-    }
-
-    /// Each name ends at the first separator after the prefix.
-    private static func names(
-        in snapshot: KVSnapshot, under prefix: [UInt8], _ separator: [UInt8]
-    ) -> [String] {
-        var names: [ArraySlice<UInt8>] = []
-        for key in snapshot.entries.lazy.map({ Array($0.pair.key) }) {
-            let cut =
-                separator.isEmpty ? nil : key.dropFirst(prefix.count).firstRange(of: separator)
-            let name = key[..<(cut?.upperBound ?? key.endIndex)]
-            if name != names.last { names.append(name) }
-        }
-        return names.map { String(decoding: $0, as: UTF8.self) }
     }
 
     // MARK: - Writes

@@ -4,81 +4,19 @@ import KVClient
 import KVRollouts
 import MartletConsulRecords
 
-/// What a read selects.
-struct KVSelection: Hashable, Sendable {
-    enum Kind: CaseIterable, Sendable {
-        case key
-        case tree
-        /// A tree without values.
-        case names
-        /// The live session whose ID is `key`, or all of them if it is empty.
-        case sessions
-    }
-
-    let key: [UInt8]
-    let kind: Kind
-}
-
-/// The result of a read, at one revision.
-struct KVSnapshot: Sendable {
-    var entries: [KVEntry]
-    var revision: Int64
-    /// The sessions' and agents' keys whose deletion changes the result.
-    var livenessKeys: Set<[UInt8]>
-    /// The entries that a rollout supplies.
-    private(set) var staged = StagedValues(revision: 0)
-    /// The newest mod revision of the stable values that `staged` hides.
-    private(set) var hiddenRevision: Int64 = 0
-
-    init(entries: [KVEntry], revision: Int64) {
-        self.entries = entries
-        self.revision = revision
-        livenessKeys = Set(entries.flatMap { $0.lock.holder?.livenessKeys ?? [] })
-    }
-
-    /// Tells the clients on a node that their sessions have ended with its agent. They would
-    /// otherwise see themselves as holders until the moment at which their successors start.
-    ///
-    /// A single key is shown without its holder, which is safe because the lock delay still
-    /// excludes others. In a tree, a missing holder would free a semaphore's slot. The holders'
-    /// queries, which use `?consistent`, therefore fail instead, while contenders still see the
-    /// slot as taken.
-    mutating func revealEnds(on node: String, kind: KVSelection.Kind, isConsistent: Bool)
-        throws(ConsulError)
-    {
-        for position in entries.indices {
-            guard let holder = entries[position].lock.holder, holder.grace != nil,
-                holder.node?.lowercased() == node.lowercased()
-            else { continue }
-            if kind == .key { entries[position].lock.holder = nil }
-            guard kind == .tree, isConsistent else { continue }
-            throw ConsulError(
-                .internalServerError,
-                "the session \(holder.session) has ended with this agent's lease; stop using its "
-                    + "locks, and retry in \(KVCommit.graceSeconds) s")
-        }
-    }
-
-    /// Replaces stable values with staged ones. These have no flags, as after their promotion.
-    mutating func overlay(_ values: StagedValues) {
-        guard !values.pairs.isEmpty else { return }
-        staged = values
-        var stable = Dictionary(entries.map { ($0.pair.key, $0) }) { $1 }
-        hiddenRevision = values.pairs.compactMap { stable[$0.key]?.pair.modRevision }.max() ?? 0
-        for pair in values.pairs { stable[pair.key]?.flags = 0 }
-        entries = values.overlay(entries.map(\.pair)).map {
-            KVEntry(
-                pair: $0, flags: stable[$0.key]?.flags ?? 0,
-                lock: stable[$0.key]?.lock ?? LockRecord())
-        }
-    }
-}
-
 /// Reads and writes Consul's keys in the store.
 ///
 /// An agent's user may lack permission for the lock records. A denied request that uses no session
 /// is therefore repeated without them.
 struct KVStore: Sendable {
+    /// Lets a read of names skip over subtrees.
+    struct Skipping {
+        /// Empty to read every key.
+        var separator: [UInt8] = []
+        /// A guess of the keys' newest mod revision. It affects only the cost.
+        var likelyNewestRevision: Int64 = 0
+    }
+
     /// Where and when a series of requests reads.
     private struct Cursor {
         /// The first response sets it if it is 0.
@@ -86,13 +24,21 @@ struct KVStore: Sendable {
         let isSerializable: Bool
     }
 
-    private static let pageSize: Int64 = 1_000
     /// A read returns after this many, even if further holders have ended meanwhile.
     private static let maxSettlementRounds: Int = 3
     private static let maxSettledPerTransaction: Int = 32
 
     let client: KVClient
     let exposed: ExposedKeys
+    let registrar: Registrar
+
+    /// This agent's lease; nil until it has one.
+    var ownLease: Int64? {
+        let lease: Int64 = registrar.status.lease
+        return lease == 0 ? nil : lease
+    }
+
+    var ownAgent: String? { ownLease.map(SessionStore.agentName) }
 
     /// The exposed keys of a selection.
     func intervals(of selection: KVSelection) -> [ExposedKeys.Interval] {
@@ -107,26 +53,31 @@ struct KVStore: Sendable {
 
     /// Reads linearizably, after ending the locks of sessions that have ended.
     func readSettled(
-        _ selection: KVSelection, as subscriber: Subscriber?
+        _ selection: KVSelection, _ skipping: Skipping, as subscriber: Subscriber?
     ) async throws(ConsulError) -> KVSnapshot {
-        var snapshot: KVSnapshot = try await ConsulError.onStore { try await read(selection) }
+        var snapshot: KVSnapshot = try await ConsulError.onStore {
+            try await read(selection, skipping)
+        }
         for _ in 0..<Self.maxSettlementRounds where selection.kind != .sessions {
             let keys: Set<[UInt8]> = snapshot.livenessKeys
-            let living: StoredKeys = try await ConsulError.onStore { try await existing(keys) }
-            let ended = snapshot.entries.filter { $0.lock.holder.map(living.isAlive) == false }
-            guard !ended.isEmpty else { break }
+            guard !keys.isEmpty else { break }
+            let gone: Set<[UInt8]> = try await ConsulError.onStore { try await missing(keys) }
+            guard !gone.isEmpty else { break }
+            let ended: [KVEntry] = snapshot.entries.filter {
+                $0.lock.holder?.livenessKeys.contains(where: gone.contains) == true
+            }
             try await settle(ended.map { Array($0.pair.key) })
-            snapshot = try await ConsulError.onStore { try await read(selection) }
+            snapshot = try await ConsulError.onStore { try await read(selection, skipping) }
         }
         return try await overlaid(snapshot, selection, as: subscriber, isSerializable: false)
     }
 
     /// Reads what one member has, which needs no leader.
     func readStale(
-        _ selection: KVSelection, as subscriber: Subscriber?
+        _ selection: KVSelection, _ skipping: Skipping, as subscriber: Subscriber?
     ) async throws(ConsulError) -> KVSnapshot {
         let snapshot: KVSnapshot = try await ConsulError.onStore {
-            try await read(selection, isSerializable: true)
+            try await read(selection, skipping, isSerializable: true)
         }
         return try await overlaid(snapshot, selection, as: subscriber, isSerializable: true)
     }
@@ -152,94 +103,157 @@ struct KVStore: Sendable {
 
     /// Reads the stable values of a selection, and its locks as they are stored.
     func read(
-        _ selection: KVSelection, revision: Int64 = 0, isSerializable: Bool = false
+        _ selection: KVSelection, _ skipping: Skipping = Skipping(), revision: Int64 = 0,
+        isSerializable: Bool = false
     ) async throws(KVClientError) -> KVSnapshot {
         let cursor = Cursor(revision: revision, isSerializable: isSerializable)
         guard selection.kind != .sessions else { return try await sessions(selection.key, cursor) }
-        let flags: [[UInt8]] = selection.kind == .names ? [] : [ConsulKeys.flags]
         do {
-            return try await read(selection, families: flags + [ConsulKeys.locks], cursor)
+            return try await read(selection, skipping, readsLocks: true, cursor)
         } catch {
             guard error.kind == .refused(.permissionDenied) else { throw error }
-            return try await read(selection, families: flags, cursor)
+            return try await read(selection, skipping, readsLocks: false, cursor)
         }
     }
 
     private func read(
-        _ selection: KVSelection, families: [[UInt8]], _ start: Cursor
+        _ selection: KVSelection, _ skipping: Skipping, readsLocks: Bool, _ start: Cursor
     ) async throws(KVClientError) -> KVSnapshot {
         var cursor: Cursor = start
-        var pairs: [Etcd.KeyValue] = []
-        var parts = StoredKeys()
-        if selection.kind == .key {
-            parts.add(try await get(([[]] + families).map { $0 + selection.key }, &cursor))
-            pairs = parts[selection.key].map { [$0] } ?? []
-        } else {
-            for interval in intervals(of: selection) {
-                pairs += try await scan(interval.range, keysOnly: selection.kind == .names, &cursor)
-                for family in families {
-                    parts.add(try await scan(interval.shifted(under: family).range, &cursor))
-                }
+        let isNames: Bool = selection.kind == .names
+        let families: [[UInt8]] =
+            (isNames ? [] : [ConsulKeys.flags]) + (readsLocks ? [ConsulKeys.locks] : [])
+        let listing = KVListing(prefix: selection.key, separator: skipping.separator)
+        var entries: [KVEntry] = []
+        var skippedCount: Int = 0
+        for interval in intervals(of: selection) {
+            func range(under family: [UInt8]) -> KeyRange {
+                selection.kind == .key
+                    ? .key(family + selection.key) : interval.shifted(under: family).range
             }
+            var keys = KVScan(range(under: []), keysOnly: isNames, listing: listing)
+            let scans: [KVScan] = families.map { KVScan(range(under: $0)) }
+            // The first pages share a request, which is the only one for most selections.
+            let pages: [Etcd.RangeResponse] = try await send(
+                (scans + [keys]).compactMap { $0.request }, &cursor)
+            var records: [[Etcd.KeyValue]] = []
+            for (var scan, page) in zip(scans, pages) {
+                try await finish(&scan, from: page, &cursor)
+                records.append(scan.pairs)
+            }
+            let locks: [Etcd.KeyValue] = readsLocks ? records.removeLast() : []
+            // The end of a holder can delete its key, and a lock's change raises the index.
+            keys.keep(locks.lazy.map { $0.key.dropFirst(ConsulKeys.locks.count) })
+            try await finish(&keys, from: pages[scans.count], &cursor)
+            let joined: [KVEntry] = KVEntry.joining(
+                keys.pairs, flags: records.first ?? [], locks: locks)
+            if entries.isEmpty { entries = joined } else { entries += joined }
+            skippedCount += Int(keys.count) - keys.pairs.count
         }
-        return KVSnapshot(entries: pairs.map(parts.entry), revision: cursor.revision)
+        var snapshot = KVSnapshot(entries: entries, revision: cursor.revision)
+        guard skippedCount > 0 else { return snapshot }
+        snapshot.skippedCount = skippedCount
+        snapshot.newestRevision = try await newestRevision(
+            of: selection, likely: skipping.likelyNewestRevision, &cursor)
+        return snapshot
+    }
+
+    /// The newest mod revision of a selection's keys. As in Consul, the index of a listing moves with
+    /// every key, so that clients can wait for a change of a tree without reading it.
+    private func newestRevision(
+        of selection: KVSelection, likely: Int64, _ cursor: inout Cursor
+    ) async throws(KVClientError) -> Int64 {
+        // The member sorts only the keys from the bound on, which makes this far cheaper.
+        for bound in likely > 0 ? [likely, 0] : [0] {
+            let requests: [Etcd.RangeRequest] = intervals(of: selection).map { interval in
+                var request: Etcd.RangeRequest = .keys(interval.range)
+                (request.sortTarget, request.sortOrder) = (.mod, .descend)
+                (request.keysOnly, request.limit, request.minModRevision) = (true, 1, bound)
+                return request
+            }
+            let found: [Etcd.KeyValue] = try await send(requests, &cursor).flatMap { $0.kvs }
+            if let newest = found.map({ $0.modRevision }).max() { return newest }
+        }
+        return 0
     }
 
     private func sessions(_ id: [UInt8], _ start: Cursor) async throws(KVClientError) -> KVSnapshot
     {
         var cursor: Cursor = start
-        let range: KeyRange =
-            id.isEmpty ? .prefix(ConsulKeys.sessions) : .key(ConsulKeys.sessions + id)
-        let pairs: [Etcd.KeyValue] = try await scan(range, &cursor)
-        let agents: [[UInt8]?] = pairs.map { SessionRecord($0).agent.map(ConsulKeys.agent) }
-        let living = StoredKeys(
-            try await get(Array(Set(agents.compactMap { $0 })), &cursor))
-        var snapshot = KVSnapshot(
-            entries: zip(pairs, agents).filter { $1.map { living[$0] != nil } ?? true }
-                .map { KVEntry(pair: $0.0) }, revision: cursor.revision)
-        snapshot.livenessKeys = Set(living.pairs.keys)
+        var scan = KVScan(
+            id.isEmpty ? .prefix(ConsulKeys.sessions) : .key(ConsulKeys.sessions + id))
+        // Most sessions are read through the agent that created them.
+        let own: String? = ownAgent
+        let pages: [Etcd.RangeResponse] = try await send(
+            [scan.request, own.map { Self.probe(ConsulKeys.agent($0)) }].compactMap { $0 }, &cursor)
+        try await finish(&scan, from: pages[0], &cursor)
+        let records: [SessionRecord] = scan.pairs.map(SessionRecord.init)
+        let agents: Set<String> = Set(records.lazy.compactMap { $0.agent })
+        let unknown: [[UInt8]] = agents.filter { $0 != own || pages[1].count == 0 }.map(
+            ConsulKeys.agent)
+        let gone: Set<[UInt8]> = try await missing(unknown, &cursor)
+        var snapshot = KVSnapshot(entries: [], revision: cursor.revision)
+        for (pair, record) in zip(scan.pairs, records) {
+            if !gone.isEmpty, let agent = record.agent, gone.contains(ConsulKeys.agent(agent)) {
+                continue
+            }
+            snapshot.entries.append(KVEntry(pair: pair))
+            snapshot.sessions.append(record)
+        }
+        snapshot.livenessKeys = Set(agents.map(ConsulKeys.agent)).subtracting(gone)
         return snapshot
     }
 
-    /// Those of the keys that exist.
-    func existing(_ keys: Set<[UInt8]>) async throws(KVClientError) -> StoredKeys {
+    /// Those of the keys that do not exist.
+    func missing(_ keys: Set<[UInt8]>) async throws(KVClientError) -> Set<[UInt8]> {
         var cursor = Cursor(revision: 0, isSerializable: false)
-        return StoredKeys(try await get(Array(keys), &cursor))
+        return try await missing(Array(keys), &cursor)
     }
 
-    private func get(
-        _ keys: [[UInt8]], _ cursor: inout Cursor
-    ) async throws(KVClientError) -> [Etcd.KeyValue] {
-        var pairs: [Etcd.KeyValue] = []
-        for start in stride(from: 0, to: keys.count, by: KVTransaction.maxOperations) {
-            let batch: ArraySlice<[UInt8]> = keys[start...].prefix(KVTransaction.maxOperations)
-            let reads: [KVTransaction.Operation] = batch.map { key in
-                .get(.key(key)) {
-                    $0.revision = cursor.revision
-                    $0.serializable = cursor.isSerializable
-                }
+    private func missing(_ keys: [[UInt8]], _ cursor: inout Cursor) async throws(KVClientError)
+        -> Set<[UInt8]>
+    {
+        let found: [Etcd.RangeResponse] = try await send(keys.map(Self.probe), &cursor)
+        return Set(zip(keys, found).lazy.filter { $1.count == 0 }.map { $0.0 })
+    }
+
+    /// Asks whether a key exists.
+    private static func probe(_ key: [UInt8]) -> Etcd.RangeRequest {
+        var request: Etcd.RangeRequest = .keys(.key(key))
+        request.countOnly = true
+        return request
+    }
+
+    private func finish(
+        _ scan: inout KVScan, from first: Etcd.RangeResponse, _ cursor: inout Cursor
+    ) async throws(KVClientError) {
+        scan.take(first)
+        while let request = scan.request { scan.take(try await send([request], &cursor)[0]) }
+    }
+
+    /// Returns one response for each request.
+    private func send(
+        _ requests: [Etcd.RangeRequest], _ cursor: inout Cursor
+    ) async throws(KVClientError) -> [Etcd.RangeResponse] {
+        var responses: [Etcd.RangeResponse] = []
+        for start in stride(from: 0, to: requests.count, by: KVTransaction.maxOperations) {
+            var transaction = Etcd.TxnRequest()
+            transaction.success = requests[start...].prefix(KVTransaction.maxOperations).map {
+                request in
+                var read: Etcd.RangeRequest = request
+                (read.revision, read.serializable) = (cursor.revision, cursor.isSerializable)
+                return KVTransaction.Operation(.requestRange(read)).request
             }
-            let response: Etcd.TxnResponse = try await client.txn(
-                KVTransaction(then: reads).request)
-            pairs += response.ranges.flatMap(\.kvs)
+            let response: Etcd.TxnResponse = try await client.txn(transaction)
+            responses += response.ranges
             if cursor.revision == 0 { cursor.revision = response.header.revision }
         }
-        return pairs
-    }
-
-    private func scan(
-        _ range: KeyRange, keysOnly: Bool = false, _ cursor: inout Cursor
-    ) async throws(KVClientError) -> [Etcd.KeyValue] {
-        var request = Etcd.RangeRequest.keys(range)
-        request.limit = Self.pageSize
-        request.keysOnly = keysOnly
-        request.revision = cursor.revision
-        request.serializable = cursor.isSerializable
-        var scan = RangeScan(client, request, mayStream: false)
-        var pairs: [Etcd.KeyValue] = []
-        while let page = try await scan.next() { pairs += page }
-        cursor.revision = scan.request.revision
-        return pairs
+        guard responses.count == requests.count else {
+            throw KVClientError(
+                .invalidAnswer, cause: "a transaction's response lacks some of its ranges",
+                remedy: "check that the endpoint serves the etcd v3 API")
+        }
+        return responses
     }
 
     // MARK: - Writes

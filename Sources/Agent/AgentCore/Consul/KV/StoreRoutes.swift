@@ -1,6 +1,8 @@
 import KVClient
 import KVRollouts
 import Logging
+import MartletTextDecoding
+import NIOHTTP1
 
 /// The routes whose state is all in the store: keys, transactions and sessions.
 struct StoreRoutes: Sendable {
@@ -19,11 +21,10 @@ struct StoreRoutes: Sendable {
         let own = [settings.instances.prefix, settings.storedPrefix, settings.recordsPrefix]
         let exposed = ExposedKeys(
             allowed: access.keyPrefixes, hidden: access.hiddenPrefixes + own.compactMap { $0 })
-        let store = KVStore(client: client, exposed: exposed)
+        let store = KVStore(client: client, exposed: exposed, registrar: registrar)
         let subscriber: Subscriber? =
             access.servesRollouts ? Subscriber(name: node, labels: settings.labels) : nil
-        let sessionStore = SessionStore(
-            store, node: node, instances: settings.instances, registrar: registrar)
+        let sessionStore = SessionStore(store, node: node, instances: settings.instances)
         let readableKey: [UInt8] = Array(settings.instances.prefix.utf8)
         probe = ContactProbe(read: { (timeout) throws(KVClientError) in
             try await client.confirmLeader(reading: readableKey, timeout: timeout)
@@ -46,6 +47,15 @@ struct StoreRoutes: Sendable {
             group.addTask { await sessions.checks.run() }
             group.addTask { await sweeper.run() }
         }
+    }
+
+    /// Whether a request may run on the event loop: a renewal, or a read that does not block. Blocking
+    /// queries wake in crowds.
+    static func isBrief(_ head: HTTPRequestHead) -> Bool {
+        let uri: String.UTF8View = head.uri.utf8
+        guard head.method == .GET else { return uri.starts(with: "/v1/session/renew/".utf8) }
+        return (uri.starts(with: "/v1/kv/".utf8) || uri.starts(with: "/v1/session/".utf8))
+            && URLQuery(uri: head.uri)["index"] == nil
     }
 
     /// Nil if the path is none of these routes.

@@ -1,5 +1,6 @@
 import MartletByteCoding
 import MartletJSONCoding
+import NIOCore
 
 /// The route `/v1/txn`, for keys.
 struct TxnRoute: Sendable {
@@ -75,14 +76,18 @@ struct TxnRoute: Sendable {
     private static func response(
         _ outcome: Result<[KVEvaluation.Result], KVFailures>, isRead: Bool
     ) -> HTTPReply {
-        var results: JSON = .null
+        var body: [UInt8] = Array(#"{"Results":"#.utf8)
         var errors: JSON = .null
         var response = HTTPReply()
         switch outcome {
         case .success(let entries):
-            results = .array(
-                entries.map { .object([("KV", $0.entry.json(withValue: $0.hasValue))]) })
+            JSON.appendArray(entries, to: &body) { result, out in
+                out.append(contentsOf: #"{"KV":"#.utf8)
+                result.entry.appendJSON(withValue: result.hasValue, to: &out)
+                out.append(UInt8(ascii: "}"))
+            }
         case .failure(let failures):
+            JSON.null.append(to: &body)
             response.status = .conflict
             errors = .array(
                 failures.all.map {
@@ -91,7 +96,7 @@ struct TxnRoute: Sendable {
                     ])
                 })
         }
-        var fields: [(String, JSON)] = [("Results", results), ("Errors", errors)]
+        var fields: [(String, JSON)] = [("Errors", errors)]
         if isRead {
             fields += [
                 ("Index", .integer(0)), ("LastContact", .integer(0)), ("KnownLeader", .bool(true)),
@@ -99,7 +104,11 @@ struct TxnRoute: Sendable {
             ]
             response.headers = ["X-Consul-KnownLeader": "true", "X-Consul-LastContact": "0"]
         }
-        response.body = HTTPReply(.object(fields)).body
+        for (name, value) in fields {
+            body.append(contentsOf: #","\#(name)":"#.utf8)
+            value.append(to: &body)
+        }
+        response.body = ByteBuffer(bytes: body + "}\n".utf8)
         return response
     }
 }

@@ -25,10 +25,10 @@ struct SessionRoutes: Sendable {
         case "renew":
             try request.require(.PUT)
             let id: String = try Self.id(argument)
-            guard let pair = try await ConsulError.onStore({ try await sessions.renew(id) }) else {
+            guard let found = try await ConsulError.onStore({ try await sessions.renew(id) }) else {
                 throw ConsulError(.notFound, "Session id '\(argument)' not found")
             }
-            return Self.response([pair])
+            return Self.response(found)
         case "destroy":
             try request.require(.PUT)
             try await sessions.destroy(Self.id(argument))
@@ -57,15 +57,17 @@ struct SessionRoutes: Sendable {
         let reading: KVQueries.Reading = try await queries.query(
             KVSelection(key: Array(id.utf8), kind: .sessions), BlockingOptions(request),
             allowsStale: request.has("stale"))
-        return Self.response(reading.snapshot.entries.map(\.pair), node: node).indexed(reading)
+        return await EventLoopExecutor.offLoop(if: reading.snapshot.isLarge) {
+            Self.response(reading.snapshot, node: node).indexed(reading)
+        }
     }
 
-    /// Encodes one session at a time, because a list can be long.
-    private static func response(_ pairs: [Etcd.KeyValue], node: String? = nil) -> HTTPReply {
-        var body: [UInt8] = [UInt8(ascii: "[")]
-        for pair in pairs {
-            let record = SessionRecord(pair)
-            guard node == nil || record.node.lowercased() == node else { continue }
+    private static func response(_ found: KVSnapshot, node: String? = nil) -> HTTPReply {
+        let sessions: [(KVEntry, SessionRecord)] = zip(found.entries, found.sessions).filter {
+            node == nil || $1.node.lowercased() == node
+        }
+        return HTTPReply(list: sessions) { session, body in
+            let (pair, record): (Etcd.KeyValue, SessionRecord) = (session.0.pair, session.1)
             let checks: [JSON] = record.serviceChecks.map {
                 .object([("ID", .string($0)), ("Namespace", .string(""))])
             }
@@ -74,9 +76,7 @@ struct SessionRoutes: Sendable {
                 ("CreateIndex", .integer(pair.createRevision)),
                 ("ModifyIndex", .integer(pair.modRevision)),
             ]
-            if body.count > 1 { body.append(UInt8(ascii: ",")) }
             JSON.object([("ID", .string(record.id))] + record.fields + others).append(to: &body)
         }
-        return HTTPReply(body: ByteBuffer(bytes: body + "]\n".utf8))
     }
 }

@@ -27,15 +27,13 @@ final class SessionStore: Sendable {
     let keys: KVStore
     let node: String
     private let instances: InstanceKeys
-    private let registrar: Registrar
     /// As of the last creation through this agent.
     private let sessionCount: Atomic<Int64> = Atomic(SessionStore.maxSessions)
 
-    init(_ keys: KVStore, node: String, instances: InstanceKeys, registrar: Registrar) {
+    init(_ keys: KVStore, node: String, instances: InstanceKeys) {
         self.keys = keys
         self.node = node
         self.instances = instances
-        self.registrar = registrar
     }
 
     private var client: KVClient { keys.client }
@@ -44,13 +42,8 @@ final class SessionStore: Sendable {
     /// after its lease has expired does not revive the sessions that ended with it.
     static func agentName(lease: Int64) -> String { String(lease, radix: 16) }
 
-    /// This agent's lease; nil until it has one.
-    var ownLease: Int64? {
-        let lease: Int64 = registrar.status.lease
-        return lease == 0 ? nil : lease
-    }
-
-    var ownAgent: String? { ownLease.map(Self.agentName) }
+    var ownLease: Int64? { keys.ownLease }
+    var ownAgent: String? { keys.ownAgent }
 
     func isOwn(node name: String) -> Bool { name.lowercased() == node.lowercased() }
 
@@ -125,7 +118,7 @@ final class SessionStore: Sendable {
     private func agentLease(of name: String) async throws(ConsulError) -> Int64 {
         if isOwn(node: name) {
             if let lease = ownLease { return lease }
-            _ = await registrar.awaitRegistration(until: .now() + Self.leaseWait)
+            _ = await keys.registrar.awaitRegistration(until: .now() + Self.leaseWait)
             if let lease = ownLease { return lease }
             throw ConsulError(
                 .internalServerError, "the agent has not reached the store yet; retry the request")
@@ -142,12 +135,13 @@ final class SessionStore: Sendable {
     // MARK: - Renewal and end
 
     /// Returns the session once the store has confirmed the renewal; nil if it has ended.
-    func renew(_ id: String) async throws(KVClientError) -> Etcd.KeyValue? {
-        let selection = KVSelection(key: Array(id.utf8), kind: .sessions)
-        guard let pair = try await keys.read(selection).entries.first?.pair else { return nil }
-        guard pair.lease != 0 else { return pair }
+    func renew(_ id: String) async throws(KVClientError) -> KVSnapshot? {
+        let found: KVSnapshot = try await keys.read(
+            KVSelection(key: Array(id.utf8), kind: .sessions))
+        guard let pair = found.entries.first?.pair else { return nil }
+        guard pair.lease != 0 else { return found }
         do {
-            return try await client.leaseKeepAlive(pair.lease).ttl > 0 ? pair : nil
+            return try await client.leaseKeepAlive(pair.lease).ttl > 0 ? found : nil
         } catch {
             guard error.kind == .refused(.notFound) else { throw error }
             return nil

@@ -58,8 +58,9 @@ struct SessionSweeper: Sendable {
         for range in lockRanges { try await pages(range, settle) }
         try await pages(.prefix(ConsulKeys.sessions)) { page in
             let agents: [[UInt8]?] = page.map { SessionRecord($0).agent.map(ConsulKeys.agent) }
-            let living: StoredKeys = try await sessions.keys.existing(Set(agents.compactMap { $0 }))
-            for case (let pair, let agent?) in zip(page, agents) where living[agent] == nil {
+            let missing: Set<[UInt8]> = try await sessions.keys.missing(
+                Set(agents.compactMap { $0 }))
+            for case (let pair, let agent?) in zip(page, agents) where missing.contains(agent) {
                 try await sessions.remove(pair)
             }
         }
@@ -75,10 +76,10 @@ struct SessionSweeper: Sendable {
 
     private func settle(_ records: [Etcd.KeyValue]) async throws {
         let holders: [LockRecord.Holder?] = records.map { LockRecord($0).holder }
-        let living: StoredKeys = try await sessions.keys.existing(
+        let missing: Set<[UInt8]> = try await sessions.keys.missing(
             Set(holders.flatMap { $0?.livenessKeys ?? [] }))
         let ended: [Etcd.KeyValue] = zip(records, holders).filter {
-            $1.map(living.isAlive) == false
+            $1?.livenessKeys.contains(where: missing.contains) == true
         }.map(\.0)
         try await sessions.keys.settle(
             ended.map { Array($0.key.dropFirst(ConsulKeys.locks.count)) })
