@@ -21,6 +21,8 @@ enum Entry {
             }
         } catch let failure as CommandFailure {
             end(failure.lines, failure.status)
+        } catch let code as ExitCode {
+            Glibc.exit(code.rawValue)
         } catch let error as KVClientError {
             end(["\(error)"], ExitStatus.of(error))
         } catch {

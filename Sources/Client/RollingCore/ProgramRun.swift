@@ -39,7 +39,10 @@ struct ProgramRun {
             startingSince = nil
         } else {
             failedChecks += 1
-            if failedChecks >= ProgramPolicy.failedCheckLimit { readySince = nil }
+            guard failedChecks >= ProgramPolicy.failedCheckLimit else { return }
+            // A slow reload does not respond. Error responses show that it has ended, and failed.
+            if isReady, hasResponded { startingSince = nil }
+            readySince = nil
         }
     }
 }

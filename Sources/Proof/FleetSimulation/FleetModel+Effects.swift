@@ -145,7 +145,7 @@ extension FleetModel {
         if !policy.checksReadiness, !policy.registers {
             setServing(true, instance)
             inProgram(instance, after: policy.minimumUptime.milliseconds) {
-                self.promises?.noteCheck(of: instance)
+                self.promises?.noteCheck(of: instance, hasResponded: false)
             }
         }
         let delay: Int = startup + 100 + random.below(900)
@@ -175,7 +175,9 @@ extension FleetModel {
             let seen: Int = serves == instance.isServing ? repeats : 0
             setServing(serves, instance)
             if serves { instance.hasServedSinceLoad = true }
-            promises?.noteCheck(of: instance)
+            // Those who declare liveness have a health path that waits for its database.
+            let hasResponded: Bool = serves || (!hangs && !policy.checksLiveness)
+            promises?.noteCheck(of: instance, hasResponded: hasResponded)
             check(
                 instance, after: Self.checkInterval, repeats: instance.backlog == nil ? seen + 1 : 0
             )
@@ -184,8 +186,6 @@ extension FleetModel {
             }
             if policy.checksReadiness, seen < Self.decisiveChecks || instance.hasReadSinceCheck {
                 instance.hasReadSinceCheck = false
-                // Those who declare liveness have a health path that waits for its database.
-                let hasResponded: Bool = serves || (!hangs && !policy.checksLiveness)
                 step(
                     instance,
                     .checked(problem: serves ? nil : "it fails", hasResponded: hasResponded))

@@ -168,7 +168,7 @@ final class Promises {
         }
     }
 
-    func noteCheck(of instance: FleetInstance) {
+    func noteCheck(of instance: FleetInstance, hasResponded: Bool) {
         guard let value = instance.program else { return }
         if instance.isServing {
             instance.observation.hasFailed = false
@@ -177,7 +177,10 @@ final class Promises {
         }
         let isOverdue: Bool =
             model.now - instance.loadedAt + FleetModel.checkInterval >= readyTimeout
-        if instance.hasServedSinceLoad || isOverdue { noteFailure(of: instance, with: value) }
+        let hasFailedReload: Bool = hasResponded && instance.servingChangedAt > instance.loadedAt
+        if instance.hasServedSinceLoad || hasFailedReload || isOverdue {
+            noteFailure(of: instance, with: value)
+        }
     }
 
     private func noteProof(of value: FleetValue, by instance: FleetInstance) {

@@ -70,7 +70,11 @@ struct Delivery {
     {
         let prefixes: [PrefixValues] = try selection.apply(to: stored)
         var readers: [SettingList.Format: SettingsReader] = [:]
-        for format in Set(files.map(\.format) + (setsEnvironment ? [.variables] : [])) {
+        var formats: Set<SettingList.Format> = Set(
+            files.map(\.format) + (setsEnvironment ? [.variables] : []))
+        // A broken document is invalid even if only the directory delivers it.
+        if formats.isEmpty, expansion != nil { formats = [.json] }
+        for format in formats {
             readers[format] = try SettingsReader(prefixes, as: format, expansion: expansion)
         }
         try Self.checkSystemVariables(readers[.variables]?.list.settings ?? [], prefixes)

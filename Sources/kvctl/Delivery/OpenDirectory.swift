@@ -77,6 +77,14 @@ final class OpenDirectory: Sendable {
         try FileIO.writeAll(content, to: file, name: describe(name))
     }
 
+    /// Makes one file or directory durable.
+    func sync(_ name: [UInt8]) throws(CommandFailure) {
+        let file: Int32 = FileIO.withPath(name) { openat(descriptor, $0, O_RDONLY | O_CLOEXEC) }
+        guard file >= 0 else { throw failure("cannot open", name) }
+        defer { close(file) }
+        guard fsync(file) == 0 else { throw failure("cannot sync", name) }
+    }
+
     /// Makes all writes to the directory's file system durable, at the cost of one flush.
     func syncFileSystem() throws(CommandFailure) {
         guard martlet_sync_file_system(descriptor) == 0 else {

@@ -30,6 +30,8 @@ struct SyncedDirectory {
     private static let scratch: [UInt8] = FileTree.join(versions, Array(".new".utf8))
     /// How long a replaced version stays. A reader that has just followed `..data` is still in it.
     private static let retention: Duration = .milliseconds(100)
+    /// One sync of the file system is faster than many, but also waits for other programs' writes.
+    private static let maxSeparateSyncs: Int = 32
     /// PATH_MAX, less room for the directory's own path and for the way up to `..data`.
     private static let maxPathBytes: Int = 1_024
 
@@ -234,6 +236,7 @@ struct SyncedDirectory {
         _ name: [UInt8], _ files: Files, _ directories: [[UInt8]], _ root: OpenDirectory
     ) throws(CommandFailure) -> OpenDirectory {
         let version: OpenDirectory = try Self.makeTree(name, directories, root)
+        var created: [[UInt8]] = directories + [Array(".".utf8), Array("..".utf8)]
         for (path, content) in files {
             if let current, written[path] == content, version.hardLink(path, from: current) {
                 continue
@@ -244,9 +247,14 @@ struct SyncedDirectory {
             guard root.rename(Self.scratch, to: FileTree.join(name, path)) else {
                 throw version.failure("cannot create", path)
             }
+            created.append(path)
         }
         // After a power failure, the link must not lead to empty or missing files.
-        try root.syncFileSystem()
+        if created.count > Self.maxSeparateSyncs {
+            try root.syncFileSystem()
+        } else {
+            for path in created { try version.sync(path) }
+        }
         return version
     }
 

@@ -6,7 +6,7 @@ struct WriteWaitTests {
         "a wait succeeds only if all instances run the values",
         arguments: [
             "applications", "hidden_values", "undeliverable_values", "excluded_values",
-            "lapsed_instances", "permissions",
+            "broken_documents", "failed_reloads", "lapsed_instances", "permissions",
             "pauses", "unready_canaries",
         ])
     func scenario(name: String) throws {

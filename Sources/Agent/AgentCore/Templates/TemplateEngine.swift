@@ -23,8 +23,10 @@ package actor TemplateEngine {
     private var deployer: FileDeployer?
     private var isOneShot: Bool = false
     private var templates: [String: WatchedTemplate] = [:]
-    /// The last text of each template that has produced a file, by its `textIdentity`.
+    /// The last text of each template whose file was loaded, by its `textIdentity`.
     private var validTexts: SavedValues
+    /// The texts whose files have yet to pass their checks and commands, by destination.
+    private var unprovenTexts: [String: [UInt8]] = [:]
     private var schedule: RenderSchedule = RenderSchedule()
     private var pass: RenderingPass = RenderingPass()
     /// Whether the watches may differ from what the templates read.
@@ -81,6 +83,7 @@ package actor TemplateEngine {
             if !settings.isBesideAgent { group.addTask { await self.reportStatuses() } }
             group.addTask { [guardedFiles] in await guardedFiles.run() }
         }
+        await recordValidTexts()
         await guardedFiles.flush()
         keys.stop()
     }
@@ -96,11 +99,15 @@ package actor TemplateEngine {
         for path in Array(templates.keys) where wanted[path] == nil {
             store(nil, at: path)
             schedule.remove(path)
+            unprovenTexts[path] = nil
             guardedFiles.save(EmptyServiceGuard(), of: path)
             pass.definitions.updateValue(nil, forKey: path)
             pass.renderings[path] = nil
         }
         for (path, definition) in wanted where templates[path]?.definition != definition {
+            if templates[path]?.definition.textIdentity != definition.textIdentity {
+                unprovenTexts[path] = nil
+            }
             pass.definitions[path] = definition
             pass.renderings[path] = nil
             store(
@@ -194,6 +201,7 @@ package actor TemplateEngine {
 
     private func poll() async {
         while (try? await Task.sleep(for: Self.pollInterval)) != nil {
+            await recordValidTexts()
             for name in Set(templates.values.flatMap(\.hosts)) { _ = hosts.addresses(of: name) }
             for path in templates.keys where !isOneShot {
                 await deployer?.detectOverwrite(of: path)
@@ -212,6 +220,7 @@ package actor TemplateEngine {
 
     private func renderAll() async {
         for await _ in wakeups {
+            await recordValidTexts()
             let paths: [String] = schedule.takeDue(at: .now, isPassOpen: !pass.isEmpty)
             for path in paths { pass.renderings[path] = render(path) }
             if exchange(&hasNewDependencies, with: false) { followKeys() }
@@ -220,7 +229,6 @@ package actor TemplateEngine {
                 wakeups.wake(at: end)
             } else if !pass.isEmpty {
                 keys.saveOrigins()
-                validTexts.save()
                 let complete: RenderingPass = exchange(&pass, with: RenderingPass())
                 await deployer?.deploy(complete)
                 for path in complete.renderings.keys { templates[path]?.isRendering = false }
@@ -257,13 +265,27 @@ package actor TemplateEngine {
         guard let rendering else { return nil }
         // Data that is only being loaded must not become subject to `wait`.
         if case .missingData = watched.problem {} else { schedule.rendered(path) }
-        if watched.problem == nil { validTexts.values[identity] = watched.template.source }
+        let isNew: Bool =
+            watched.problem == nil && watched.template.source != validTexts.values[identity]
+        unprovenTexts[path] = isNew ? watched.template.source : nil
         if watched.definition.keepsLastInstances == .eachCall,
             watched.emptyServices != emptyServices
         {
             guardedFiles.save(watched.emptyServices, of: path)
         }
         return rendering
+    }
+
+    private func recordValidTexts() async {
+        for (path, text) in unprovenTexts where templates[path]?.isRendering == false {
+            guard pass.renderings[path] == nil,
+                await deployer?.status(of: path).condition == .upToDate,
+                unprovenTexts[path] == text, let definition = templates[path]?.definition
+            else { continue }
+            validTexts.values[definition.textIdentity] = text
+            unprovenTexts[path] = nil
+        }
+        validTexts.save()
     }
 
     private func store(_ new: WatchedTemplate?, at path: String) {
@@ -363,9 +385,14 @@ package actor TemplateEngine {
             let unconfirmed: [TemplateDependency] =
                 catalogState.recovering?.retainedTopics.map { .catalog($0) } ?? []
             for (path, watched) in templates.sorted(by: { $0.key < $1.key }) {
-                guard watched.problem == nil || !watched.prefixes.contains(where: keys.isLost)
-                else {
-                    let text: String = "keeping the file: \(EmptyStoreGuard.interruption)"
+                let lost: [String] = watched.prefixes.filter(keys.isLost).map {
+                    String(untrusted: $0)
+                }
+                guard watched.problem == nil || lost.isEmpty else {
+                    let text: String =
+                        "keeping the file, even if its services change: the store was rebuilt, and has "
+                        + "no keys under \(lost.sorted().joined(separator: ", ")); restore it, or write "
+                        + "a key there, which you may delete again"
                     status.append(TemplateStatus(path: path, isUpToDate: false, text: text))
                     continue
                 }

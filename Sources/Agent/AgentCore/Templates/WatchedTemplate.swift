@@ -21,7 +21,7 @@ struct WatchedTemplate {
     struct Inputs {
         let catalog: TemplateCatalog?
         let isAfterOutage: Bool
-        /// The last text that has produced a file.
+        /// The last text whose file was loaded.
         let validText: [UInt8]?
         let makeView: (TemplateDefinition, TemplateCatalog?) -> TemplateView
     }

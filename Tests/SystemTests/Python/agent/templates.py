@@ -43,11 +43,15 @@ def status_code(martlet: Martlet) -> int:
 
 def typos(martlet: Martlet) -> None:
     replace("source", 'old {{key "v"}}')
-    template(martlet, source=str(Path("source").resolve()), check='case "{{.src}}" in *.yaml) ;; *) false; esac')
+    template(martlet, source=str(Path("source").resolve()),
+             check='case "{{.src}}" in *.yaml) ! grep -q rejected {{.src}} ;; *) false; esac')
     martlet.kvctl("put", "v", "start")
     martlet.start_agent("a")
     await_output("old start")
     assert wait_for(lambda: status_code(martlet) == 0)
+    # A text that renders, but fails its check, does not become the last valid one.
+    replace("source", "rejected")
+    assert wait_for(lambda: "check" in states(martlet)[0])
     for value, typo in {"syntax": "{{key", "field": '{{(key "v").Adress}}', "key": '{{key "typo"}}'}.items():
         earlier = states(martlet)
         replace("source", typo)

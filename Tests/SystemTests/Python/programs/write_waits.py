@@ -11,6 +11,7 @@ from pathlib import Path
 
 from harness import HANG_SECONDS
 from harness.martlet import KVCTL_TIMEOUTS, Martlet, run_scenario
+from harness.ports import HOST, free_ports
 from harness.processes import wait_for
 
 WAIT = f"--wait --timeout={HANG_SECONDS}s"
@@ -138,6 +139,28 @@ def undeliverable_values(martlet: Martlet) -> None:
     kvctl(martlet, f"put /shop/v 1 {WAIT}")
 
 
+def broken_documents(martlet: Martlet) -> None:
+    kvctl(martlet, "put /shop/app.yaml 'a: 1'")
+    background(martlet, "web", "run /shop/ --app web --as web --min-uptime 0 --expand --dir live --signal none "
+                               "-- sleep 1200")
+    assert wait_for(lambda: states(martlet, "web") == {"web": "ready"})
+    assert "the change has stopped" in kvctl(martlet, f"put /shop/app.yaml 'a: [1' {WAIT}", 1)
+    assert Path("live/app.yaml").read_text() == "a: 1"
+
+
+def failed_reloads(martlet: Martlet) -> None:
+    """Error responses end a reload's time, however long --ready-timeout is."""
+    [port] = free_ports(1)
+    kvctl(martlet, "put /shop/health 1")
+    kvctl(martlet, "put /shop/other 1")
+    background(martlet, "web", "run /shop/ --app web --as web --min-uptime 0 --dir live --signal none "
+                               f"--ready-timeout 1h --ready http://{HOST}:{port}/live/health "
+                               f"-- python3 -m http.server -b {HOST} {port}")
+    assert wait_for(lambda: states(martlet, "web") == {"web": "ready"})
+    assert "the change has stopped" in kvctl(martlet, f"del /shop/health {WAIT}", 1)
+    assert wait_for(Path("live/health").exists)
+
+
 def excluded_values(martlet: Martlet) -> None:
     """A watch runs its command for every revision, so the count of its runs is exact."""
     kvctl(martlet, "put /shop/v 1")
@@ -226,5 +249,5 @@ def unready_canaries(martlet: Martlet) -> None:
 
 
 if __name__ == "__main__":
-    run_scenario(applications, hidden_values, undeliverable_values, excluded_values, lapsed_instances, permissions,
-                 pauses, unready_canaries)
+    run_scenario(applications, hidden_values, undeliverable_values, broken_documents, failed_reloads, excluded_values,
+                 lapsed_instances, permissions, pauses, unready_canaries)
