@@ -52,4 +52,20 @@ private final class RecordedSocket: ChannelOutboundHandler {
         clientSocket.finishWrites()
         #expect(clientSocket.closings == [.all])
     }
+
+    @Test("a drain closes a client that has finished sending, and does not read")
+    func drain() throws {
+        let loop: EmbeddedEventLoop = EmbeddedEventLoop()
+        let clientSocket: RecordedSocket = RecordedSocket()
+        let relay: RelayHandler = RelayHandler { _, _ in }
+        let client = EmbeddedChannel(handlers: [clientSocket, relay], loop: loop)
+        let server = EmbeddedChannel(handler: RecordedSocket(), loop: loop)
+        try client.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
+        relay.join(server)
+        client.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
+        server.pipeline.fireChannelRead(ByteBuffer(string: "response"))
+
+        server.close(promise: nil)
+        #expect(clientSocket.closings == [.all])
+    }
 }

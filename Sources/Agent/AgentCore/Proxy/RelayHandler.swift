@@ -91,6 +91,13 @@ final class RelayHandler: ChannelDuplexHandler {
         }
     }
 
+    /// The proxy closes a channel at the end of a drain, which waits for neither peer.
+    func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
+        let other: ChannelHandlerContext? = partner?.context
+        context.close(mode: mode, promise: promise)
+        if mode == .all { other?.close(promise: nil) }
+    }
+
     /// A peer that has finished sending still waits for the rest of its response, which SwiftNIO would
     /// drop in either mode.
     private func close(_ mode: CloseMode) {

@@ -21,6 +21,7 @@ struct KVSelection: Hashable, Sendable {
 /// The result of a read, at one revision.
 struct KVSnapshot: Sendable {
     private static let maxSmallCount: Int = 2_000
+    private static let maxSmallBytes: Int = 1 << 20
 
     var entries: [KVEntry]
     var revision: Int64
@@ -47,7 +48,10 @@ struct KVSnapshot: Sendable {
     }
 
     /// Whether its encoding would hold up the event loop for more than about a millisecond.
-    var isLarge: Bool { entries.count > Self.maxSmallCount }
+    var isLarge: Bool {
+        entries.count > Self.maxSmallCount
+            || entries.reduce(0) { $0 + $1.pair.value.count } > Self.maxSmallBytes
+    }
 
     /// Tells the clients on a node that their sessions have ended with its agent. They would
     /// otherwise see themselves as holders until the moment at which their successors start.
