@@ -84,8 +84,13 @@ def is_change_stopped(view: View) -> bool:
     return any(each["state"] == "stopped" for each in _application(view.keys or {}))
 
 
+def _report(keys: Keys, subscriber: str, prefix: str) -> Key | None:
+    key = f"martlet/instances/{subscriber}/{prefix}"
+    return keys.get(key) or keys.get(f"{key} (templates)")
+
+
 def _reports_newest(keys: Keys, subscriber: str, prefix: str) -> bool:
-    report = keys.get(f"martlet/instances/{subscriber}/{prefix}")
+    report = _report(keys, subscriber, prefix)
     newest = max((key.modified for key in _under(keys, prefix).values()), default=0)
     return report is not None and json.loads(report.value).get("revision", 0) >= newest
 
@@ -108,7 +113,7 @@ def _store_differences(record: Record, view: View, keys: Keys) -> Iterator[Findi
     yield from _compare("reports of former subscribers", sorted(reporters - subscribers.keys()), [], REPORTS)
     for name, prefix in subscribers.items():
         if not _reports_newest(keys, name, prefix):
-            report = keys.get(f"martlet/instances/{name}/{prefix}", Key("none")).value
+            report = (_report(keys, name, prefix) or Key("none")).value
             topics = (REPORTS, SHOP) if name in instances else (REPORTS,)
             yield Finding(f"report of {name}", f"expected the newest revision of {prefix}, found {report}", topics)
     for comparison in greeter_oracle.comparisons(record, view.greeters, keys):

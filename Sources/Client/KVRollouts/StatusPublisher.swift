@@ -9,6 +9,8 @@ package final class StatusPublisher: Sendable {
         /// Nil without a status.
         var running: (keys: KeyReconciler, task: Task<Void, Never>)?
         var statuses: Set<[UInt8]> = []
+        /// Those of them that report a failure.
+        var failures: Set<[UInt8]> = []
         /// The lease that has lost a status by a deletion.
         var thinnedLease: Int64 = 0
     }
@@ -37,6 +39,8 @@ package final class StatusPublisher: Sendable {
         state.withLock { state in
             if state.running == nil { state.running = start(watching: range ?? .key(status.key)) }
             state.statuses.insert(status.key)
+            state.failures.remove(status.key)
+            if !status.failureReason.isEmpty { state.failures.insert(status.key) }
             state.running?.keys.declare([
                 (status.key, KeyDeclaration(status.stored, isAuxiliary: true))
             ])
@@ -58,6 +62,7 @@ package final class StatusPublisher: Sendable {
     /// Removes a status. The last one takes the lease with it.
     func remove(_ key: [UInt8]) async {
         let removal = state.withLock { state -> (KeyReconciler, Task<Void, Never>)? in
+            state.failures.remove(key)
             guard let (keys, task) = state.running, state.statuses.remove(key) != nil else {
                 return nil
             }
@@ -93,17 +98,22 @@ package final class StatusPublisher: Sendable {
     private func start(watching range: KeyRange) -> (KeyReconciler, Task<Void, Never>) {
         let keys = KeyReconciler(
             client, ttlSeconds: SubscriberStatusReporter.ttlSeconds, isManaged: nil)
+        let hasFailed: @Sendable ([UInt8]) -> Bool = { [weak self] key in
+            self?.state.withLock { $0.failures.contains(key) } ?? false
+        }
         let task = Task { [client] in
-            async let _ = Self.repairDeletions(in: range, keys, client)
+            async let _ = Self.repair(range, keys, client, hasFailed)
             await keys.run()
         }
         return (keys, task)
     }
 
     /// Two copies of a subscriber share a key, which ends with the lease of its last writer. The
-    /// other copy then writes it again. Read permission is optional, so a denial is not retried.
-    private static func repairDeletions(
-        in range: KeyRange, _ keys: KeyReconciler, _ client: KVClient
+    /// other copy then writes it again, as it does if a success has replaced its failure. Read
+    /// permission is optional, so a denial is not retried.
+    private static func repair(
+        _ range: KeyRange, _ keys: KeyReconciler, _ client: KVClient,
+        _ hasFailed: @Sendable ([UInt8]) -> Bool
     )
         async
     {
@@ -117,7 +127,18 @@ package final class StatusPublisher: Sendable {
                     keys.observe(update)
                 }
             case .changes(let events, let revision):
-                keys.observe(.changes(events.filter { $0.type == .delete }, revision: revision))
+                let losses: [Etcd.Event] = events.compactMap { event in
+                    guard event.type == .put else { return event }
+                    guard event.kv.lease != keys.status.lease, hasFailed(Array(event.kv.key)),
+                        SubscriberStatus(event.kv)?.failureReason.isEmpty == true
+                    else { return nil }
+                    return .with {
+                        $0.type = .delete
+                        $0.kv.key = event.kv.key
+                        $0.kv.modRevision = event.kv.modRevision
+                    }
+                }
+                keys.observe(.changes(losses, revision: revision))
             case .interrupted, .resumed: break
             }
         }

@@ -38,6 +38,8 @@ public struct SubscriberStatus: Equatable, Sendable {
     var unusedKeys: [[UInt8]] = []
     /// Whether it has staged values, and does not serve with them at present.
     package var isUnready: Bool = false
+    /// Whether it stands for a Consul client that has not asked for changes lately.
+    package var isIdle: Bool = false
     /// Whether its failures also show as a stopped change of `kvctl run --app`.
     package var isInApplication: Bool = false
 
@@ -93,6 +95,7 @@ public struct SubscriberStatus: Equatable, Sendable {
             members.append(("unused", .array(unusedKeys.map { .string(Base64.encode($0)) })))
         }
         if isUnready { members.append(("unready", .bool(true))) }
+        if isIdle { members.append(("idle", .bool(true))) }
         if isInApplication { members.append(("inApp", .bool(true))) }
         if isKey { members.append(("isKey", .bool(true))) }
         if !reader.isEmpty { members.append(("reader", .string(reader))) }
@@ -145,6 +148,7 @@ public struct SubscriberStatus: Equatable, Sendable {
                         report.unusedKeys.append(Base64.decode(try reader.readString()) ?? [])
                     }
                 case "unready": report.isUnready = try reader.readBool()
+                case "idle": report.isIdle = try reader.readBool()
                 case "inApp": report.isInApplication = try reader.readBool()
                 case "refusal":
                     report.failureReason = String(untrusted: try reader.readString())

@@ -13,6 +13,7 @@ public actor SubscriberStatusReporter {
     package struct Program: Sendable {
         package var isReady: Bool = true
         package var isInApplication: Bool = false
+        package var isIdle: Bool = false
         package var comparison: StagedChange.Comparison = { $0 != $1 }
         /// Whether it still uses an old value of a setting that the second variant changes.
         package var isOutdated: StagedChange.Comparison = { _, _ in false }
@@ -139,6 +140,7 @@ public actor SubscriberStatusReporter {
         report.unusedKeys = unusedKeys.sorted { $0.lexicographicallyPrecedes($1) }
         report.isUnready = report.isInRollout && (!program.isReady || isRangeEmptied)
         report.isInApplication = program.isInApplication
+        report.isIdle = program.isIdle
     }
 
     /// Records a delivery to the subscriber.

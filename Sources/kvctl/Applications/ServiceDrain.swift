@@ -9,7 +9,8 @@ import MartletClientCommand
 /// It writes the override that `kvctl service drain` writes, but on a lease, so that a crash does
 /// not leave the instance drained. An operator's drain has no lease, and is neither replaced nor
 /// removed. The instance counts as back only once the agent's own checks pass, because the next
-/// turn could otherwise take the last one in service.
+/// turn could otherwise take the last one in service. For the same reason, a turn waits while an
+/// operator has drained the only others.
 actor ServiceDrain: ProgramRegistration {
     /// The value of `--service`.
     struct Target: ExpressibleByArgument, Sendable {
@@ -26,7 +27,7 @@ actor ServiceDrain: ProgramRegistration {
 
     private static let pollInterval: Duration = .milliseconds(250)
     private static let retryPause: Duration = .seconds(1)
-    private static let reason: [UInt8] = Array("kvctl run: the program is not serving".utf8)
+    private static let reason: String = "kvctl run: the program is not serving"
 
     private let client: KVClient
     private let target: Target
@@ -112,11 +113,11 @@ actor ServiceDrain: ProgramRegistration {
     }
 
     /// The instance's names in the store. Nil if it is not registered, so that nothing reaches it.
-    private func lookUp() async throws -> (service: String, ids: [String])? {
+    private func lookUp() async throws -> (service: ServiceCatalog.Service, ids: [String])? {
         let catalog: ServiceCatalog = try await ServiceCatalog(client, options)
         do throws(CommandFailure) {
             let service: ServiceCatalog.Service = try catalog.service(named: target.service)
-            return (service.name, try catalog.storedIDs(target.id, in: service))
+            return (service, try catalog.storedIDs(target.id, in: service))
         } catch {
             Output.printError("--service has no effect at present: \(error.text)")
             return nil
@@ -124,14 +125,32 @@ actor ServiceDrain: ProgramRegistration {
     }
 
     private func withdraw() async throws {
-        guard drainedAt == nil, let (service, ids) = try await lookUp() else { return }
+        guard drainedAt == nil, var (service, ids) = try await lookUp() else { return }
+        if !isShuttingDown, Self.isKeptInService(ids, of: service) {
+            Output.printError(
+                "the change waits, because an operator has drained the other instances of "
+                    + "\(service.name); see: \(options.suggestion("show", service.name))")
+            repeat {
+                try await Task.sleep(for: Self.retryPause)
+                guard let found = try await lookUp() else { return }
+                (service, ids) = found
+            } while Self.isKeptInService(ids, of: service)
+        }
         if reconciliation == nil {
             reconciliation = Task { [overrides] in await overrides.run() }
         }
-        let drain = KeyDeclaration(Self.reason, sparesPermanentKey: true)
-        overrides.declare(ids.map { (drainKey(service, $0), drain) })
+        let drain = KeyDeclaration(Array(Self.reason.utf8), sparesPermanentKey: true)
+        overrides.declare(ids.map { (drainKey(service.name, $0), drain) })
         try await overrides.settle()
         drainedAt = .now
+    }
+
+    /// The other instances' turns count a drained one as available, because its program is.
+    private static func isKeptInService(_ ids: [String], of service: ServiceCatalog.Service) -> Bool
+    {
+        let serving: [ServiceInstance] = service.instances.filter(\.status.isInService)
+        return !serving.isEmpty && serving.allSatisfy { ids.contains($0.id) }
+            && service.instances.contains { ![nil, reason].contains($0.override.drainReason) }
     }
 
     private func resume() async throws {
@@ -141,7 +160,9 @@ actor ServiceDrain: ProgramRegistration {
             try await overrides.settle()
         }
         guard let (service, ids) = try await lookUp() else { return }
-        while try await failsChecks(service, ids) { try await Task.sleep(for: Self.pollInterval) }
+        while try await failsChecks(service.name, ids) {
+            try await Task.sleep(for: Self.pollInterval)
+        }
     }
 
     /// An operator's drain does not count, or it would stall every change.

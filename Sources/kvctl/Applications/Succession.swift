@@ -1,7 +1,9 @@
 import MartletRollingCore
 
-/// Decides, without I/O, which lost instances a new one replaces: all of its own name, or else any
-/// one that has been silent since it joined.
+/// Decides, without I/O, which lost instances a new one replaces: all of its own name, or else one
+/// whose status was on record when it joined, and has expired without another write.
+///
+/// An instance that was already lost stays so. The new one may only be the restart of a third.
 struct Succession {
     /// An election extends all leases.
     private static let slack: Duration = .seconds(15)
@@ -11,8 +13,8 @@ struct Succession {
     /// A predecessor's status expires at most this long after the new instance has joined.
     private let window: Duration
     private var joined: (time: Duration, revision: Int64)?
-    /// The names of the instances that have written their status since then.
-    private var companions: Set<String> = []
+    /// The names of the instances that were on record then, and have been silent since.
+    private var silent: Set<String> = []
     var hasReplaced: Bool = false
 
     init(id: String, name: String, ttl: Duration) {
@@ -24,11 +26,12 @@ struct Succession {
     /// The traces to remove. Of those with other names, the first that can be removed is enough.
     mutating func candidates(in state: Application, at now: Duration) -> [Application.Trace] {
         guard let own = state.instances[id] else { return [] }
+        if joined == nil { silent = Set(state.instances.values.map(\.status.name)) }
         let (time, revision): (Duration, Int64) = joined ?? (now, own.written)
         joined = (time, revision)
         guard now - time <= window else { return [] }
         for other in state.instances.values where other.written > revision {
-            companions.insert(other.status.name)
+            silent.remove(other.status.name)
         }
         let namesakes: [String: Application.Trace] = state.traces.filter {
             $0.key != id && $0.value.name == name
@@ -36,6 +39,6 @@ struct Succession {
         guard namesakes.isEmpty else {
             return namesakes.filter { state.instances[$0.key] == nil }.map(\.value)
         }
-        return hasReplaced ? [] : state.lostInstances.filter { !companions.contains($0.name) }
+        return hasReplaced ? [] : state.lostInstances.filter { silent.contains($0.name) }
     }
 }

@@ -26,6 +26,8 @@ struct ReaderReport {
         case following
         /// It applies newer values when it can. The text says what it waits for.
         case waiting(String)
+        /// It may have stopped, so nobody should wait for it.
+        case absent(String)
         /// Even if it lacks no key, it has yet to show that the values work.
         case unproven(String)
         /// Another instance's failure has stopped the change.
@@ -47,7 +49,8 @@ struct ReaderReport {
         // An instance with `--as` is also a subscriber of that name.
         let twins: [String: [SubscriberStatus]] = Dictionary(
             grouping: statuses.filter(\.isInApplication), by: \.subscriber.name)
-        let names: Set<String> = Set(apps.flatMap { $0.state.statuses.map(\.name) })
+        let names: Set<String> = Set(
+            apps.flatMap { $0.state.statuses.map(\.name) + $0.state.lostInstances.map(\.name) })
         let subscribers: [SubscriberStatus] = statuses.filter {
             !$0.isInApplication || !names.contains($0.subscriber.name)
         }
@@ -131,6 +134,8 @@ extension ReaderReport {
         if !status.failureReason.isEmpty {
             activity = .rejecting(
                 status.failureReason, Version(revision: status.triedRevision, rollouts: rollouts))
+        } else if status.isIdle {
+            activity = .absent("its Consul client has no blocking query")
         } else if status.isStarting || status.isUnready {
             activity = .unproven(status.isStarting ? "starting" : "staged values, not ready")
         } else if !status.obstacle.isEmpty {

@@ -100,7 +100,8 @@ struct ReaderView {
         case .unproven(let cause): (reader.state, reader.cause) = (.pending, cause)
         case .held(let cause) where mayBeBehind: (reader.state, reader.cause) = (.held, cause)
         case .waiting(let cause) where mayBeBehind: (reader.state, reader.cause) = (.pending, cause)
-        case .following, .held, .waiting:
+        case .absent(let cause) where isBehind: (reader.state, reader.cause) = (.unknown, cause)
+        case .following, .held, .waiting, .absent:
             if isBehind {
                 reader.state = .pending
             } else if !reader.lacks.isEmpty {

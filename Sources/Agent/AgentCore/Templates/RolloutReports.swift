@@ -45,7 +45,7 @@ final class RolloutReports {
     func begin(_ prefix: Prefix) -> SubscriberStatusReporter {
         let reporter = SubscriberStatusReporter(
             client, of: subscriber, range: String(decoding: prefix, as: UTF8.self),
-            publisher: publisher)
+            reader: "templates", publisher: publisher)
         accounts[prefix] = Account(reporter: reporter)
         return reporter
     }

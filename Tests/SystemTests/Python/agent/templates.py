@@ -134,7 +134,7 @@ def empty_store(martlet: Martlet) -> None:
 def many_directories(martlet: Martlet) -> None:
     def read(names: list[int]) -> None:
         template(martlet, contents="".join(f'{{{{key "service/s{name}/weight"}}}}' for name in names))
-        assert wait_for(lambda: set(reports()) == {f"service/s{name}/" for name in names}), reports()
+        assert wait_for(lambda: set(reports()) == {f"service/s{name}/ (templates)" for name in names}), reports()
 
     def reports() -> dict[str, dict]:
         return {name: json.loads(text) for name, text in store.read("martlet/instances/a/").items()}
@@ -158,7 +158,7 @@ def many_directories(martlet: Martlet) -> None:
     martlet.kvctl("rollout", "start", "service/", "--from", "staged", "--to", "100%")
     await_output("11122" + "1" * 15)
     martlet.kvctl("rollout", "promote", "service/", "--wait", "--timeout", f"{HANG_SECONDS}s")
-    martlet.kvctl("del", "martlet/instances/a/service/s7/")
+    martlet.kvctl("del", "martlet/instances/a/service/s7/ (templates)")
     assert wait_for(lambda: len(reports()) == 20)
     read([3, 5])
     await_output("21")

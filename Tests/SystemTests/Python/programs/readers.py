@@ -5,6 +5,7 @@ Usage: readers.py SCENARIO PROGRAMS
 
 import base64
 import json
+import os
 import re
 import shlex
 import signal
@@ -91,6 +92,30 @@ def commands(martlet: Martlet) -> None:
         kvctl(martlet, f"{line} --dry-run --wait", 2)
 
 
+def shared_names(martlet: Martlet) -> None:
+    for key in "vw":
+        kvctl(martlet, f"put /shop/{key} 1")
+    start_agent(martlet)
+    background(martlet, "namesake", "run /shop/ --app web --as proxy --min-uptime 0 -- sleep 1200")
+    kvctl(martlet, "put /jobs/v 1")
+    for name, check in ("strict", "test $V != 2"), ("lax", "test ! -e slow || exec cat slow"):
+        background(martlet, name, f"run /jobs/ --as worker --min-uptime 0 --check '{check}' "
+                                  f"-- sh -c 'echo $V >{name}.value; exec sleep 1200'")
+    assert wait_for(lambda: kvctl(martlet, "rollout status /shop/").count("up to date") == 2)
+    assert wait_for(lambda: runs("strict") == runs("lax") == "1")
+
+    # The success of one copy comes after the failure of the other, and must not hide it.
+    def status() -> dict:
+        return json.loads(kvctl(martlet, "get martlet/instances/worker//jobs/ -w json"))["kvs"][0]
+
+    os.mkfifo("slow")
+    assert "have failed on worker" in kvctl(martlet, f"put /jobs/v 2 {WAIT}", 1)
+    version = status()["version"]
+    Path("slow").write_text("")
+    assert wait_for(lambda: status()["version"] >= version + 2)
+    assert view(martlet, "/jobs/") == {"worker": ["rejected", "/jobs/v"]}
+
+
 def lease_of(martlet: Martlet, name: str) -> str:
     pairs = json.loads(kvctl(martlet, "get --prefix martlet/apps/web/instances/ -w json"))["kvs"]
     return next(f"{each['lease']:x}" for each in pairs if json.loads(base64.b64decode(each["value"]))["name"] == name)
@@ -121,7 +146,7 @@ def lost_instances(martlet: Martlet) -> None:
     martlet.processes["c"].send_signal(signal.SIGCONT)
     assert wait_for(lambda: states(martlet, "web").get("c") == "ready") and runs("c") == "2"
 
-    # Each new instance replaces one, and prefers its own name.
+    # A new instance replaces its namesake, or one that vanishes as it starts, but none that was lost earlier.
     for name in "bc":
         lose(name, signal.SIGKILL)
         martlet.kill(name)
@@ -130,7 +155,8 @@ def lost_instances(martlet: Martlet) -> None:
     assert wait_for(lambda: kvctl(martlet, "get --prefix martlet/apps/web/options/ --keys-only").count("options") == 3)
     assert lost() == ["b"]
     start(martlet, "e", app="web")
-    assert wait_for(lambda: lost() == [])
+    lose("a", signal.SIGKILL)
+    assert wait_for(lambda: lost() == ["b"])
 
 
 def drains(martlet: Martlet) -> None:
@@ -177,6 +203,15 @@ def drains(martlet: Martlet) -> None:
     assert result_of(martlet, "wait")[0] == 0 and drain() == "during"
     kvctl(martlet, "service resume web node")
 
+    # The last instance that an operator has left in service keeps serving.
+    kvctl(martlet, "put /services/web/other 127.0.0.1:2")
+    kvctl(martlet, "service drain web other")
+    background(martlet, "wait", f"put /shop/v 6 {WAIT}")
+    assert wait_for(lambda: "an operator has drained the other instances" in martlet.log("web"))
+    assert status() == "passing"
+    kvctl(martlet, "service resume web other")
+    assert result_of(martlet, "wait")[0] == 0
+
     Path("5.slow").touch()
     kvctl(martlet, "put /shop/v 5")
     assert wait_for(drain)
@@ -186,4 +221,4 @@ def drains(martlet: Martlet) -> None:
 
 
 if __name__ == "__main__":
-    run_scenario(rejections, commands, lost_instances, drains)
+    run_scenario(rejections, commands, shared_names, lost_instances, drains)

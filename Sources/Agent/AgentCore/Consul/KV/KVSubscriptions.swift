@@ -18,6 +18,7 @@ actor KVSubscriptions {
         /// The revision at which `status` was read.
         var readRevision: Int64
         var reported: Status?
+        var isIdle: Bool = false
         var waiterCount: Int = 0
         var lastSeen: ContinuousClock.Instant = .now
     }
@@ -26,6 +27,8 @@ actor KVSubscriptions {
     private static let maxSubscriptions: Int = 256
     /// Spring Cloud Consul watches its prefixes in turn, for 55 seconds each.
     private static let linger: Duration = .seconds(300)
+    /// A client that stays away for longer no longer holds up a wait for a write.
+    private static let idleTime: Duration = .seconds(10)
     private static let reportInterval: Duration = .milliseconds(250)
     private static let retryInterval: Duration = .seconds(5)
 
@@ -104,13 +107,17 @@ actor KVSubscriptions {
     private func report(_ selection: KVSelection) async throws(KVClientError) {
         guard let subscription = subscriptions[selection] else { return }
         let status: Status = subscription.status
-        if subscription.waiterCount == 0, .now - subscription.lastSeen > Self.linger {
+        let absence: Duration = subscription.waiterCount == 0 ? .now - subscription.lastSeen : .zero
+        let isIdle: Bool = absence > Self.idleTime
+        if absence > Self.linger {
             subscriptions[selection] = nil
             await subscription.reporter.end()
-        } else if subscription.reported != status {
+        } else if subscription.reported != status || subscription.isIdle != isIdle {
+            subscription.reporter.describeProgram { $0.isIdle = isIdle }
             try await subscription.reporter.reportApplied(
                 revision: status.index, rollouts: status.rollouts)
             subscriptions[selection]?.reported = status
+            subscriptions[selection]?.isIdle = isIdle
         }
     }
 
