@@ -131,9 +131,11 @@ class Store:
         self._applied = self._backed_up
 
     async def all_voting(self) -> None:
+        """After a restore, the member list also shows as voters those that are still catching up."""
+
         async def attempt() -> bool | None:
-            members = (await self.call("cluster/member/list", {}))["members"]
-            if sum(not member.get("isLearner") for member in members) == len(self.cluster.members):
+            statuses = [await self.call("maintenance/status", {}, member) for member in self.cluster.members]
+            if not any(status.get("isLearner") for status in statuses):
                 return True
             await asyncio.sleep(RETRY_SECONDS)
             return None
