@@ -40,7 +40,10 @@ struct UsageErrorTests {
         "an unknown option is misplaced, a value, or misspelled",
         arguments: [
             ("lease grant --ttl 5", "it can follow kvctl lease run"),
-            ("rollout list --app a", "it can follow kvctl rollout status, kvctl rollout promote, kvctl rollout retry"),
+            (
+                "rollout list --app a",
+                "it can follow kvctl rollout status, kvctl rollout promote, kvctl rollout retry"
+            ),
             ("put a -5", "put -- before it, after all options"),
             ("get a -o json", "use -w json"),
             ("get a --output=json", "use -w json"),

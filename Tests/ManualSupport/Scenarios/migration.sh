@@ -28,6 +28,7 @@ scenario() {
 
     example export
     etcdctl snapshot status for-etcd.db
+    rm -f backup.snap
     kvctl snapshot save backup.snap
     stop n1
     mv n1 /var/lib/martlet
