@@ -204,10 +204,12 @@ def drains(martlet: Martlet) -> None:
     kvctl(martlet, "service resume web node")
 
     # The last instance that an operator has left in service keeps serving.
+    start(martlet, "other", app="web")
     kvctl(martlet, "put /services/web/other 127.0.0.1:2")
     kvctl(martlet, "service drain web other")
     background(martlet, "wait", f"put /shop/v 6 {WAIT}")
     assert wait_for(lambda: "an operator has drained the other instances" in martlet.log("web"))
+    kvctl(martlet, "rollout status --app web --wait --timeout 1s", 4)
     assert status() == "passing"
     kvctl(martlet, "service resume web other")
     assert result_of(martlet, "wait")[0] == 0
