@@ -191,7 +191,8 @@ def turns(martlet: Martlet) -> None:
     instance("web2")
     expect(0, "1 1")
     recorded = martlet.kvctl("get", "--prefix", "martlet/apps/shop/options/", "--print-value-only").stdout
-    assert {"prefixes": ["YXBwLw=="], "put": ["c3ZjL3dlYjE="]} in map(json.loads, recorded.splitlines()), recorded
+    expected = {"name": "web1", "prefixes": ["YXBwLw=="], "put": ["c3ZjL3dlYjE="]}
+    assert expected in map(json.loads, recorded.splitlines()), recorded
     martlet.kvctl("put", "app/v", "bad")
     assert "exit code 3" in expect(1, "bad 1")["failure"]
     instance("web3")

@@ -90,7 +90,8 @@ def sources(martlet: Martlet) -> None:
     assert "STOPPED by old" in martlet.kvctl("rollout", "status", "app").stdout
     [listed] = json.loads(martlet.kvctl("rollout", "list", "-w", "json").stdout)
     assert (listed["app"], listed["state"]) == ("shop", "stopped")
-    assert wait_for(lambda: " held " in martlet.kvctl("rollout", "status").stdout)
+    assert wait_for(lambda: " held " in martlet.kvctl("rollout", "status", "--app", "shop").stdout)
+    assert " rejected " in martlet.kvctl("rollout", "status").stdout
     newcomer("1")
     compact()
     newcomer("1")
