@@ -13,7 +13,8 @@ struct StatusCommand: AsyncParsableCommand {
         abstract: "Show the local agent's services, health checks and rendered files.",
         discussion: """
             Exits with 1 while the store is unreachable, a definition is invalid, a port is busy, or a \
-            file is not up to date. A service's failing check does not count.
+            file is missing, outdated or not loaded. An update in progress and a service's failing \
+            check do not count.
             """)
 
     private static let maxBytes = 64 << 20

@@ -25,7 +25,8 @@ package struct AgentStatus: Sendable {
 
     /// What keeps the agent from doing its work. A failing check is a result of that work.
     var problemCount: Int {
-        (storeError == nil ? 0 : 1) + errors.count + templates.count { !$0.isUpToDate }
+        (storeError == nil ? 0 : 1) + errors.count
+            + templates.count { !$0.isUpToDate && !$0.isUpdating }
             + proxies.count { $0.error != nil }
     }
 

@@ -12,6 +12,27 @@ struct AgentStatusTests {
             ["status", "--http", "127.0.0.1:\(port)"] + arguments)
     }
 
+    @Test("a reload in progress is no failure, but a reload that has failed is")
+    func reload() async throws {
+        let harness = try await AgentHarness()
+        let gate = harness.folder.path + "/gate"
+        try harness.write(
+            """
+            template:
+              contents: text
+              destination: \(harness.folder.path)/out
+              command: until test -e \(gate); do sleep 0.1; done; false
+              command_timeout: 10m
+            """, to: "templates/out.yaml")
+        try harness.start()
+        try await eventually("the reload runs") {
+            try status(harness.httpPort).output.contains("waiting for the reload command")
+        }
+        #expect(try status(harness.httpPort).code == 0)
+        try harness.write("", to: "gate")
+        try await eventually("the reload fails") { try status(harness.httpPort).code == 1 }
+    }
+
     @Test("it prints the agent's status, and fails for any other address")
     func addresses() async throws {
         let harness = try await AgentHarness()

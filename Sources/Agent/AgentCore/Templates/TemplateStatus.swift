@@ -7,6 +7,8 @@ package struct TemplateStatus: Sendable {
     package let isUpToDate: Bool
     /// The status in words, or the reason for a failure.
     package let text: String
+    /// Whether an ordinary update is under way, so that nothing is wrong with the file so far.
+    var isUpdating: Bool = false
 }
 
 extension TemplateStatus {
@@ -21,6 +23,8 @@ extension TemplateStatus {
         let condition: PlannedFile.Condition = file?.condition ?? .waiting
         let caveat: String? = isOverwritten ? FileDeployer.overwrittenText : caveat
         isUpToDate = condition == .upToDate && caveat == nil && template.problem == nil
+        isUpdating =
+            [.due, .installed].contains(condition) && caveat == nil && template.problem == nil
         if let problem = template.problem {
             text =
                 problem.text + (template.usesEarlier ? "; rendering the last valid template" : "")
