@@ -245,4 +245,12 @@ extension KVClient {
         let response = try await txn(transaction.request)
         return KVTransaction.Outcome(response, revision: response.header.revision)
     }
+
+    /// Fails if the user may not perform these operations, and performs none. A server checks the
+    /// permissions for both branches of a transaction, so they go in the branch that does not run.
+    package func checkPermissions(for operations: [KVTransaction.Operation])
+        async throws(KVClientError)
+    {
+        _ = try await commit(KVTransaction(then: [], else: operations))
+    }
 }

@@ -63,12 +63,11 @@ public final class Leadership: Service {
     }
 
     /// Checks the permission to campaign, without writing. The campaign itself gets no response
-    /// until it wins. A server checks the permissions for both branches of a transaction, so the
-    /// put is in the branch that does not run.
+    /// until it wins.
     private func checkAccess() async throws(KVClientError) {
         let key = KVClient.candidates(election).start
         do throws(KVClientError) {
-            _ = try await client.commit(KVTransaction(then: [], else: [.put(key, value)]))
+            try await client.checkPermissions(for: [.put(key, value)])
         } catch {
             if error.isDenial || error.isLoginFailure { throw error }
         }

@@ -60,15 +60,13 @@ actor ApplicationSession {
         }
     }
 
-    /// Checks the permissions without writing. The operations are in the branch of a transaction
-    /// that does not run, for which the server checks permissions too.
+    /// Checks the permissions without writing.
     func checkPermissions() async throws(CommandFailure) {
         let puts: [KVTransaction.Operation] = Set(registration.put.map(\.key)).map {
             .delete(.key($0))
         }
         do throws(KVClientError) {
-            _ = try await client.commit(
-                KVTransaction(then: [], else: [.get(keys.all), .delete(keys.all)] + puts))
+            try await client.checkPermissions(for: [.get(keys.all), .delete(keys.all)] + puts)
         } catch {
             guard error.kind == .refused(.permissionDenied) else { return }
             throw CommandFailure(

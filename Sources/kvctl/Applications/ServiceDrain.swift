@@ -56,14 +56,14 @@ actor ServiceDrain: ProgramRegistration {
             })
     }
 
-    /// Checks the permissions without writing, as `ApplicationSession` does.
+    /// Checks the permissions without writing.
     func prepare() async throws {
         let override: [UInt8] = drainKey(target.service, target.id)
         let operations: [KVTransaction.Operation] = [
             .get(.prefix(options.keys.prefix)), .delete(.key(override)),
         ]
         do throws(KVClientError) {
-            _ = try await client.commit(KVTransaction(then: [], else: operations))
+            try await client.checkPermissions(for: operations)
         } catch {
             guard error.kind == .refused(.permissionDenied) else { return }
             throw CommandFailure(

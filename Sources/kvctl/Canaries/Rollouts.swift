@@ -70,7 +70,8 @@ struct Rollouts {
                 throw CommandFailure(
                     "\(String(rawBytes: prefix)) has no canary rollout; "
                         + (others.isEmpty
-                            ? "start one with kvctl rollout start"
+                            ? "start one with kvctl rollout start, or see who runs its values with "
+                                + "kvctl rollout status \(text.shellQuoted)"
                             : "rollouts are in progress for \(others.joined(separator: ", "))"))
             }
             return entry

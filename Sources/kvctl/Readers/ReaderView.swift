@@ -34,6 +34,10 @@ struct Reader {
 }
 
 extension Reader {
+    fileprivate func being(_ state: State, because cause: String) -> Reader {
+        Reader(name: name, app: app, labels: labels, state: state, lacks: lacks, cause: cause)
+    }
+
     init(lost name: String, app: String?, lease: Int64, _ globals: GlobalOptions) {
         self.init(
             name: name, app: app, labels: [:], state: .lost,
@@ -94,22 +98,19 @@ struct ReaderView {
         case .rejecting(let reason, let tried):
             let since: [Data] = try await comparison.difference(of: tried, in: range).keys
             let isCurrent: Bool = scope.filter(since).allSatisfy(difference.staged.contains)
-            (reader.state, reader.cause) =
-                isCurrent
-                ? (.rejected, reason) : (.pending, "earlier values have failed: \(reason)")
-        case .unproven(let cause): (reader.state, reader.cause) = (.pending, cause)
-        case .held(let cause) where mayBeBehind: (reader.state, reader.cause) = (.held, cause)
-        case .waiting(let cause) where mayBeBehind: (reader.state, reader.cause) = (.pending, cause)
-        case .absent(let cause) where isBehind: (reader.state, reader.cause) = (.unknown, cause)
+            return isCurrent
+                ? reader.being(.rejected, because: reason)
+                : reader.being(.pending, because: "earlier values have failed: \(reason)")
+        case .unproven(let cause): return reader.being(.pending, because: cause)
+        case .held(let cause) where mayBeBehind: return reader.being(.held, because: cause)
+        case .waiting(let cause) where mayBeBehind: return reader.being(.pending, because: cause)
+        case .absent(let cause) where isBehind: return reader.being(.unknown, because: cause)
         case .following, .held, .waiting, .absent:
-            if isBehind {
-                reader.state = .pending
-            } else if !reader.lacks.isEmpty {
-                (reader.state, reader.cause) = (.staged, "it runs staged values")
-            } else if let doubt = difference.doubt {
-                (reader.state, reader.cause) = (.unknown, doubt)
+            if isBehind { return reader.being(.pending, because: "") }
+            if !reader.lacks.isEmpty {
+                return reader.being(.staged, because: "it runs staged values")
             }
+            return difference.doubt.map { reader.being(.unknown, because: $0) } ?? reader
         }
-        return reader
     }
 }

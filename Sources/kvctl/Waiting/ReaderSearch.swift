@@ -12,14 +12,14 @@ struct ReaderSearch {
     let named: [ApplicationKeys]
     let client: KVClient
 
-    /// The applications that have ever read the values, and are still on record.
-    func read() async throws(KVClientError) -> [ApplicationWait] {
-        try await readAll().filter { isReader($0.state) }.map { ApplicationWait($0.app, $0.state) }
-    }
-
-    func readLost() async throws(KVClientError) -> [ReaderReport] {
-        try await readAll().flatMap { ReaderReport.lostInstances(of: $0.app.name, $0.state) }
-            .filter { values.concerns($0.range) }
+    /// The applications that have ever read the values and are still on record, and their lost instances.
+    func read() async throws(KVClientError) -> (apps: [ApplicationWait], lost: [ReaderReport]) {
+        let all: [(app: ApplicationKeys, state: Application)] = try await readAll()
+        return (
+            all.filter { isReader($0.state) }.map { ApplicationWait($0.app, $0.state) },
+            all.flatMap { ReaderReport.lostInstances(of: $0.app.name, $0.state) }
+                .filter { values.concerns($0.range) }
+        )
     }
 
     /// The other readers, which `--app` leaves out.
@@ -80,26 +80,25 @@ struct ReaderSearch {
         var running: [ApplicationWait] = []
         let remedy: String = named.isEmpty ? ". To wait only for some applications, use --app" : ""
         do throws(KVClientError) {
-            running = try await read().filter { !$0.state.instances.isEmpty }
+            running = try await read().apps.filter { !$0.state.instances.isEmpty }
             for app in named.isEmpty ? running.map(\.app) : named {
-                try await check(.delete(.key(app.barrier)))
+                try await client.checkPermissions(for: [.delete(.key(app.barrier))])
             }
-            if named.isEmpty { try await check(.get(.prefix(ReservedKeys.instances))) }
+            if named.isEmpty {
+                try await client.checkPermissions(for: [.get(.prefix(ReservedKeys.instances))])
+            }
         } catch {
             throw Self.explained(error, remedy: remedy)
         }
         do throws(KVClientError) {
-            try await check(.get(.prefix(ReservedKeys.rollouts)))
-            if let range = values.unreadRange { try await check(.get(range)) }
+            try await client.checkPermissions(for: [.get(.prefix(ReservedKeys.rollouts))])
+            if let range = values.unreadRange {
+                try await client.checkPermissions(for: [.get(range)])
+            }
         } catch {
             throw Self.explained(error, remedy: "")
         }
         return running
-    }
-
-    /// The server also checks the permissions of the branch that does not run.
-    private func check(_ operation: KVTransaction.Operation) async throws(KVClientError) {
-        _ = try await client.commit(KVTransaction(then: [], else: [operation]))
     }
 
     private static func explained(_ error: KVClientError, remedy: String) -> any Error {

@@ -142,11 +142,10 @@ struct WriteWait {
 
     /// Adds the applications that are new. Fails if there is no reader, or if one of `--app` is missing.
     private mutating func findReaders() async throws {
-        let vanished: [ReaderReport] = try await readers.readLost()
+        let (apps, vanished) = try await readers.read()
         lost = try await view?.readers(vanished) ?? []
         idle = []
-        for reader in try await readers.read()
-        where !waits.contains(where: { $0.app == reader.app }) {
+        for reader in apps where !waits.contains(where: { $0.app == reader.app }) {
             if try await readers.isIdle(reader.state) {
                 idle.append(reader.app.name)
             } else {
