@@ -20,7 +20,7 @@ RUN --mount=type=bind,from=packages,target=/packages \
     && useradd --uid 10001 --gid martlet --home-dir /var/lib/martlet --shell /usr/sbin/nologin martlet \
     && architecture=$(dpkg --print-architecture) \
     && apt-get update \
-    && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends ca-certificates \
+    && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends age ca-certificates \
         /packages/martlet_*_"$architecture".deb /packages/martlet-static_*_"$architecture".deb \
     && chmod 1777 /var/lib/martlet \
     && rm -rf /var/lib/apt/lists/* /var/cache/apt/archives/*.deb

@@ -114,7 +114,7 @@ let package = Package(
         library("Sources/Support/LineDiff"),
 
         library("Sources/Etcd/EtcdMessages", ["SwiftProtobuf"], exclude: ["proto"]),
-        library("Sources/Etcd/EtcdWire", ["MartletByteCoding"]),
+        library("Sources/Etcd/EtcdWire", ["MartletByteCoding", "MartletPrefixMap"]),
         library(
             "Sources/Etcd/EtcdJSON", ["EtcdWire", "MartletByteCoding", "MartletJSONCoding"],
             exclude: ["additions.proto"]
@@ -205,7 +205,8 @@ let package = Package(
         library(
             "Sources/Client/KVConfiguration",
             [
-                "Configuration", "KVClient", "KVRollouts", "Logging", "MartletByteCoding",
+                "Configuration", "EtcdWire", "KVClient", "KVRollouts", "Logging",
+                "MartletByteCoding",
                 "MartletConfigDocuments", "MartletFileAccess", "MartletJSONCoding",
                 "MartletTextDecoding", "MartletYAMLParsing", "ServiceLifecycle",
             ]),

@@ -100,6 +100,7 @@ Section: database
 Priority: optional
 Installed-Size: $(du -sk --exclude=DEBIAN "$root" | cut -f 1)
 Depends: adduser, ${libraries#*=}
+Recommends: age
 Description: replicated, strongly consistent key-value store
  Keeps configuration that reloads while it runs, and tells services where others are. It speaks the
  etcd v3 API, so etcd's clients work unchanged.

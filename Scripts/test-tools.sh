@@ -12,6 +12,7 @@ shift
 
 # COMMAND=DEBIAN-PACKAGE for each tool that is installed system-wide.
 declare -A debian=(
+    [age]="age=age"
     [browser]="chromium=chromium chromedriver=chromium-driver"
     [cc]="cc=gcc"
     [curl]="curl=curl"

@@ -234,6 +234,15 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: authentication is off, so anyone can read and write all keys."
 
+      # A member reports a user until the failures pause for five minutes, so a few typos do not fire it.
+      - alert: MartletLoginsFail
+        expr: sum by (job, user) (martlet_failing_logins{job=~".*(martlet|etcd).*"}) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }}: the logins of {{ $labels.user }} keep failing."
+
       - alert: MartletDataDiffers
         expr: martlet_alarm_active{job=~".*(martlet|etcd).*", kind="corrupt"} == 1
         labels:

@@ -322,6 +322,18 @@ tests:
           - exp_labels: {job: martlet-emptied, severity: warning}
             exp_annotations: {summary: "martlet-emptied: authentication is off, so anyone can read and write all keys."}
 
+  - name: logins
+    interval: 1m
+    input_series:
+      - {series: 'martlet_failing_logins{job="martlet", instance="a", user="web-1"}', values: 5+10x20}
+      - {series: 'martlet_failing_logins{job="martlet", instance="a", user="alice"}', values: _x8 5x4 stale}
+    alert_rule_test:
+      - alertname: MartletLoginsFail
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: martlet, user: web-1, severity: warning}
+            exp_annotations: {summary: "martlet: the logins of web-1 keep failing."}
+
   - name: confirmed backups
     interval: 1h
     input_series:

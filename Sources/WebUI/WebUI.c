@@ -196,6 +196,9 @@ static const unsigned char saving_js[] = {
 static const unsigned char search_js[] = {
 #embed "Files/search.js"
 };
+static const unsigned char secrets_js[] = {
+#embed "Files/secrets.js"
+};
 static const unsigned char services_js[] = {
 #embed "Files/services.js"
 };
@@ -303,6 +306,7 @@ static const martlet_web_asset assets[] = {
     ASSET(rules, js),
     ASSET(saving, js),
     ASSET(search, js),
+    ASSET(secrets, js),
     ASSET(services, js),
     ASSET(spans, js),
     ASSET(subscribers, js),

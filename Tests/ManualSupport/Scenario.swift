@@ -6,7 +6,7 @@ import Testing
 /// effects.
 package enum Scenario: String {
     case readme, configuration, agent, deployment, recovery, security, gateway, monitoring
-    case migration, services, consul, sites, reload, leases, pipeline
+    case migration, services, consul, sites, reload, leases, pipeline, secrets
 }
 
 package func check(_ scenario: Scenario) throws {

@@ -5,7 +5,8 @@ import Testing
 
 /// A program that some tests need and the build does not. `Scripts/test-tools.sh` provides each.
 package enum ForeignTool: String, Sendable {
-    case browser, cc, curl, dig, etcdctl, git, h2load, ip, nginx, openssl, packaging, prometheus
+    case age, browser, cc, curl, dig, etcdctl, git, h2load, ip, nginx, openssl, packaging,
+        prometheus
     case python3, pythonClients, xz, zsh
 
     package static let nginxPath: String = Repository.url(".build/test-nginx/usr/sbin/nginx").path

@@ -46,6 +46,8 @@ spec:
                 - --endpoints=$(SCHEME)://martlet:2379
                 - --dir=/var/backups/martlet
                 - --keep=24
+                # To encrypt the backups, name a public key; see docs/guides/secrets.md.
+                # - --encrypt-to=age1...
               envFrom:
                 - configMapRef:
                     name: martlet

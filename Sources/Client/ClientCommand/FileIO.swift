@@ -30,9 +30,18 @@ package enum FileIO {
         do { return try FileBytes.readChunk(descriptor, name: name) } catch { throw failure(error) }
     }
 
+    /// Values may be secrets, so other users get no access to new paths. The group does, which lets a
+    /// program read them as another user.
+    package static let newFileMode: mode_t = 0o640
+    package static let newDirectoryMode: mode_t = 0o750
+
     /// Replaces a file atomically.
     package static func write(_ content: [UInt8], to path: String) throws(CommandFailure) {
-        do { try AtomicFile.write(content, to: path, isSynced: false) } catch {
+        do throws(FileError) {
+            let file = try AtomicFile(path, newFileMode: newFileMode)
+            try file.write(content)
+            try file.commit(isSynced: false)
+        } catch {
             throw failure(error)
         }
     }
@@ -42,7 +51,7 @@ package enum FileIO {
         throws(CommandFailure)
     {
         do throws(FileError) {
-            let file = try OutputFile(path)
+            let file = try OutputFile(path, newFileMode: newFileMode)
             try file.write(content)
             try file.commit(isSynced: isSynced)
         } catch {

@@ -135,7 +135,7 @@ extension KVClient {
     ///
     /// - Parameters:
     ///   - revision: the oldest revision that stays readable.
-    ///   - physical: whether to wait until the compaction has finished.
+    ///   - physical: whether the members also remove the discarded values from their files.
     public func compact(
         _ revision: Int64, physical: Bool = false
     ) async throws(KVClientError) -> Etcd.CompactionResponse {

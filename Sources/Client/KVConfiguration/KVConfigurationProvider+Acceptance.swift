@@ -12,7 +12,7 @@ extension KVConfigurationProvider {
         if let objection = await crashes?.objection(to: staged) {
             return KVConfigurationError(place: prefix, cause: objection)
         }
-        if !options.secrets.isEmpty, let key = candidate.redactedKeys.min() {
+        if candidate.hasSecrets, let key = candidate.redactedKeys.min() {
             return .invalidDocument(
                 key.text, "its last valid version is cached without secrets; correct the value")
         }

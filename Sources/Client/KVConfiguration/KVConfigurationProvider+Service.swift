@@ -1,3 +1,4 @@
+import EtcdWire
 import KVClient
 import KVRollouts
 import ServiceLifecycle
@@ -43,9 +44,26 @@ extension KVConfigurationProvider: Service {
         }
     }
 
-    /// Follows the store until the task is cancelled.
+    /// Follows the store until the task is cancelled. It starts over after a change of the secret marks,
+    /// because the copies of a secret are found as the values are parsed.
     func follow() async {
-        var follower = StoreFollower(self)
-        await follower.run()
+        while let marks = await followUntilMarksChange() {
+            adopt(marks)
+            // Otherwise the file is as it was, and lists the secrets that the program has yet to get.
+            if current.hasReadStore { writeCache() }
+        }
+    }
+
+    private func followUntilMarksChange() async -> SecretMarks? {
+        await withTaskGroup(of: SecretMarks?.self) { group in
+            group.addTask {
+                var follower = StoreFollower(self)
+                await follower.run()
+                return nil
+            }
+            group.addTask { await self.changedMarks() }
+            defer { group.cancelAll() }
+            return await group.next() ?? nil
+        }
     }
 }

@@ -33,6 +33,7 @@ extension KVConfigurationProvider {
             return false
         }
         var cached: StoredConfiguration = current
+        cached.setMarks(cache.readMarks())
         log(cached.load(cached: entries))
         publish(cached)
         origin = cache.readOrigin()
@@ -41,6 +42,7 @@ extension KVConfigurationProvider {
 
     /// Returns why the store has no acceptable values; nil if it has.
     private func startFromStore() async throws(KVClientError) -> KVConfigurationError? {
+        try await readMarks()
         var updates = followed.makeAsyncIterator()
         switch try await updates.next() {
         case .interrupted(let error):

@@ -10,7 +10,8 @@
 // program has read unreadable. docs/reference/delivery.md lists all situations.
 //
 // Limits. Without `run`, the configuration stays as it was at startup. Only the names listed in
-// `Options.secrets`, and their copies, are hidden from logs and from the cache file.
+// `Options.secrets`, the keys that the store marks as secret, and their copies, are hidden from logs
+// and from the cache file.
 
 import Configuration
 import KVClient
@@ -41,7 +42,8 @@ public final class KVConfigurationProvider: Sendable {
         var validationTimeout: Duration = .seconds(30)
         /// The names of secret values, such as `db.password`. A name also covers everything below
         /// it, and the empty name covers all values. Case and punctuation do not matter. YAML
-        /// aliases of a secret, and `.env` variables that refer to one, are secret too.
+        /// aliases of a secret, and `.env` variables that refer to one, are secret too. So are the keys
+        /// that `kvctl rules set PREFIX secret` has marked.
         public var secrets: [String] = []
         /// A file that caches the last known configuration, for startup while no endpoint is
         /// reachable.
@@ -257,7 +259,8 @@ public final class KVConfigurationProvider: Sendable {
         let entries = accepted.cacheEntries(withSecrets: options.cachesSecrets)
         do throws(FileError) {
             try ProviderCache(path: path).write(
-                entries, origin: origin, omissions: accepted.omissions(in: entries))
+                entries, origin: origin, omissions: accepted.omissions(in: entries),
+                marks: accepted.marks)
         } catch {
             options.logger.warning("cannot write the configuration's cache file: \(error)")
         }

@@ -1,3 +1,4 @@
+import EtcdWire
 import KVRollouts
 import MartletByteCoding
 import MartletFileAccess
@@ -7,7 +8,8 @@ import MartletTextDecoding
 ///
 /// Its payload is `@CREATE_REVISION complete|redacted`, and then the newer value in base64 if there
 /// is one. The line of the origin has the payload `!CLUSTER_ID REVISION`. The omissions have
-/// `?REVISION` for the empty key, and `?` for each key that lacks secrets.
+/// `?REVISION` for the empty key, and `?` for each key that lacks secrets. A secret mark
+/// has `*`, or `*=` if it is exact.
 struct ProviderCache {
     struct Entry {
         /// Holds the last valid version of a document.
@@ -35,7 +37,10 @@ struct ProviderCache {
 
     init(path: String) { file = LocalCacheFile(path: path, isPrivate: true) }
 
-    func write(_ entries: [Entry], origin: StoreOrigin? = nil, omissions: Omissions? = nil)
+    func write(
+        _ entries: [Entry], origin: StoreOrigin? = nil, omissions: Omissions? = nil,
+        marks: SecretMarks = SecretMarks()
+    )
         throws(FileError)
     {
         let values = entries.map { ($0.pair.key, ConfigurationCache.payload(of: $0.pair.value)) }
@@ -48,7 +53,18 @@ struct ProviderCache {
             records.append(("", [Self.omissionMark] + "\(omissions.revision)".utf8))
             records += omissions.keys.sorted().map { ($0.text, [Self.omissionMark]) }
         }
+        records += marks.all.map {
+            (String(untrusted: $0.prefix), Array(($0.isExact ? "*=" : "*").utf8))
+        }
         try file.write(records)
+    }
+
+    func readMarks() -> SecretMarks {
+        SecretMarks(
+            (file.read() ?? []).filter { $0.payload.starts(with: "*".utf8) }.map {
+                SecretMarks.Mark(
+                    prefix: Array($0.key.utf8), isExact: $0.payload.starts(with: "*=".utf8))
+            })
     }
 
     /// Nil if the file does not say, like that of an earlier release.

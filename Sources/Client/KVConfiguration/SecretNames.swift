@@ -9,7 +9,7 @@ struct SecretNames: Sendable {
     private static let pathSeparators: String = "./:["
     private static let variableSeparators: String = pathSeparators + "_"
 
-    private let declared: Set<Identity>
+    private var declared: Set<Identity> = []
     /// The settings that hold a copy of a secret.
     private var derived: Set<Identity> = []
     /// The paths that lead to a secret.
@@ -17,8 +17,10 @@ struct SecretNames: Sendable {
 
     /// Accepts setting names (`db.password`), key paths and variables. The empty name covers all
     /// values.
-    init(_ names: [String]) {
-        declared = Set(names.map(Self.identity))
+    init(_ names: [String]) { declare(names) }
+
+    mutating func declare(_ names: [String]) {
+        declared.formUnion(names.map(Self.identity))
         for name in names {
             let isVariable = !name.contains(where: \.isLowercase)
             ancestors.formUnion(

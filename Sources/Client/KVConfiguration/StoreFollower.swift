@@ -84,7 +84,7 @@ struct StoreFollower {
             if let rejection = provider.rejection(ofEmpty: stored) { return rejection }
             provider.publish(stored)
             // After a promotion or a rewrite, the store has the secrets at a newer revision.
-            if !provider.options.secrets.isEmpty { provider.writeCache() }
+            if stored.hasSecrets { provider.writeCache() }
             return nil
         }
         guard let rejection = try await provider.judge(stored, staged) else {

@@ -1,3 +1,4 @@
+import EtcdWire
 import KVClient
 import KVRollouts
 import Logging
@@ -23,7 +24,8 @@ struct StoredConfiguration: Sendable {
     let providerName: String
     let prefix: String
     private let declaredSecrets: SecretNames
-    /// Includes the copies of the declared secrets.
+    private(set) var marks: SecretMarks = SecretMarks()
+    /// Includes the marked keys, and the copies of all secrets.
     private(set) var secrets: SecretNames
     /// Shared by all snapshots.
     let uses: KeyUses = .init()
@@ -56,6 +58,14 @@ struct StoredConfiguration: Sendable {
         self.secrets = secrets
         declaredSecrets = secrets
         files = FileLayers(prefix: prefix, selection: expansion?.selection)
+    }
+
+    var hasSecrets: Bool { !declaredSecrets.isEmpty || !marks.isEmpty }
+
+    mutating func setMarks(_ marks: SecretMarks) {
+        guard marks != self.marks else { return }
+        self.marks = marks
+        resolve()
     }
 
     /// Replaces all entries with those of the cache file.
@@ -154,7 +164,7 @@ struct StoredConfiguration: Sendable {
     ) {
         let entry = StoredValue(
             pair, fileName: Self.fileName(of: name), expansion: expansion,
-            tracesCopies: !declaredSecrets.isEmpty, replacing: before)
+            tracesCopies: hasSecrets, replacing: before)
         files.noteChange(of: name, entry)
         entries[name.exact] = entry
         if entry.format == nil { valueErrors[name.exact] = entry.error(at: prefix + name) }
@@ -173,7 +183,12 @@ struct StoredConfiguration: Sendable {
         files.resolve(entries)
         // An outdated directory still serves what its earlier files have copied.
         if !files.hasOutdatedDirectory { secrets = declaredSecrets }
-        secrets.addCopies(of: declaredSecrets, in: entries, files)
+        let marked: [String] =
+            marks.isEmpty ? [] : entries.keys.map(\.text).filter { marks.cover((prefix + $0).utf8) }
+        secrets.declare(marked)
+        var sources: SecretNames = declaredSecrets
+        sources.declare(marked)
+        secrets.addCopies(of: sources, in: entries, files)
     }
 
     private mutating func takeNewErrors() -> [KVConfigurationError] {

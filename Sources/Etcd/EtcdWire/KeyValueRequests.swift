@@ -279,7 +279,7 @@ public struct DeleteRangeRequest: Equatable, Sendable {
 public struct CompactionRequest: Equatable, Sendable {
     /// The revision to compact to. Versions superseded at or before it are discarded.
     public var revision: Int64 = 0
-    /// Whether the response waits until the versions have been physically removed.
+    /// Whether the members also remove the compacted versions from their files.
     public var physical = false
 
     /// Creates an empty request.

@@ -99,6 +99,12 @@ public struct MemberDetails: Equatable, Sendable {
     package var plaintextListenURLs: [String] = []
     /// Whether the peer port has TLS, but asks for no certificate.
     package var acceptsAnyPeer: Bool = false
+    /// The users whose logins keep failing, with `unknownUser` for all other names; reported to root only.
+    package var failingLogins: [String] = []
+    /// Whether a client's certificate admits it as the user in its common name.
+    package var certificatesNameUsers: Bool = false
+
+    package static let unknownUser: String = "an unknown user"
 
     /// Creates details with no field set.
     public init() {}
@@ -151,6 +157,8 @@ public struct MemberDetails: Equatable, Sendable {
         static let unreachablePeers: UInt32 = 1_068
         static let plaintextListenURLs: UInt32 = 1_069
         static let acceptsAnyPeer: UInt32 = 1_070
+        static let failingLogins: UInt32 = 1_071
+        static let certificatesNameUsers: UInt32 = 1_072
     }
 
     /// Appends the fields that are set. Zeros are encoded, because they differ from absent fields.
@@ -214,6 +222,10 @@ public struct MemberDetails: Equatable, Sendable {
             WireWriter.appendString(Field.plaintextListenURLs, url, to: &message)
         }
         WireWriter.appendBool(Field.acceptsAnyPeer, acceptsAnyPeer, to: &message)
+        for name in failingLogins {
+            WireWriter.appendString(Field.failingLogins, name, to: &message)
+        }
+        WireWriter.appendBool(Field.certificatesNameUsers, certificatesNameUsers, to: &message)
     }
 
     /// Decodes the details from a `StatusResponse`, or from the unknown fields that another decoder
@@ -269,6 +281,8 @@ public struct MemberDetails: Equatable, Sendable {
             case Field.unreachablePeers: unreachablePeers.append(try Self.text(&reader, tag))
             case Field.plaintextListenURLs: plaintextListenURLs.append(try Self.text(&reader, tag))
             case Field.acceptsAnyPeer: acceptsAnyPeer = try reader.readBool(tag)
+            case Field.failingLogins: failingLogins.append(try Self.text(&reader, tag))
+            case Field.certificatesNameUsers: certificatesNameUsers = try reader.readBool(tag)
             case Field.zone: zone = try Self.text(&reader, tag)
             case Field.leaderPriority: leaderPriority = try reader.readUInt64(tag)
             case Field.leaderHold: leaderHoldSeconds = try reader.readUInt64(tag)

@@ -5,6 +5,8 @@ public enum ReservedKeys {
     public static let start = [UInt8]("martlet/".utf8)
     /// Followed by a key prefix, stores the validation rule for that prefix.
     public static let rules = start + [UInt8]("rules/".utf8)
+    /// Followed by a key prefix, stores that its keys are secret; see `SecretMarks`.
+    public static let secrets: [UInt8] = start + [UInt8]("secrets/".utf8)
     /// Followed by a key prefix, stores how many changes the change history retains for each of its
     /// keys.
     public static let history = start + [UInt8]("history/".utf8)

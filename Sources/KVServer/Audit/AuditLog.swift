@@ -1,5 +1,7 @@
 import Logging
+import MartletJSONCoding
 import MartletReplica
+import MartletServiceProcess
 import MartletSettings
 import NIOCore
 import Synchronization
@@ -62,6 +64,7 @@ final class AuditLog {
         $0.file.close()
     }
     private var hasThread = false
+    private var isClosed: Bool = false
     private let loop: any EventLoop
     private var isFlushScheduled: Bool = false
 
@@ -88,6 +91,30 @@ final class AuditLog {
             formatter.append(entry, to: &batch.bytes)
         }
         self.batch = batch
+    }
+
+    /// Adds a line for something that has no log entry. It repeats the index of the line before it.
+    func add(access fields: [(String, JSON)]) {
+        guard !isClosed, backlog.bytes.load(ordering: .relaxed) < Self.maxBacklogBytes else {
+            return
+        }
+        flush()
+        let time: String = WallClock.text(milliseconds: WallClock.now / 1_000)
+        backlog.bytes.add(Self.typicalLineBytes, ordering: .relaxed)
+        hasThread = true
+        thread.submit { [cluster, logger, backlog] writer in
+            defer { backlog.bytes.subtract(Self.typicalLineBytes, ordering: .relaxed) }
+            do throws(RotatedFile.Failure) {
+                let index: UInt64 = try Self.writtenIndex(of: cluster, &writer)
+                let line: JSON = .object(
+                    [("time", .string(time))] + fields + [
+                        ("index", .integer(Int64(clamping: index))), ("cluster", .string(cluster)),
+                    ])
+                try writer.file.append(Array((line.text + "\n").utf8))
+            } catch {
+                logger.error("cannot write the audit log", metadata: ["error": "\(error)"])
+            }
+        }
     }
 
     private func takeBatch() -> Batch {
@@ -137,6 +164,7 @@ final class AuditLog {
     /// Writes the remaining lines, stops the thread, and calls `done` on an arbitrary thread.
     func close(done: @escaping @Sendable () -> Void) {
         flush()
+        isClosed = true
         guard hasThread else { return done() }
         thread.submit { _ in done() }
         thread.close()
@@ -145,12 +173,7 @@ final class AuditLog {
     private static func write(
         _ batch: Batch, of cluster: String, to writer: inout Writer
     ) throws(RotatedFile.Failure) {
-        let written: UInt64
-        if let index = writer.writtenIndex {
-            written = index
-        } else {
-            written = try lastIndex(of: cluster, in: &writer.file)
-        }
+        let written: UInt64 = try writtenIndex(of: cluster, &writer)
         if let start = batch.lines.first(where: { $0.index > written })?.start {
             try writer.file.append(start == 0 ? batch.bytes : Array(batch.bytes[start...]))
         }
@@ -159,14 +182,17 @@ final class AuditLog {
 
     /// Returns the log index in the file's last line, or 0 if the file is empty or that line
     /// belongs to another cluster.
-    private static func lastIndex(
-        of cluster: String, in file: inout RotatedFile
+    private static func writtenIndex(
+        of cluster: String, _ writer: inout Writer
     ) throws(RotatedFile.Failure) -> UInt64 {
+        if let index = writer.writtenIndex { return index }
         // Text after the last newline is a partial line left by a power failure.
-        let lines = try file.tail(maxBytes: tailBytes).split(
+        let lines = try writer.file.tail(maxBytes: tailBytes).split(
             separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false
         ).dropLast()
-        return lines.last.flatMap { AuditLine.index(in: $0, of: cluster) } ?? 0
+        let index: UInt64 = lines.last.flatMap { AuditLine.index(in: $0, of: cluster) } ?? 0
+        writer.writtenIndex = index
+        return index
     }
 }
 

@@ -11,8 +11,16 @@ final class AuthRequests {
     private let replica: ReplicaLoop
     private let passwords: PasswordVerifier
     private let tokens: TokenAuthenticator
+    private let audit: AccessAudit?
+    private var failures: FailingLogins = FailingLogins()
 
-    init(replica: ReplicaLoop, passwords: PasswordVerifier, tokens: TokenAuthenticator) {
+    var failingUsers: [(name: String, count: UInt64)] { failures.users(at: replica.now) }
+
+    init(
+        replica: ReplicaLoop, passwords: PasswordVerifier, tokens: TokenAuthenticator,
+        audit: AccessAudit?
+    ) {
+        self.audit = audit
         self.replica = replica
         self.passwords = passwords
         self.tokens = tokens
@@ -157,7 +165,13 @@ final class AuthRequests {
         let waiting = record.hash == nil ? waiting : waiting.logging(name)
         let hash: [UInt8] = record.hash ?? []
         passwords.verify(password, of: name, hash: hash, for: waiting) { [unowned self] isRight in
-            guard isRight else { return waiting.fail(.authenticationFailed) }
+            let user: [UInt8] = record.hash == nil ? [] : name
+            audit?.login(
+                of: user, from: waiting.session.connection.remoteAddress, hasFailed: !isRight)
+            guard isRight else {
+                failures.add(user, at: replica.now)
+                return waiting.fail(.authenticationFailed)
+            }
             issueToken(name, authRevision: record.revision, waiting)
         }
     }

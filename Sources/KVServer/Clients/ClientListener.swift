@@ -40,7 +40,11 @@ final class ClientListener {
             maxMessageBytes: limits.maximumMessageBytes,
             drainedBytes: limits.drainedBytes, logger: logger)
         connections = HTTPConnections(loop: loop, budget: services.sessions.budget)
-        router = HTTPRouter(origins: Origins(allowed: configuration.allowedOrigins))
+        router = HTTPRouter(
+            origins: Origins(
+                allowed: configuration.allowedOrigins,
+                ownURLs: configuration.advertiseClients
+                    + configuration.listenClients.map(\.description)))
         // Health and metrics are served on both the client addresses and --listen-metrics-urls.
         let monitoringRouter = HTTPRouter()
         for router in [router, monitoringRouter] {

@@ -11,6 +11,8 @@ final class ClientServices {
     let admission: Admission
     let sessions: ClientSessions
     let downloads: SnapshotDownloads
+    let auth: AuthRequests
+    private let audit: AccessAudit?
     private let replica: ReplicaLoop
     private let ranges: RangeRequests
     private let passwords: PasswordVerifier
@@ -52,16 +54,17 @@ final class ClientServices {
             tokens: tokens, requireLeader: requireLeader,
             rateLimiter: RateLimiter(configuration.rateLimits, loop: loop),
             certificatesNameUsers: configuration.tls.certificatesNameUsers)
-        let auth = AuthRequests(
-            replica: replica, passwords: passwords, tokens: tokens)
+        audit = replica.audit.map { AccessAudit($0, loop: loop) }
+        auth = AuthRequests(replica: replica, passwords: passwords, tokens: tokens, audit: audit)
         let details = StatusDetails(
             replica: replica, host: host, sessions: sessions,
             emptyPasswords: EmptyPasswordScan(replica: replica, logger: logger),
-            tokenKey: configuration.auth.tokenKey)
+            auth: auth, tokenKey: configuration.auth.tokenKey,
+            certificatesNameUsers: configuration.tls.certificatesNameUsers)
         service = EtcdService(
             sessions: sessions, admission: admission, outbox: outbox, logger: logger
         ) {
-            [ranges, downloads] route -> any RequestHandler in
+            [ranges, downloads, auth, audit] route -> any RequestHandler in
             switch route {
             case .replica(let kind):
                 UnaryRequests(
@@ -74,7 +77,9 @@ final class ClientServices {
             case .watch: WatchStreams(replica: replica, outbox: outbox, drainedBytes: drainedBytes)
             case .coordination: CoordinationRequests(replica: replica, outbox: outbox)
             case .healthWatch: HealthWatches()
-            case .snapshot: SnapshotRequests(replica: replica, downloads: downloads, outbox: outbox)
+            case .snapshot:
+                SnapshotRequests(
+                    replica: replica, downloads: downloads, outbox: outbox, audit: audit)
             }
         }
         requireLeader.endStreams = { [unowned self] in
@@ -137,5 +142,6 @@ final class ClientServices {
         }
         ranges.close()
         passwords.close()
+        audit?.flush()
     }
 }

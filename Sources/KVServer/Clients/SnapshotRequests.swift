@@ -1,4 +1,5 @@
 import EtcdWire
+import KVCore
 import MartletHTTP2
 import MartletReplica
 
@@ -7,8 +8,13 @@ final class SnapshotRequests: RequestHandler {
     private let replica: ReplicaLoop
     private let downloads: SnapshotDownloads
     private let outbox: ClientOutbox
+    private let audit: AccessAudit?
 
-    init(replica: ReplicaLoop, downloads: SnapshotDownloads, outbox: ClientOutbox) {
+    init(
+        replica: ReplicaLoop, downloads: SnapshotDownloads, outbox: ClientOutbox,
+        audit: AccessAudit?
+    ) {
+        self.audit = audit
         self.replica = replica
         self.downloads = downloads
         self.outbox = outbox
@@ -19,15 +25,18 @@ final class SnapshotRequests: RequestHandler {
         of session: ClientSession
     ) {
         defer { session.forget(stream) }
-        if let rejection = replica.authorizationError(
-            of: session.principal(on: stream), needsRoot: true)
-        {
+        let principal: Principal? = session.principal(on: stream)
+        if let rejection = replica.authorizationError(of: principal, needsRoot: true) {
             return session.reject(stream, RequestFailure(rejection))
         }
         let download = SnapshotDownload(
             replica: replica, connection: session.connection, stream: stream, outbox: outbox,
             account: session.account, queue: downloads)
-        guard !downloads.add(download) else { return }
+        if downloads.add(download) {
+            guard replica.auth.isEnabled else { return }
+            audit?.download(by: principal?.name ?? [], from: session.connection.remoteAddress)
+            return
+        }
         let detail: String =
             "\(SnapshotDownloads.maxWaiting) snapshot downloads are already queued; retry later"
         session.reject(stream, RequestFailure(.tooManyRequests, detail: detail))

@@ -8,7 +8,9 @@ struct StatusDetails {
     let host: HostMonitor
     let sessions: ClientSessions
     let emptyPasswords: EmptyPasswordScan
+    let auth: AuthRequests
     let tokenKey: String
+    let certificatesNameUsers: Bool
 
     /// Only root may see which users have an empty password, and the fingerprint of a key, against
     /// which a weak secret could be guessed.
@@ -23,10 +25,12 @@ struct StatusDetails {
         details.clusterVersion = UInt64(status.clusterVersion)
         details.clusterVersionLimit = replica.clusterVersionLimit.map(UInt64.init)
         details.uptimeMicroseconds = replica.now
+        details.certificatesNameUsers = certificatesNameUsers
         host.addClusterDetails(&details)
         if replica.authorizationError(of: principal, needsRoot: true) == nil {
             details.emptyPasswordUsers = emptyPasswords.users
             details.tokenKey = tokenKey
+            details.failingLogins = auth.failingUsers.map(\.name)
         }
         return details
     }

@@ -128,7 +128,11 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
                 HTTPRequestHead(version: head.version, method: head.method, uri: ""), .badRequest,
                 .invalidArgument, reason, context)
         }
-        if case .rejected(let reason) = router.origins.verdict(head) {
+        // An HTTP/2 stream has its connection as its parent.
+        let usesTLS: Bool = [context.channel, context.channel.parent].contains {
+            ($0 as? SocketChannel)?.isSecured == true
+        }
+        if case .rejected(let reason) = router.origins.verdict(head, usesTLS: usesTLS) {
             return reject(head, .forbidden, .permissionDenied, reason, context)
         }
         switch router.route(head.method, HTTPRequest.path(of: head.uri), head.headers) {

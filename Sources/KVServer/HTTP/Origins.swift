@@ -1,3 +1,5 @@
+import MartletIPAddresses
+import MartletSettings
 import NIOHTTP1
 
 /// The origins whose web pages may send requests to this member (`--cors`).
@@ -11,9 +13,14 @@ struct Origins {
 
     private let allowed: Set<String>
     private let allowsAll: Bool
+    private let ownNames: Set<String>
 
-    /// - Parameter allowed: Origins such as `https://config.example.com`, or `*` for all.
-    init(allowed: [String] = []) {
+    /// - Parameters:
+    ///   - allowed: Origins such as `https://config.example.com`, or `*` for all.
+    ///   - ownURLs: The URLs that the member advertises or listens at.
+    init(allowed: [String] = [], ownURLs: [String] = []) {
+        ownNames = Set(
+            ownURLs.compactMap { try? ServerAddress($0).host.lowercased() } + ["localhost"])
         self.allowed = Set(allowed.map { $0.lowercased() })
         allowsAll = allowed.contains("*")
     }
@@ -27,7 +34,14 @@ struct Origins {
         allowsAll || allowed.contains(origin.lowercased())
     }
 
-    func verdict(_ head: HTTPRequestHead) -> Verdict {
+    /// Any site can make its name resolve to this member, and its pages then have the same origin.
+    /// With TLS, the certificate prevents that.
+    private func isOwn(host: String) -> Bool {
+        guard let name = try? ServerAddress(host).host else { return false }
+        return IPAddress(name) != nil || ownNames.contains(name)
+    }
+
+    func verdict(_ head: HTTPRequestHead, usesTLS: Bool) -> Verdict {
         guard let origin = head.headers.first(name: "origin"), !allows(origin) else {
             return .served
         }
@@ -39,6 +53,10 @@ struct Origins {
             return .rejected(
                 "cross-origin request from \(origin) is not allowed; allow it with --cors=\(origin)"
             )
+        }
+        guard usesTLS || isOwn(host: host) else {
+            return .rejected(
+                "\(host) is not a name that this member advertises; allow it with --cors=\(origin)")
         }
         // Browsers do not let pages set headers on a WebSocket.
         guard opensSocket || head.headers.contains(name: Self.csrfHeader) else {

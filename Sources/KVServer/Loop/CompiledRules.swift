@@ -8,6 +8,7 @@ struct CompiledRules {
     private static let maximumRules: Int = 1_000
 
     private var rules = RuleSet()
+    private var secrets: SecretMarks = SecretMarks()
     /// The compiled rules by their source text, so that a reload compiles only new rules.
     private var compiled: [[UInt8]: ValidationRule] = [:]
     /// The revision of the most recent change to a rule.
@@ -33,6 +34,7 @@ struct CompiledRules {
         }
         self.rules = RuleSet(rules)
         revision = stored.revision
+        secrets = stored.secrets
         return faults
     }
 
@@ -60,7 +62,8 @@ struct CompiledRules {
         guard let entry = rules.rule(for: key), let fault = entry.value.check(Array(value)) else {
             return nil
         }
-        return "\(fault) (the rule for \(Self.text(entry.prefix[...])))"
+        return
+            "\(secrets.cover(key) ? fault.concealed : fault) (the rule for \(Self.text(entry.prefix[...])))"
     }
 
     private func reservedReason(

@@ -37,6 +37,7 @@ struct MemberMetrics {
         Self.add(replica.requestCounts, to: &text)
         text.add(.lastSnapshotSent, services.downloads.lastCompletionSeconds)
         text.add(.lastBackup, host.lastBackup.seconds)
+        text.add(.failingLogins, services.auth.failingUsers.map { (["user": $0.name], $0.count) })
         text.add(.exportedSpans, tracer?.exportedSpans)
         text.add(.droppedSpans, tracer?.droppedSpans)
         text.add(.certificateExpiry, host.certificates().map { (["use": $0.use], $0.notAfter) })

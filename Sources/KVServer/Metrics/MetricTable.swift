@@ -202,6 +202,9 @@ extension Metric {
     static let authEnabled: Metric = Metric(
         .gauge, "martlet_auth_enabled", "Whether clients must authenticate.")
     static let users: Metric = Metric(.gauge, "martlet_users", "The number of users.")
+    static let failingLogins: Metric = Metric(
+        .gauge, "martlet_failing_logins",
+        "Failed logins of a user without a pause of five minutes, from the fifth on.")
     static let certificateExpiry = Metric(
         .gauge, "martlet_certificate_expiration_timestamp_seconds",
         "Earliest expiry of the certificates loaded for this use, in seconds since 1970.")

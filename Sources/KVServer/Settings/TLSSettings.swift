@@ -64,6 +64,7 @@ struct TLSSettings: Sendable {
             throw Self.withoutCertificate(
                 url, "--peer-cert-file and --peer-key-file, or --peer-auto-tls")
         }
+        members?.isBetweenMembers = true
         checksMemberAddresses = !settings.bool("peer-skip-client-san-verification")
         guard var dialing = members else { return }
         if case .selfSigned = dialing.identity {

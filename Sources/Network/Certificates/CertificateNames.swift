@@ -42,14 +42,6 @@ package struct CertificateNames: Equatable, Sendable {
         return hosts.contains { Self.matches($0, host) }
     }
 
-    /// The names that `other` does not cover.
-    package func subtracting(_ other: CertificateNames) -> CertificateNames {
-        var rest: CertificateNames = self
-        rest.hosts.removeAll(where: other.contains)
-        rest.addresses.removeAll(where: other.addresses.contains)
-        return rest
-    }
-
     /// Matches a host name against a pattern, ignoring case. `*` matches the whole first label (RFC
     /// 6125).
     package static func matches(_ pattern: String, _ host: String, partialWildcards: Bool = false)

@@ -62,6 +62,9 @@ package struct TLSOptions: Sendable, Equatable {
     package var allowedCommonNames: [String] = []
     /// The hosts of which the peer's certificate must cover one; empty to allow all.
     package var allowedHosts: [String] = []
+    /// Whether both sides are members. Without an allowlist, a member with a certificate from
+    /// `kvctl tls` then requires that of a member, because the same CA issues those of users.
+    package var isBetweenMembers: Bool = false
     /// The setting that lists the allowed names.
     package var allowedSetting = ""
     package var lowestVersion = TLSProtocolVersion.tls12

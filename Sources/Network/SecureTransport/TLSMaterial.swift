@@ -214,6 +214,14 @@ package struct TLSMaterial: Sendable {
     func rejection(of facts: CertificateFacts, now: Int64) -> CertificateRejection? {
         // Check the dates here too, because a resumed session skips chain verification.
         if let rejection = CertificateRejection.dates(of: facts, now: now) { return rejection }
+        let member: String = CertificateAuthority.memberCommonName
+        let isOwnKindRequired: Bool =
+            options.isBetweenMembers && options.allowedSetting.isEmpty
+            && certificate?.subject.commonName == member
+        if isOwnKindRequired, facts.subject.commonName != member {
+            return .nameNotAllowed(
+                facts, setting: "the default of --peer-cert-allowed-cn", allowed: [member])
+        }
         let names = options.allowedCommonNames
         if !names.isEmpty, !names.contains(where: { $0 == facts.subject.commonName }) {
             return .nameNotAllowed(facts, setting: options.allowedSetting, allowed: names)

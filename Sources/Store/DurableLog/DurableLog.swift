@@ -18,8 +18,9 @@ import MartletBounds
 // - A full disk does not stop the log. Segments are preallocated, so the log detects it while the
 //   active segment still has space, and the segment that failed holds no acknowledged data. See
 //   `allocationError`.
-// - A segment that turns out to be damaged when it is read back leaves the log with the next
-//   compaction that covers it. See `lastDamagedEntry`.
+// - A condemned segment leaves the log with the next compaction that covers it, and its file is
+//   removed. A segment is condemned if it turns out to be damaged when it is read back, or by
+//   `condemnEarlierRecords`. See `lastCondemnedEntry`.
 //
 // Non-goals
 // - The log does not interpret entries; their bytes and the configuration are opaque.
@@ -68,7 +69,7 @@ public enum LogOutput: Equatable, Sendable {
     case entries(request: UInt64, [LogEntry])
     /// The entries that `read` requested are unavailable, because they were compacted meanwhile.
     case entriesGone(request: UInt64)
-    /// Synced entries cannot be read back; see `DurableLog.lastDamagedEntry`.
+    /// Synced entries cannot be read back; see `DurableLog.lastCondemnedEntry`.
     case damaged(LogError)
     /// The disk has become too full for another segment, or has space again; see
     /// `DurableLog.allocationError`.
@@ -92,6 +93,8 @@ public struct DurableLog: ~Copyable {
         var highestEntry: UInt64 = 0
         var resets = false
         var removableThrough: UInt64?
+        /// See `condemnEarlierRecords`.
+        var condemnsEarlier: Bool = false
         /// The vote and the base after this batch; each is nil if the batch does not change it.
         var vote: RecordedVote?
         var base: LogBase?
@@ -155,8 +158,8 @@ public struct DurableLog: ~Copyable {
     public var isDiskFull: Bool { supply.isDiskFull }
     /// Whether a batch of this process is durable in the active segment.
     private var isSegmentSynced: Bool = false
-    /// The newest segment that could not be read back, while it is part of the log.
-    private var damagedSegment: UInt64?
+    /// The segments up to this one must leave the log; nil once they have.
+    private var condemnedSegment: UInt64?
     /// The disk space of all batches that this process has written.
     public private(set) var writtenByteCount: Int = 0
     /// The first segment that this process started. It and all later ones have the configured size.
@@ -219,6 +222,8 @@ public struct DurableLog: ~Copyable {
         queue.append(OpenBatch(frame: BatchFrame()))
         repeatLastBatch(recovered)
         queue[0].tokens = token.map { [$0] } ?? []
+        // The last process may have ended before it removed the obsolete segments.
+        queue[0].removableThrough = recovered.base.index
     }
 
     /// Repeats the last recovered batch as a single batch of any size, because a crash between two
@@ -329,6 +334,13 @@ public struct DurableLog: ~Copyable {
         queue[queue.count - 1].removableThrough = newBase.index
     }
 
+    /// Condemns every segment that has held a record which was appended so far, so that no file keeps
+    /// a copy of a purged value. Later records go to a new segment as soon as one is ready.
+    public mutating func condemnEarlierRecords() {
+        guard !hasFailed else { return }
+        queue.append(OpenBatch(frame: BatchFrame(), condemnsEarlier: true))
+    }
+
     /// Keeps enough obsolete segments for the log to grow by this much without allocating any.
     public mutating func expectGrowth(byteCount: Int) { supply.expectGrowth(byteCount: byteCount) }
 
@@ -426,11 +438,20 @@ public struct DurableLog: ~Copyable {
             purpose: .read(request: request, range: range, expected: found))
     }
 
-    /// The last entry of the segments that were found damaged, or nil if the log has none. Recovery
-    /// would refuse the log, until the owner has compacted it through this entry.
-    public var lastDamagedEntry: UInt64? {
-        guard let damagedSegment else { return nil }
-        return locations.highestEntry(through: damagedSegment)
+    /// The last entry of the condemned segments, or nil if the log has none. The owner must compact the
+    /// log through this entry. Until then, recovery would refuse a damaged log.
+    public var lastCondemnedEntry: UInt64? {
+        guard let condemnedSegment else { return nil }
+        return locations.highestEntry(through: condemnedSegment)
+    }
+
+    /// Whether the active segment is condemned and about to be left, so that `lastCondemnedEntry` may
+    /// still rise.
+    public var isLeavingSegment: Bool { segment <= condemnedSegment ?? 0 && !isDiskFull }
+
+    private mutating func condemn(through last: UInt64) {
+        condemnedSegment = max(condemnedSegment ?? 0, last)
+        supply.excludeFromReuse(through: last)
     }
 
     // MARK: - Operations
@@ -473,8 +494,8 @@ public struct DurableLog: ~Copyable {
     private mutating func batchSynced(_ removableThrough: UInt64?) {
         isWriting = false
         isSegmentSynced = true
-        // A damaged segment may still have been the active one when its compaction was synced.
-        if let index = removableThrough ?? (damagedSegment == nil ? nil : writtenBase.index) {
+        // A condemned segment may still have been the active one when its compaction was synced.
+        if let index = removableThrough ?? (condemnedSegment == nil ? nil : writtenBase.index) {
             releaseSegments(through: index)
         }
         for token in writingTokens { outputs.append(.durable(token: token)) }
@@ -486,10 +507,9 @@ public struct DurableLog: ~Copyable {
     ) {
         // A segment that was released while the read was queued is not damaged.
         if locations.holds(segment: expected[0].segment), let last = expected.last?.segment,
-            last > damagedSegment ?? 0
+            last > condemnedSegment ?? 0
         {
-            damagedSegment = last
-            supply.excludeFromReuse(through: last)
+            condemn(through: last)
             outputs.append(.damaged(error))
         }
         outputs.append(.entriesGone(request: request))
@@ -547,12 +567,19 @@ public struct DurableLog: ~Copyable {
     }
 
     private mutating func startWriting() {
-        guard !hasFailed, !isWriting, !queue.isEmpty else { return }
+        guard !hasFailed, !isWriting else { return }
+        if queue.isEmpty {
+            // An idle log needs a batch to leave its segment.
+            guard isLeavingSegment, supply.isReady else { return }
+            queue.append(OpenBatch(frame: BatchFrame()))
+        } else if exchange(&queue[0].condemnsEarlier, with: false) {
+            condemn(through: supply.isSuccessorRecycled ? segment + 1 : segment)
+        }
         if offset + queue[0].frame.byteCount > settings.segmentByteCount {
             guard supply.isReady else { return }  // The next segment is being prepared.
             Bound.segmentBytes.reached()
             beginNextSegment()
-        } else if damagedSegment == segment, supply.isReady {
+        } else if isLeavingSegment, supply.isReady {
             beginNextSegment()
         }
         writeFirst()
@@ -613,6 +640,6 @@ public struct DurableLog: ~Copyable {
     /// them obsolete is durable.
     private mutating func releaseSegments(through index: UInt64) {
         supply.release(locations.removeSegments(through: index, keeping: segment))
-        if let damaged = damagedSegment, !locations.holds(segment: damaged) { damagedSegment = nil }
+        if let last = condemnedSegment, !locations.holds(segment: last) { condemnedSegment = nil }
     }
 }

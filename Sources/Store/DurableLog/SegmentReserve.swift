@@ -8,11 +8,13 @@ import MartletBounds
 ///
 /// Invariant: the rename of a listed file is durable, if the file exists.
 struct SegmentReserve {
-    /// Their former numbers.
+    /// Their former numbers, in ascending order.
     private var segments: [UInt64] = []
 
     var isEmpty: Bool { segments.isEmpty }
     var count: Int { segments.count }
+
+    func hasAny(before segment: UInt64) -> Bool { segments.first ?? .max < segment }
 
     private static func file(_ segment: UInt64) -> String { "spare-\(segment).tmp" }
 
@@ -25,8 +27,11 @@ struct SegmentReserve {
     mutating func retire(_ obsolete: [UInt64], firstReusable: UInt64, capacity: Int)
         -> (steps: [DiskStep], kept: [UInt64])
     {
-        var steps: [DiskStep] = segments.dropFirst(capacity).map { .remove(file: Self.file($0)) }
-        segments = Array(segments.prefix(capacity))
+        let staying: [UInt64] = Array(segments.filter { $0 >= firstReusable }.prefix(capacity))
+        var steps: [DiskStep] = segments.filter { !staying.contains($0) }.map {
+            .remove(file: Self.file($0))
+        }
+        segments = staying
         var kept: [UInt64] = []
         for segment in obsolete {
             let file: String = SegmentName.file(segment)
@@ -42,7 +47,7 @@ struct SegmentReserve {
         return (steps, kept)
     }
 
-    mutating func add(_ kept: [UInt64]) { segments += kept }
+    mutating func add(_ kept: [UInt64]) { segments = (segments + kept).sorted() }
 
     /// Returns the name of a file to recycle.
     mutating func take() -> String {

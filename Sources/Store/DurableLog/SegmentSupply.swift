@@ -29,6 +29,8 @@ struct SegmentSupply {
     private let epoch: UInt64
     /// Whether the successor of the active segment is prepared.
     private(set) var isReady: Bool = false
+    /// Whether that successor has, or is about to get, the stale contents of an obsolete segment.
+    private(set) var isSuccessorRecycled: Bool = false
     /// See `DurableLog.allocationError`.
     private(set) var allocationError: DiskError?
     /// Whether to retry allocating a segment although the last attempt found the disk full.
@@ -42,7 +44,7 @@ struct SegmentSupply {
     private var reserve: SegmentReserve = .init()
     /// The number of segments that the log is expected to fill before the next compaction.
     private var expectedSegments: Int = 0
-    /// Earlier segments are not recycled, because they may have another size or be damaged.
+    /// Earlier segments are not recycled, because they may have another size or be condemned.
     private var firstReusable: UInt64
     /// The steps that precede the first preparation after a start.
     private var cleanUp: [DiskStep]
@@ -68,7 +70,12 @@ struct SegmentSupply {
 
     /// Whether `nextTask` may return one.
     var hasWork: Bool {
-        !isBusy && (!isReady || !obsolete.isEmpty || reserve.count > reserveCapacity)
+        !isBusy && (!isReady || hasSegmentsToRetire)
+    }
+
+    private var hasSegmentsToRetire: Bool {
+        !obsolete.isEmpty || reserve.count > reserveCapacity
+            || reserve.hasAny(before: firstReusable)
     }
 
     private var reserveCapacity: Int {
@@ -85,6 +92,7 @@ struct SegmentSupply {
     /// Records that the prepared segment has become the active one.
     mutating func takeSegment(isWritingInBulk: Bool) {
         isReady = false
+        isSuccessorRecycled = false
         self.isWritingInBulk = isWritingInBulk
     }
 
@@ -101,14 +109,16 @@ struct SegmentSupply {
         guard !isBusy else { return nil }
         // Recycling needs no free disk space, and an obsolete segment is about to allow it.
         let mayAllocate: Bool = obsolete.isEmpty && (!isDiskFull || shouldRetryAllocation)
-        if !isReady, state != .awaitsFirstBatch, !reserve.isEmpty || mayAllocate {
+        if !isReady, state != .awaitsFirstBatch, !reserve.hasAny(before: firstReusable),
+            !reserve.isEmpty || mayAllocate
+        {
             isBusy = true
             shouldRetryAllocation = false
             let sync: [DiskStep] = state == .synced ? [] : [.sync(file: SegmentName.file(active))]
             let (steps, task) = prepare(active + 1)
             return (sync + cleanUp + steps, task)
         }
-        guard !obsolete.isEmpty || reserve.count > reserveCapacity else { return nil }
+        guard hasSegmentsToRetire else { return nil }
         isBusy = true
         let (steps, kept) = reserve.retire(
             obsolete, firstReusable: firstReusable, capacity: reserveCapacity)
@@ -131,6 +141,7 @@ struct SegmentSupply {
             .syncDirectory, .write(file: file, offset: 0, bytes: header.encoded()),
             .sync(file: file),
         ]
+        isSuccessorRecycled = !reserve.isEmpty
         guard reserve.isEmpty else {
             // The read fails if something has shortened the temporary file.
             let recycling: [DiskStep] = [

@@ -209,6 +209,14 @@ public struct RecoveredReplica: Sendable {
         }
     }
 
+    /// Whether the log still has a request for an `Erasure` that is not applied again.
+    var hasUnfinishedErasure: Bool {
+        let covered: LogIndex = snapshot?.base.index ?? 0
+        return log.entries.prefix { $0.index <= covered }.contains {
+            (try? Envelope(decoding: $0.bytes)).map(Erasure.isRequested) == true
+        }
+    }
+
     func makeTail(maxAppliedBytes: Int) -> EntryTail {
         var tail = EntryTail(firstIndex: log.base.index + 1, maxAppliedBytes: maxAppliedBytes)
         for entry in log.entries { tail.append(entry.bytes, at: entry.index) }

@@ -121,6 +121,10 @@ extension Replica {
         switch result.outcome {
         case .compact:
             writes.compactor.compactionApplied()
+            erasure.review(after: envelope, &node)
+        case .purged: erasure.review(after: envelope, &node)
+        case .failure(let error) where envelope.kind == .compact && error == .compacted:
+            erasure.review(after: envelope, &node)
         case .leaseGrant(let lease): leases.expirer.leaseGranted(lease, node)
         case .leaseRevoke(let lease): leases.expirer.leaseEnded(lease)
         case .leaseExpiry(let ids): for lease in ids { leases.expirer.leaseEnded(lease) }
@@ -150,7 +154,7 @@ extension Replica {
         case .txn where envelope.kind == .confirmedCommit:
             guard let commit = try? LeaseTransaction(decoding: envelope.body) else { return }
             leases.expirer.clock.willCheckpoints.include(commit.lease, node)
-        case .put, .deleteRange, .largeDeletion, .txn, .historyExpired, .purged, .failure: break
+        case .put, .deleteRange, .largeDeletion, .txn, .historyExpired, .failure: break
         }
     }
 

@@ -16,6 +16,7 @@ extension Replica {
             hasDecided = executeRaftEffects()
             if !hasDecided { hasDecided = runDeferredWork() }
             if membership.reviewHeldChange(&node, &writes) { hasDecided = true }
+            snapshots.compactCondemnedLog(&node)
             drainLog()
         } while hasDecided || !logOutputs.isEmpty || !node.forwards.isEmpty
         watches.deliver(&node)
@@ -72,9 +73,7 @@ extension Replica {
                 replicator.becameDurable(token, &node)
             case .entries(let request, let entries): logRead(request, entries: entries)
             case .entriesGone(let request): logRead(request, entries: [])
-            case .damaged(let error):
-                node.effects.append(.repairing(error))
-                snapshots.compactLog(&node)
+            case .damaged(let error): node.effects.append(.repairing(error))
             case .diskSpaceChanged:
                 diskSpace.spaceChanged(&node)
                 if !node.log.isDiskFull { snapshots.diskSpaceReturned() }

@@ -54,6 +54,7 @@ public struct Replica: ~Copyable {
     var staleDirectoryCheck: StaleDirectoryCheck
     var replicator: Replicator
     var snapshots: SnapshotManager
+    var erasure: Erasure = Erasure()
     private var retention = ChangeRetention()
 
     /// It never changes. With a `let`, Swift 6.2 rejects the mutating call in the initializer.
@@ -110,9 +111,11 @@ public struct Replica: ~Copyable {
                 ? core.configuration.members.filter { $0 != recovered.identity.memberID } : [],
             deadline: now + settings.raft.electionTimeoutMicroseconds)
         snapshots = SnapshotManager(recovered, mark: core.snapshot)
-        let node = NodeState(
+        let hasUnfinishedErasure: Bool = recovered.hasUnfinishedErasure
+        var node = NodeState(
             recovered: recovered, settings: settings, boot: boot, core: core, random: random,
             now: now)
+        if hasUnfinishedErasure { node.log.condemnEarlierRecords() }
         watches = WatchManager(node)
         self.node = node
         replayLog()

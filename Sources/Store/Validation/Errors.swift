@@ -12,6 +12,15 @@ public struct InvalidValueError: Error, Sendable, Hashable, CustomStringConverti
     /// Whether only the line is known, and not the column.
     var isWholeLine: Bool = false
 
+    /// The error for a secret key. It has the line and column, and nothing else of the value.
+    package var concealed: InvalidValueError {
+        InvalidValueError(
+            position: TextPosition(line: position.line, column: position.column),
+            reason:
+                "the secret value is invalid; for the reason, use kvctl rules test --show-values",
+            isWholeLine: isWholeLine)
+    }
+
     /// The position and reason on one line. An error that concerns the whole value has no position.
     public var description: String {
         if isWholeLine { return "line \(position.line): \(reason)" }

@@ -17,7 +17,7 @@ package final class AtomicFile {
     private let path: String
     private let stagingPath: String
     /// Negative once closed.
-    private var descriptor: Int32 = -1
+    package private(set) var descriptor: Int32 = -1
     private var ownsStagingPath: Bool = false
 
     /// Replaces a file in one call.
@@ -34,9 +34,13 @@ package final class AtomicFile {
     /// - Parameters:
     ///   - path: the destination, which need not exist.
     ///   - isPrivate: restricts the file to its owner instead of copying the old owner and mode.
+    ///   - newFileMode: the mode of any other file that replaces none, before the umask applies.
     ///   - stagingPath: a fixed temporary name, on the file system of the file that is replaced.
     /// - Throws: `FileError` if the file cannot be created.
-    package init(_ path: String, isPrivate: Bool = false, stagingPath: String? = nil)
+    package init(
+        _ path: String, isPrivate: Bool = false, newFileMode: mode_t = 0o644,
+        stagingPath: String? = nil
+    )
         throws(FileError)
     {
         let path: String = try FileDestination.regularFile(path)
@@ -44,8 +48,7 @@ package final class AtomicFile {
         self.stagingPath = stagingPath ?? Self.temporaryPath(beside: path)
         var old = stat()
         let replaces = stat(path.cPath, &old) == 0
-        let newFileMode: mode_t = isPrivate ? 0o600 : 0o644
-        let mode: mode_t = replaces ? old.st_mode & 0o600 : newFileMode
+        let mode: mode_t = replaces ? old.st_mode & 0o600 : isPrivate ? 0o600 : newFileMode
         // An unnamed file is linked through /proc.
         if stagingPath == nil, access("/proc/self/fd", X_OK) == 0 {
             descriptor = open(

@@ -15,12 +15,14 @@ package final class OutputFile {
     package private(set) var hasStreamed: Bool = false
 
     /// Opens the destination. For a named pipe, this waits for a reader.
-    package init(_ path: String, isPrivate: Bool = false) throws(FileError) {
+    package init(_ path: String, isPrivate: Bool = false, newFileMode: mode_t = 0o644)
+        throws(FileError)
+    {
         destination = try FileDestination(path)
         name = destination == .standardOutput ? "standard output" : path
         switch destination {
         case .file:
-            file = try AtomicFile(path, isPrivate: isPrivate)
+            file = try AtomicFile(path, isPrivate: isPrivate, newFileMode: newFileMode)
             stream = -1
         case .standardOutput:
             file = nil
@@ -43,6 +45,12 @@ package final class OutputFile {
         if let file { return try file.write(content) }
         hasStreamed = true
         try FileBytes.write(content, to: stream, name: name)
+    }
+
+    /// The descriptor through which another program appends to the content.
+    package func lendDescriptor() -> Int32 {
+        hasStreamed = file == nil
+        return file?.descriptor ?? stream
     }
 
     /// Completes the content. `isSynced` also applies to a stream that is redirected to a file.

@@ -13,6 +13,7 @@ import { ignoreRepeatedGestures } from './gestures.js';
 import { logOut, token, userName } from './login.js';
 import { Member } from './member.js';
 import { loadPermissions } from './permissions.js';
+import { followMarks } from './secrets.js';
 import * as changes from './changes.js';
 import * as cluster from './cluster.js';
 import * as compare from './compare.js';
@@ -74,6 +75,7 @@ function show() {
 async function start() {
   removeEventListener('hashchange', show);
   await loadPermissions();
+  await followMarks();
   fill(document.getElementById('user'), token() !== null && [userName(), button('Log out', leave)]);
   current?.view.close();
   current = null;

@@ -44,7 +44,7 @@ async function stagedValues({ key, kv, revision }, signal) {
   const staged = changes.filter((change) => change.revision >= since && (change.kv ?? change.before));
   return [
     staged.slice(0, stagedShown).map((change) =>
-      [el('h3', {}, nameOf(change.key)), comparison(nothing, (change.kv ?? change.before).value)]),
+      [el('h3', {}, nameOf(change.key)), comparison([change.key], nothing, (change.kv ?? change.before).value)]),
     staged.length > stagedShown && el('p', {}, 'More values were staged.'),
     staged.length === 0 && el('p', { class: 'quiet' }, 'No staged value that you may read is retained.'),
   ];
@@ -59,7 +59,7 @@ async function details(listed, { page, signal, revert }) {
   return [
     change.isTruncated && el('p', { class: 'bad' }, truncationText(revision)),
     !change.before && change.kv?.version !== '1' && el('p', { class: 'quiet' }, 'The previous value is not retained.'),
-    comparison(change.before?.value ?? nothing, change.kv?.value ?? nothing),
+    comparison([key], change.before?.value ?? nothing, change.kv?.value ?? nothing),
     el('div', { class: 'actions' },
       mayEdit(key) && button('Revert …', () => revert(change)),
       kind === 'key' && el('a', { href: page.address('keys', { in: parentOf(key), key }) }, 'Open the key'),

@@ -24,11 +24,12 @@ const pickOf = ({ name, then }) => `${then ? 'copy' : 'delete'} ${keyText(name)}
 
 /**
  * @param {{key: Uint8Array, value: Uint8Array, lease?: string} | null} pair
+ * @param {{key: Uint8Array} | null} other The pair on the other side.
  * @param {boolean} isUnconfirmed
  */
-function valueOf(pair, isUnconfirmed = false) {
+function valueOf(pair, other, isUnconfirmed = false) {
   if (!pair) return el('i', {}, 'missing');
-  return [pair.value.length > 0 ? preview(pair.key, pair.value) : el('i', {}, 'empty'),
+  return [pair.value.length > 0 ? preview(pair.key, pair.value, other ? [other.key] : []) : el('i', {}, 'empty'),
     pair.lease && el('i', {}, ' (a copy removes its lease)'), isUnconfirmed && el('i', {}, ' (awaits confirmation)')];
 }
 
@@ -197,8 +198,8 @@ class CompareView {
       el('tr', {},
         el('th', { scope: 'row' }, el('label', {}, box, el('span', { class: 'name' }, keyText(name) || keyText(key)), ' ',
           el('span', { class: verb }, pendingStep(key) ? 'in the pending change' : isPickable && verb))),
-        el('td', { class: 'preview', 'data-label': keyText(this.source) }, valueOf(then)),
-        el('td', { class: 'preview', 'data-label': keyText(this.destination) }, valueOf(now, difference.isUnconfirmed)),
+        el('td', { class: 'preview', 'data-label': keyText(this.source) }, valueOf(then, now)),
+        el('td', { class: 'preview', 'data-label': keyText(this.destination) }, valueOf(now, then, difference.isUnconfirmed)),
         el('td', {}, toggle)),
       el('tr', { class: 'expansion' }, expansion));
   }

@@ -4,7 +4,8 @@ import { utf8 } from './bytes.js';
 import { button, el } from './dom.js';
 import { merge } from './merge.js';
 import { noteView, readNotes } from './notes.js';
-import { comparison, inspect, printableText, valueView } from './value.js';
+import { concealed } from './secrets.js';
+import { comparison, printableText, valueView } from './value.js';
 import { markWhitespace } from './whitespace.js';
 
 /** @typedef {{value: Uint8Array, mod_revision: string}} Pair */
@@ -31,24 +32,27 @@ function choice(name, title, options) {
 }
 
 /**
+ * @param {Uint8Array} key
  * @param {import('./merge.js').Conflict} conflict
  * @param {number} index
  */
-function lineChoice({ mine, theirs, line, isInsertion }, index) {
+function lineChoice(key, { mine, theirs, line, isInsertion }, index) {
   const option = (label, lines) => ({
     label, result: lines,
-    view: lines.length ? el('pre', { class: 'value' }, markWhitespace(lines.join('\n'), true)) : el('p', { class: 'quiet' }, 'No lines'),
+    view: lines.length ? concealed([key], () => el('pre', { class: 'value' }, markWhitespace(lines.join('\n'), true)))
+      : el('p', { class: 'quiet' }, 'No lines'),
   });
   return choice(`conflict-${index}`, `Line ${line}`, [option('Keep theirs', theirs), option('Keep mine', mine),
     ...(isInsertion ? [option('Keep both', [...theirs, ...mine])] : [])]);
 }
 
 /**
+ * @param {Uint8Array} key
  * @param {Uint8Array | null} mine
  * @param {Pair | null} theirs
  */
-function valueChoice(mine, theirs) {
-  const option = (label, bytes) => ({ label, result: bytes, view: bytes && valueView(bytes, inspect(bytes)) });
+function valueChoice(key, mine, theirs) {
+  const option = (label, bytes) => ({ label, result: bytes, view: bytes && valueView(key, bytes) });
   return choice('conflict', 'The whole value', theirs
     ? [option('Keep theirs', theirs.value), option(mine ? 'Keep mine' : 'Delete it', mine)]
     : [option('Leave it deleted', null), option('Recreate it with my value', mine)]);
@@ -67,17 +71,17 @@ export class Conflict {
     const texts = base && mine && theirs && [base.value, mine, theirs.value].map(printableText);
     const merged = texts && !texts.includes(null) && merge(...texts);
     if (!merged || merged.filter((part) => !Array.isArray(part)).length > maxChoices) {
-      this.choices = [valueChoice(mine, theirs)];
+      this.choices = [valueChoice(key, mine, theirs)];
       this.result = this.choices[0].result;
     } else {
-      const parts = merged.map((part, index) => (Array.isArray(part) ? part : lineChoice(part, index)));
+      const parts = merged.map((part, index) => (Array.isArray(part) ? part : lineChoice(key, part, index)));
       this.choices = parts.filter((part) => !Array.isArray(part));
       this.result = () => utf8(parts.flatMap((part) => (Array.isArray(part) ? part : part.result())).join('\n'));
     }
     const authors = el('ul', { class: 'authors' });
     /** The other change, with its authors. */
     this.node = el('div', { class: 'conflict' }, authors, base && theirs &&
-      el('details', {}, el('summary', {}, 'Their change'), comparison(base.value, theirs.value)));
+      el('details', {}, el('summary', {}, 'Their change'), comparison([key], base.value, theirs.value)));
     authorsSince(key, base, theirs).then((lines) => authors.append(...lines));
   }
 

@@ -187,7 +187,7 @@ export class Editor {
     const actions = this.isPending ? [this.collectButton({ class: 'main' })] : [this.saveButton, this.collectButton()];
     const heading = el('h3', { tabindex: -1 }, title);
     show(this.node, heading, remarks, this.cautions,
-      comparison(before, this.value), this.validation.problem, !this.isPending && this.saving.fields, this.problem,
+      comparison([this.target], before, this.value), this.validation.problem, !this.isPending && this.saving.fields, this.problem,
       el('div', { class: 'actions' }, actions, this.waysBack()));
     // After a conflict, a repeated Enter must not save what the user has not read.
     (remarks.length > 0 ? heading : actions[0]).focus();

@@ -11,7 +11,7 @@ const capitalized = (text) => text[0].toUpperCase() + text.slice(1);
 /** The effects of steps `{key, now, then}`, with their diffs. An effect is `{verb, name, diff}`. */
 export const effectsOf = (steps) => steps.map(({ key, now, then }) => ({
   verb: !now ? 'create' : then ? 'change' : 'delete', name: nameOf(key),
-  diff: () => comparison(now?.value ?? new Uint8Array(), then?.value ?? new Uint8Array()),
+  diff: () => comparison([key, then?.key ?? key], now?.value ?? new Uint8Array(), then?.value ?? new Uint8Array()),
 }));
 
 const byVerb = (effects) => verbs.map((verb) => [verb, effects.filter((effect) => effect.verb === verb)])

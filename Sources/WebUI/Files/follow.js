@@ -11,10 +11,10 @@ const retryMilliseconds = 2000;
  * at the start and after every interruption. `reader.change` gets the changed pairs, with a null value for
  * a deleted key. `reader.fail` gets the cause of each interruption.
  */
-export async function follow(prefix, signal, reader) {
+export async function follow(prefix, signal, reader, { serializable = false } = {}) {
   while (!signal.aborted) {
     try {
-      const { found, revision } = await pairs(prefix, 0, signal);
+      const { found, revision } = await pairs(prefix, 0, signal, serializable);
       signal.throwIfAborted();
       reader.replace(found);
       const request = { ...prefixRange(prefix), start_revision: String(revision + 1) };

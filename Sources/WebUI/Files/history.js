@@ -109,7 +109,7 @@ export function historyView(key, signal, putBack) {
     entry.addEventListener('toggle', () => {
       if (entry.childElementCount > 1) return;
       const nothing = new Uint8Array();
-      entry.append(comparison(before?.value ?? nothing, kv?.value ?? nothing));
+      entry.append(comparison([key], before?.value ?? nothing, kv?.value ?? nothing));
       if (kv && !isPresent && putBack) entry.append(button('Restore …', () => putBack(kv.value)));
       entry.scrollIntoView({ block: 'nearest' });
     });

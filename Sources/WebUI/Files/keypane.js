@@ -138,7 +138,7 @@ export class KeyPane {
         this.#status.facts, this.#pendingRemark(),
         el('div', { class: 'actions' },
           isWritable ? actions : el('span', { class: 'quiet' }, 'You have read permission only.')),
-        kv && valueView(kv.value, content), this.#status.activity),
+        kv && valueView(kv.key, kv.value), this.#status.activity),
       historyView(this.#key, this.#reading.signal, isWritable && ((value) => this.edit(value))));
   }
 

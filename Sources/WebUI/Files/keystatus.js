@@ -14,6 +14,7 @@ import { redraw } from './redraw.js';
 import { RolloutControl, rolloutName, rolloutState } from './rolloutcontrol.js';
 import { readRolloutOf } from './rollouts.js';
 import { readReports, reads, rejectionsIn } from './subscribers.js';
+import { isSecret } from './secrets.js';
 import { comparison } from './value.js';
 import { checkValue } from './valuecheck.js';
 import { willsOf } from './wills.js';
@@ -105,7 +106,8 @@ export class KeyStatus {
 
   async storedFault() {
     const fault = await checkValue(this.key, this.kv.value);
-    return fault && el('span', { class: 'warning' }, !fault.isWarning && 'This value violates its rule: ', fault.message);
+    return fault && el('span', { class: 'warning' }, !fault.isWarning && 'This value violates its rule: ',
+      fault.isWarning && isSecret(this.key) ? 'The syntax of this value is invalid; the editor shows where.' : fault.message);
   }
 
   async refresh() {
@@ -156,7 +158,7 @@ export class KeyStatus {
     const draw = () => el('div', { class: 'stack' }, staged
       ? [el('h3', {}, `Rollout of ${rolloutName(rollout)}`),
         this.control.view(rollout, [el('p', { class: 'quiet' }, 'The staged value, compared with the stable value:'),
-          comparison(this.kv?.value ?? new Uint8Array(), staged.value)])]
+          comparison([this.key], this.kv?.value ?? new Uint8Array(), staged.value)])]
       : el('p', { class: 'quiet' }, `The rollout of ${rolloutName(rollout)} stages no value for this key.`));
     redraw(this.rollout, rollout ? [rollout] : [], draw, rolloutState);
   }

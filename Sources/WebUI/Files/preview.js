@@ -1,7 +1,8 @@
 // Short forms of a value, for lists.
 
 import { keyText } from './bytes.js';
-import { button, el, size } from './dom.js';
+import { el, size } from './dom.js';
+import { isSecret, mask } from './secrets.js';
 import { printableText } from './value.js';
 import { markWhitespace } from './whitespace.js';
 
@@ -18,7 +19,7 @@ const secretName = new RegExp(secretWords, 'i');
 const secretContent = new RegExp(`(${secretWords})[\\w"' ]{0,40}[:=]|://[^\\s/:@]*:[^\\s/@]+@|PRIVATE KEY-`, 'i');
 
 /**
- * Hides what looks like a secret until a click. With a keyboard, the key's own page shows it.
+ * Hides what looks like a secret until a click, even without a mark.
  * @param {string} name
  * @param {string} text What the content is taken from.
  * @param {unknown} content
@@ -26,26 +27,31 @@ const secretContent = new RegExp(`(${secretWords})[\\w"' ]{0,40}[:=]|://[^\\s/:@
  */
 export function masked(name, text, content) {
   const words = name.replace(/([a-z])([A-Z])/g, '$1_$2').replace(tokenCounts, 'count');
-  if (!secretName.test(words) && !secretContent.test(text.replace(tokenCounts, 'count'))) return content;
-  const mask = button('••••••', (event) => {
-    // It may be within a link.
-    event.preventDefault();
-    mask.replaceWith(el('span', {}, content));
-  }, { class: 'mask', title: 'Show the value', 'aria-label': 'Show the value', tabindex: -1 });
-  return mask;
+  const isSuspect = secretName.test(words) || secretContent.test(text.replace(tokenCounts, 'count'));
+  return isSuspect ? mask(() => content, true) : content;
 }
+
+/**
+ * @param {Uint8Array[]} keys The value's own key, and those that it is compared with.
+ * @param {string} text
+ * @param {unknown} content
+ * @returns {unknown} Children for `show`.
+ */
+const listed = (keys, text, content) =>
+  (keys.some(isSecret) ? mask(() => content, true) : masked(keyText(keys[0]), text, content));
 
 /**
  * The beginning of a value.
  * @param {Uint8Array} key
  * @param {Uint8Array} value
+ * @param {Uint8Array[]} others The keys that it is compared with, whose marks apply too.
  * @returns {unknown} Children for `show`.
  */
-export function preview(key, value) {
+export function preview(key, value, others = []) {
   const text = printableText(value);
   if (text === null) return `${size(value.length)}, binary`;
   const start = text.split('\n', maxLines).join('\n').slice(0, maxCharacters);
-  return masked(keyText(key), start, start.length < text.trimEnd().length ? start + ' …' : markWhitespace(start, false));
+  return listed([key, ...others], start, start.length < text.trimEnd().length ? start + ' …' : markWhitespace(start, false));
 }
 
 /**
@@ -58,6 +64,6 @@ export function excerpt(key, { 0: found, index, input }) {
   const end = index + found.length;
   const lead = input.slice(Math.max(0, index - leadCharacters), index).split('\n').pop();
   const [tail] = input.slice(end, end + maxCharacters).split('\n', 1);
-  return masked(keyText(key), input, [index > lead.length && '… ', lead, el('mark', {}, found), tail,
+  return listed([key], input, [index > lead.length && '… ', lead, el('mark', {}, found), tail,
     end + tail.length < input.trimEnd().length && ' …']);
 }

@@ -12,13 +12,14 @@ export const maxRules = 1000;
 
 export const reserved = {
   rule: utf8('martlet/rules/'),
+  mark: utf8('martlet/secrets/'),
   retention: utf8('martlet/history/'),
   rollout: utf8('martlet/rollouts/to/'),
   staged: utf8('martlet/rollouts/values/'),
 };
 const nouns = {
   rule: 'Validation rule for', retention: 'History retention for', rollout: 'Rollout of',
-  staged: 'Staged value of',
+  staged: 'Staged value of', mark: 'Secret mark for',
 };
 
 /** `{kind, target}`: the kind is a property of `reserved`, or `key` for an ordinary key. */

@@ -1,10 +1,11 @@
 // What a value is, and how it is shown and typed: as text where nothing is lost by that, else in
 // hexadecimal digits.
 
-import { textOf, utf8 } from './bytes.js';
+import { keyText, textOf, utf8 } from './bytes.js';
 import { diffView } from './diff.js';
 import { button, el, show, size } from './dom.js';
 import { lineEnd, lineEndsOf, withLineEndsOf } from './lineends.js';
+import { concealed } from './secrets.js';
 import { markWhitespace } from './whitespace.js';
 
 /** Bytes of a binary value that are shown at first. */
@@ -96,8 +97,15 @@ function dump(bytes) {
 const digits = (bytes) =>
   Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join(' ');
 
-/** A value to be read. */
-export function valueView(bytes, { kind, text }) {
+/**
+ * A value to be read.
+ * @param {Uint8Array} key
+ * @param {Uint8Array} bytes
+ * @returns {unknown} Children for `show`.
+ */
+export const valueView = (key, bytes) => concealed([key], () => openValueView(bytes, inspect(bytes, keyText(key))));
+
+function openValueView(bytes, { kind, text }) {
   if (bytes.length === 0) return el('p', { class: 'quiet' }, 'The value is empty.');
   const place = el('pre', { class: 'value', tabindex: 0, 'aria-label': `Value, ${kind}` });
   const shown = kind === 'binary' ? dump(bytes.subarray(0, firstBinaryBytes)) : kind === 'JSON' ? indented(text) : text;
@@ -143,8 +151,16 @@ function fromDigits(typed) {
   return Uint8Array.from(pairs.match(/../g) ?? [], (pair) => parseInt(pair, 16));
 }
 
-/** What differs between two values. */
-export function comparison(before, after) {
+/**
+ * What differs between two values.
+ * @param {Uint8Array[]} keys Those that the values come from.
+ * @param {Uint8Array} before
+ * @param {Uint8Array} after
+ * @returns {HTMLElement}
+ */
+export const comparison = (keys, before, after) => concealed(keys, () => openComparison(before, after));
+
+function openComparison(before, after) {
   const [old, now] = [inspect(before), inspect(after)];
   if (old.text === null || now.text === null) {
     return diffView(digitLines(before), digitLines(after));

@@ -139,12 +139,24 @@ struct UserCommand: AsyncParsableCommand {
         func run() async throws {
             let client = try globals.makeClient()
             let password = try UserCommand.newPassword(of: name.text)
+            // Ask first, because the change may end this client's own login.
+            var admitsCertificates: Bool = false
+            for index in client.endpoints.indices {
+                guard let status = try? await client.status(at: index) else { continue }
+                admitsCertificates = status.report.certificatesNameUsers
+                break
+            }
             let header = try await writing(
                 check: "kvctl --user \(name.text.shellQuoted) user get \(name.text.shellQuoted)"
             ) { () throws(KVClientError) in
                 try await client.userChangePassword(name.text, to: password)
             }
             Output.write(globals.printer.done("Password updated", header))
+            guard admitsCertificates else { return }
+            Output.note(
+                "kvctl: warning: a client certificate for \(name.text.shellQuoted) still admits that user "
+                    + "without any password; to end that, see docs/guides/maintenance.md#a-lost-profile"
+            )
         }
     }
 

@@ -36,7 +36,10 @@ struct BackupDirectory {
     func path(of name: BackupName) -> String { path + name.text }
 
     /// Runs `download` into a staging file, and renames that once it is synced and verified.
-    func add(_ name: BackupName, of clusterID: UInt64, download: (AtomicFile) async throws -> Void)
+    func add(
+        _ name: BackupName, of clusterID: UInt64, _ encryption: BackupEncryption,
+        download: BackupEncryption.Download
+    )
         async throws
     {
         try removeAbandonedDownloads()
@@ -44,10 +47,20 @@ struct BackupDirectory {
         let staging: String = path + Self.stagingPrefix + unique + Self.stagingSuffix
         let file = try AtomicFile(path(of: name), isPrivate: true, stagingPath: staging)
         defer { file.discard() }
-        try await download(file)
+        var plaintextByteCount: Int?
+        if encryption.isEnabled {
+            plaintextByteCount = try await encryption.encrypt(to: { file.descriptor }, download)
+        } else {
+            try await download(file.write)
+        }
         try file.stage(isSynced: true)
         do {
-            try SnapshotFile(staging).verifyChecksums(clusterID: clusterID)
+            if plaintextByteCount == nil {
+                try SnapshotFile(staging).verifyChecksums(clusterID: clusterID)
+            } else if Age.plaintextByteCount(of: try InputFile(staging)) != plaintextByteCount {
+                throw CommandFailure(
+                    "\(staging) does not have the length of the encrypted download")
+            }
         } catch let failure as CommandFailure {
             throw CommandFailure(lines: [
                 """
@@ -96,8 +109,10 @@ struct BackupDirectory {
     /// Whether the content matches the name. Links are not followed.
     private func isBackup(_ name: BackupName, of clusterID: UInt64) -> Bool {
         let file: String = path(of: name)
-        if Self.regularFile(file) != nil, let snapshot = try? SnapshotFile(file),
-            snapshot.isDownload(clusterID: clusterID)
+        if Self.regularFile(file) != nil, let input = try? InputFile(file),
+            name.isEncrypted
+                ? Age.plaintextByteCount(of: input).map(SnapshotFile.hasHash) == true
+                : (try? SnapshotFile(input))?.isDownload(clusterID: clusterID) == true
         {
             return true
         }

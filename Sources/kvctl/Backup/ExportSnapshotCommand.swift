@@ -37,6 +37,8 @@ extension SnapshotCommand {
                 """, valueName: "source"), completion: .file())
         var source: String?
 
+        @OptionGroup var identity: IdentityOption
+
         @OptionGroup var choice: SnapshotSource.Options
 
         @OptionGroup var globals: GlobalOptions
@@ -54,7 +56,7 @@ extension SnapshotCommand {
             }
             let report: ExportReport
             if let source {
-                report = try write(try Self.load(source), to: output)
+                report = try write(try load(source), to: output)
             } else {
                 let download: SnapshotFile = try await download()
                 switch download.writer {
@@ -73,7 +75,9 @@ extension SnapshotCommand {
 
         /// Protects a backup that was meant as the source, or is given as both.
         private func checkIsNoBackup() throws(CommandFailure) {
-            guard case .martlet? = (try? SnapshotFile(file))?.writer else { return }
+            guard let old = try? InputFile(file),
+                Age.isEncrypted(old) || ![nil, .etcd].contains((try? SnapshotFile(old))?.writer)
+            else { return }
             throw CommandFailure.usage(
                 """
                 \(file) is a Martlet snapshot, which the export would replace; to export it, pass \
@@ -109,11 +113,11 @@ extension SnapshotCommand {
             }
         }
 
-        private static func load(_ source: String) throws -> StoreView {
+        private func load(_ source: String) throws -> StoreView {
             if let view = try BackupContents.ofStoppedMember(source, action: "export") {
                 return view
             }
-            let snapshot = try SnapshotFile(source)
+            let snapshot = try SnapshotFile(source, identity)
             guard snapshot.writer != .etcd else {
                 throw CommandFailure(
                     "\(snapshot.name) already has etcd's format; pass it to `etcdutl snapshot restore`"

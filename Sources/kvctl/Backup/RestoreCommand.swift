@@ -86,6 +86,8 @@ extension SnapshotCommand {
             help: "Accepted for etcdutl compatibility; old revisions are always marked compacted.")
         var markCompacted = false
 
+        @OptionGroup var identity: IdentityOption
+
         @OptionGroup var globals: GlobalOptions
 
         func run() throws {
@@ -186,7 +188,7 @@ extension SnapshotCommand {
                     return try content(
                         of: store, clusterID: clusterID, members)
                 }
-                let file = try SnapshotFile(source)
+                let file = try SnapshotFile(source, identity)
                 if !skipHashCheck { try file.checkHash() }
                 switch file.writer {
                 case .martlet(let clusterID):

@@ -66,6 +66,9 @@ struct SnapshotCommand: AsyncParsableCommand {
                 a restored cluster, are another store. \
                 --keep removes older backups of the same store after the new one has been read \
                 back and verified. It leaves all other files alone. Nor does FILE replace the backup of another store.
+
+                With --encrypt-to, the program age encrypts the download as it arrives, and names in \
+                --dir end in .age. Commands that read such a backup take --identity.
                 """)
 
         @Argument(help: "The destination file, or - for standard output.", completion: .file())
@@ -83,6 +86,8 @@ struct SnapshotCommand: AsyncParsableCommand {
             help: ArgumentHelp(
                 "With --dir, keep only the newest N backups (default: all).", valueName: "n"))
         var keep: String?
+
+        @OptionGroup var encryption: BackupEncryption
 
         @OptionGroup var choice: SnapshotSource.Options
 
@@ -125,6 +130,16 @@ struct SnapshotCommand: AsyncParsableCommand {
         private func save(to path: String) async throws {
             let client = try globals.makeClient()
             var file: OutputFile = try SnapshotCommand.openOutput(path)
+            var replacesEncrypted: Bool = false
+            if case .file = file.destination {
+                replacesEncrypted = (try? InputFile(path)).map(Age.isEncrypted) == true
+            }
+            guard encryption.isEnabled || !(replacesEncrypted || path.hasSuffix(Age.suffix)) else {
+                throw CommandFailure.usage(
+                    "\(path) would not be encrypted; add --encrypt-to RECIPIENT, or name another FILE"
+                )
+            }
+            if replacesEncrypted { try await Self.checkHasEarlierBackup(path, client) }
             var isUsed: Bool = false
             var start: [UInt8] = []
             let source = SnapshotSource(client: client, options: choice)
@@ -134,9 +149,16 @@ struct SnapshotCommand: AsyncParsableCommand {
                 }
                 isUsed = true
                 start = []
-                try await Self.download(from: member.index, client) { bytes in
-                    if start.count < SnapshotLineage.maxBytes { start += bytes }
-                    try file.write(bytes)
+                let download: BackupEncryption.Download = { write in
+                    try await Self.download(from: member.index, client) { bytes in
+                        if start.count < SnapshotLineage.maxBytes { start += bytes }
+                        try write(bytes)
+                    }
+                }
+                if encryption.isEnabled {
+                    try await encryption.encrypt(to: file.lendDescriptor, download)
+                } else {
+                    try await download(file.write)
                 }
                 return member
             }
@@ -170,6 +192,24 @@ struct SnapshotCommand: AsyncParsableCommand {
                 """)
         }
 
+        /// The same for an encrypted file, which does not show its store. Members that have started empty
+        /// know of no backup.
+        private static func checkHasEarlierBackup(_ path: String, _ client: KVClient) async throws {
+            var hasAnswer: Bool = false
+            for index in client.endpoints.indices {
+                guard let report = try? await client.status(at: index).report else { continue }
+                if report.lastBackupSeconds != 0 || report.sourceClusterID != nil { return }
+                hasAnswer = true
+            }
+            guard hasAnswer else { return }
+            throw CommandFailure(
+                """
+                nothing was saved, because \(path) may be a backup of another store: these members have \
+                never been backed up. If they have started empty, restore from that file. Otherwise move \
+                it away, or name another FILE
+                """)
+        }
+
         private func backUp(into path: String, keeping count: Int?) async throws {
             let client = try globals.makeClient()
             let directory = try BackupDirectory(path)
@@ -179,9 +219,9 @@ struct SnapshotCommand: AsyncParsableCommand {
                 let clusterID: UInt64 = status.header.clusterID
                 let name = BackupName(
                     unixSeconds: time(nil), storeID: status.report.storeID ?? clusterID,
-                    revision: status.header.revision)
-                try await directory.add(name, of: clusterID) {
-                    try await Self.download(from: member.index, client, to: $0.write)
+                    revision: status.header.revision, isEncrypted: encryption.isEnabled)
+                try await directory.add(name, of: clusterID, encryption) {
+                    try await Self.download(from: member.index, client, to: $0)
                 }
                 await SnapshotCommand.confirm(to: member.index, client)
                 return (name, clusterID)
@@ -238,10 +278,12 @@ struct SnapshotCommand: AsyncParsableCommand {
         @Argument(help: "The snapshot file, or - for standard input.", completion: .file())
         var file: String
 
+        @OptionGroup var identity: IdentityOption
+
         @OptionGroup var globals: GlobalOptions
 
         func run() throws {
-            let summary = try SnapshotSummary(file: file)
+            let summary = try SnapshotSummary(SnapshotFile(file, identity))
             Output.write(globals.printer.snapshot(summary))
         }
     }

@@ -25,7 +25,7 @@ struct SnapshotFile {
     }
 
     /// A download is a whole number of sectors, followed by their SHA-256.
-    private static let hashByteCount = 32
+    static let hashByteCount = 32
     private static let sectorByteCount = 512
     /// The cluster ID follows the 8-byte magic number and the 4-byte version.
     private static let clusterIDOffset = 12
@@ -42,9 +42,15 @@ struct SnapshotFile {
 
     init(_ path: String) throws(CommandFailure) { try self.init(try InputFile(path)) }
 
+    init(_ path: String, _ identity: IdentityOption) throws(CommandFailure) {
+        try self.init(try identity.open(try InputFile(path)))
+    }
+
+    static func hasHash(byteCount: Int) -> Bool { byteCount % sectorByteCount == hashByteCount }
+
     init(_ input: InputFile) throws(CommandFailure) {
         self.input = input
-        hasHash = input.byteCount % Self.sectorByteCount == Self.hashByteCount
+        hasHash = Self.hasHash(byteCount: input.byteCount)
         guard input.byteCount >= Self.startByteCount else {
             throw CommandFailure(
                 "\(input.name) is not a snapshot: it has only \(input.byteCount) bytes")

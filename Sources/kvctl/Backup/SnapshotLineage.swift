@@ -27,11 +27,8 @@ struct SnapshotLineage {
 
     /// Nil also if the file is missing or unreadable.
     init?(file path: String) {
-        var start: [UInt8] = []
-        guard let input = try? InputFile(path),
-            (try? input.read(0, min(input.byteCount, Self.maxBytes), into: &start)) != nil
-        else { return nil }
-        self.init(start: start)
+        guard let input = try? InputFile(path) else { return nil }
+        self.init(start: input.start(maxBytes: Self.maxBytes))
     }
 
     func isOfSameStore(as other: SnapshotLineage) -> Bool {

@@ -11,8 +11,6 @@ struct SnapshotSummary: Equatable {
     let keyCount: Int
     let byteCount: Int
 
-    init(file path: String) throws { try self.init(try SnapshotFile(path)) }
-
     init(_ file: SnapshotFile) throws {
         try file.checkHash()
         byteCount = file.input.byteCount

@@ -52,6 +52,13 @@ final class OpenDirectory: Sendable {
         return result == 0 ? status.st_mode & S_IFMT : nil
     }
 
+    /// The permissions of what a path leads to; nil unless that is of this kind.
+    func mode(_ path: [UInt8], if kind: mode_t) -> mode_t? {
+        var status = stat()
+        let exists: Bool = FileIO.withPath(path) { fstatat(descriptor, $0, &status, 0) } == 0
+        return exists && status.st_mode & S_IFMT == kind ? status.st_mode & 0o777 : nil
+    }
+
     /// Nil if the entry is not a symbolic link.
     func linkTarget(_ name: [UInt8]) -> [UInt8]? {
         withUnsafeTemporaryAllocation(of: CChar.self, capacity: Int(PATH_MAX)) { buffer in
@@ -63,14 +70,17 @@ final class OpenDirectory: Sendable {
 
     /// Returns false if it cannot be created, which includes that the name exists.
     @discardableResult
-    func makeDirectory(_ name: [UInt8], mode: mode_t = 0o755) -> Bool {
-        FileIO.withPath(name) { mkdirat(descriptor, $0, mode) } == 0
+    func makeDirectory(_ name: [UInt8], mode: mode_t? = nil) -> Bool {
+        FileIO.withPath(name) { mkdirat(descriptor, $0, mode ?? FileIO.newDirectoryMode) } == 0
     }
 
     /// Creates a read-only file that does not exist yet.
-    func createFile(_ name: [UInt8], _ content: [UInt8]) throws(CommandFailure) {
+    func createFile(_ name: [UInt8], _ content: [UInt8], mode: mode_t? = nil) throws(CommandFailure)
+    {
         let file = FileIO.withPath(name) {
-            openat(descriptor, $0, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o444)
+            openat(
+                descriptor, $0, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
+                (mode ?? FileIO.newFileMode) & 0o444)
         }
         guard file >= 0 else { throw failure("cannot create", name) }
         defer { close(file) }

@@ -106,7 +106,7 @@ struct SyncedDirectory {
         try checkForOtherFiles(at: unlinked, files, directories, root)
 
         let previous: Files = current == nil ? existingFiles ?? [:] : written
-        root.makeDirectory(Self.versions)
+        root.makeDirectory(Self.versions, mode: root.mode(Self.currentLink, if: S_IFDIR))
         let name: [UInt8] = FileTree.join(
             Self.versions, Array(String(UInt64.random(in: 0 ... .max), radix: 16).utf8))
         do throws(CommandFailure) {
@@ -147,7 +147,8 @@ struct SyncedDirectory {
     func stage(_ files: Files) throws(CommandFailure) -> StagedCopy {
         try StagedCopy(of: path) { (parent, name) throws(CommandFailure) in
             let copy: OpenDirectory = try Self.makeTree(
-                name, Self.directories(of: files.keys), parent)
+                name, Self.directories(of: files.keys), parent
+            ) { _ in nil }
             for (path, content) in files { try copy.createFile(path, content) }
         }
     }
@@ -231,11 +232,14 @@ struct SyncedDirectory {
         }
     }
 
-    /// Unchanged files are hard links to the current version, and keep their modification time.
+    /// Unchanged files are hard links to the current version, and keep their modification time. Every
+    /// path keeps its mode.
     private func writeVersion(
         _ name: [UInt8], _ files: Files, _ directories: [[UInt8]], _ root: OpenDirectory
     ) throws(CommandFailure) -> OpenDirectory {
-        let version: OpenDirectory = try Self.makeTree(name, directories, root)
+        let version: OpenDirectory = try Self.makeTree(name, directories, root) {
+            root.mode(FileTree.join(Self.currentLink, $0), if: S_IFDIR)
+        }
         var created: [[UInt8]] = directories + [Array(".".utf8), Array("..".utf8)]
         for (path, content) in files {
             if let current, written[path] == content, version.hardLink(path, from: current) {
@@ -243,7 +247,7 @@ struct SyncedDirectory {
             }
             // A program that watches the whole tree must not find half of a file.
             root.remove(Self.scratch)
-            try root.createFile(Self.scratch, content)
+            try root.createFile(Self.scratch, content, mode: root.mode(path, if: S_IFREG))
             guard root.rename(Self.scratch, to: FileTree.join(name, path)) else {
                 throw version.failure("cannot create", path)
             }
@@ -258,13 +262,18 @@ struct SyncedDirectory {
         return version
     }
 
-    private static func makeTree(_ name: [UInt8], _ directories: [[UInt8]], _ parent: OpenDirectory)
+    private static func makeTree(
+        _ name: [UInt8], _ directories: [[UInt8]], _ parent: OpenDirectory,
+        mode: ([UInt8]) -> mode_t?
+    )
         throws(CommandFailure) -> OpenDirectory
     {
-        guard parent.makeDirectory(name), let top = OpenDirectory(name, in: parent) else {
+        guard parent.makeDirectory(name, mode: mode(Array(".".utf8))),
+            let top = OpenDirectory(name, in: parent)
+        else {
             throw FileIO.failure("cannot write to", String(rawBytes: parent.path))
         }
-        for directory in directories where !top.makeDirectory(directory) {
+        for directory in directories where !top.makeDirectory(directory, mode: mode(directory)) {
             throw top.failure("cannot create", directory)
         }
         return top

@@ -2,10 +2,10 @@ import EtcdWire
 import MartletClientCommand
 import MartletSettings
 
-/// Authentication that is off, members that reject each other's tokens, and empty passwords.
+/// Authentication that is off, members that reject each other's tokens, empty passwords and failing logins.
 extension Diagnosis {
     var users: [Finding] {
-        let problems: [Finding] = differingTokenKeys + emptyPasswords + openAccess
+        let problems: [Finding] = differingTokenKeys + emptyPasswords + openAccess + failingLogins
         guard problems.isEmpty else { return problems }
         let unknown: String
         switch cluster.access {
@@ -69,6 +69,19 @@ extension Diagnosis {
                         .editSettings, if: "give all members the same auth-token and key files")
                 ])
         }
+    }
+
+    private var failingLogins: [Finding] {
+        let names: Set<String> = Set(responding.flatMap(\.response.report.failingLogins))
+        guard !names.isEmpty else { return [] }
+        return [
+            Finding(
+                check: .users, verdict: .warning,
+                text: """
+                    the logins of \(Words.list(names.sorted())) keep failing: a program has an old \
+                    password, or somebody is guessing; the members' audit logs have the addresses
+                    """)
+        ]
     }
 
     private var emptyPasswords: [Finding] {

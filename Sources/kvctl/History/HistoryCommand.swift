@@ -36,6 +36,8 @@ struct HistoryCommand: AsyncParsableCommand {
         )
         var prefix = false
 
+        @OptionGroup var secrets: DisclosureOption
+
         @OptionGroup var globals: GlobalOptions
 
         func run() async throws {
@@ -52,7 +54,8 @@ struct HistoryCommand: AsyncParsableCommand {
             for revision in past.truncatedRevisions {
                 Output.note("kvctl: \(StoredChange.truncation(of: revision))")
             }
-            Output.write(globals.printer.history(past, namesKeys: prefix))
+            let printer: Printer = globals.printer.disclosing(try await secrets.disclosure(client))
+            Output.write(printer.history(past, namesKeys: prefix))
             if past.changes.isEmpty {
                 await SlashHint.note(forHistoryOf: subtree, client)
                 throw CommandFailure(

@@ -8,7 +8,7 @@ extension Printer {
         guard format != .json else {
             return jsonLine(
                 .object([
-                    ("changes", .array(difference.items.map(Self.json))),
+                    ("changes", .array(difference.items.map(json))),
                     (
                         "unknown",
                         .array(difference.unknown.map { JSON.base64($0) })
@@ -23,7 +23,7 @@ extension Printer {
             case (_, nil): text.line(Style.removed("- \(key)", on: 1))
             case (_?, _?): text.line(Style.changed("~ \(key)", on: 1))
             }
-            for line in self.difference(from: item.old?.value, to: item.new?.value) {
+            for line in self.difference(of: item.key, from: item.old?.value, to: item.new?.value) {
                 text.line(Style.plain("    ") + line)
             }
         }
@@ -33,11 +33,11 @@ extension Printer {
         return text.bytes
     }
 
-    static func json(_ item: StateDifference.Item) -> JSON {
+    func json(_ item: StateDifference.Item) -> JSON {
         JSONObject {
             $0.add("key", .base64(item.key))
-            if let old = item.old { $0.add("from", json(old)) }
-            if let new = item.new { $0.add("to", json(new)) }
+            if let old = item.old { $0.add("from", json(version: old)) }
+            if let new = item.new { $0.add("to", json(version: new)) }
         }.json
     }
 

@@ -13,7 +13,7 @@ extension Printer {
                 JSONObject {
                     $0.add("revision", past.revision)
                     $0.add("compact_revision", past.compactedRevision)
-                    $0.add("events", .array(past.changes.map(Self.json)))
+                    $0.add("events", .array(past.changes.map(json)))
                 }.json)
         case .table:
             var table = Table(["REVISION", "KEY", "CHANGE", "TIME", "WHO", "REASON", "VALUE"])
@@ -24,7 +24,7 @@ extension Printer {
                     change.isDeletion ? "DELETE" : "PUT",
                     note.map { TimeText.text(UInt64(clamping: $0.time)) } ?? "",
                     note.map(author) ?? "", cell(Data((note?.reason ?? "").utf8)),
-                    block(change.pair.value),
+                    value(of: change),
                 ])
             }
             return Array(table.text.utf8)
@@ -67,15 +67,17 @@ extension Printer {
 
     private func appendDifference(of change: KeyChanges.Change, to text: inout TextBuilder) {
         if change.hasUnknownPast { text.line("  the previous value is not retained") }
-        for line in difference(from: change.before, to: change.after) { text.line(line) }
+        for line in difference(of: change.pair.key, from: change.before, to: change.after) {
+            text.line(line)
+        }
     }
 
-    private static func json(_ change: KeyChanges.Change) -> JSON {
+    private func json(_ change: KeyChanges.Change) -> JSON {
         JSONObject {
             // The event type DELETE, as in the API.
             if change.isDeletion { $0.add("type", Int64(1)) }
-            $0.add("kv", json(change.pair))
-            if let note = change.note { $0.add("note", json(note)) }
+            $0.add("kv", json(version: change.pair))
+            if let note = change.note { $0.add("note", Self.json(note)) }
         }.json
     }
 
@@ -103,9 +105,24 @@ extension Printer {
         cell(Data((note.user.isEmpty ? note.address : note.user).utf8))
     }
 
+    private func value(of change: KeyChanges.Change) -> String {
+        switch disclosure.treatment(change.pair.key) {
+        case .shown: block(change.pair.value)
+        case .concealed: change.isDeletion ? "" : "(secret)"
+        case .omitted: ""
+        }
+    }
+
     /// The removed and added lines. For binary values, only the sizes.
-    func difference(from old: Data?, to new: Data?) -> [[UInt8]] {
+    func difference(of key: Data, from old: Data?, to new: Data?) -> [[UInt8]] {
         let same: [[UInt8]] = [Style.plain("  the value is unchanged")]
+        switch disclosure.treatment(key) {
+        case .shown: break
+        case .omitted: return []
+        case .concealed:
+            if old == new { return old == nil ? [] : same }
+            return [Style.plain("  the secret value has changed; --show-values shows it")]
+        }
         guard let oldLines = lines(old), let newLines = lines(new) else {
             guard old != new else { return same }
             return (old.map { [Style.plain("- \($0.count) bytes")] } ?? [])

@@ -11,8 +11,8 @@ extension HistoryCommand {
         static let configuration = CommandConfiguration(
             abstract: "Remove a key's old values from the change history.",
             discussion: """
-                For a secret that was stored by mistake: overwrite or delete the key, purge it, and \
-                then compact. Purging affects all members, includes values staged by rollouts, and \
+                For a secret that was rotated, or stored by mistake: overwrite or delete the key, purge \
+                it, and run the compaction that this prints. Purging affects all members, includes values staged by rollouts, and \
                 cannot be reverted. With authentication enabled, it needs the root role and is \
                 audited.
                 """)
@@ -43,9 +43,8 @@ extension HistoryCommand {
                 remains.append("a value staged by a rollout; abort the rollout and purge again")
             }
             remains += [
-                "old revisions, which clients can read until you run: "
-                    + globals.connection.suggestion("kvctl compaction \(revision)"),
-                "each member's log and snapshot files, until later snapshots replace them",
+                "old revisions and the members' files, until you run: "
+                    + globals.connection.suggestion("kvctl compaction \(revision) --physical"),
                 "existing backups, and copies that clients have made",
             ]
             Output.write(

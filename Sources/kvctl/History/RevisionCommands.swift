@@ -1,6 +1,7 @@
 import ArgumentParser
 import EtcdWire
 import FoundationEssentials
+import Glibc
 import KVClient
 import MartletClientCommand
 import MartletJSONCoding
@@ -27,6 +28,8 @@ struct DiffCommand: AsyncParsableCommand {
     @Option(help: PointInTime.help)
     var to: PointInTime?
 
+    @OptionGroup var secrets: DisclosureOption
+
     @OptionGroup var globals: GlobalOptions
 
     func run() async throws {
@@ -35,7 +38,8 @@ struct DiffCommand: AsyncParsableCommand {
         if reader.current.isEmpty { await SlashHint.note(forHistoryOf: Subtree(text: key), client) }
         let old = try await reader.state(at: from)
         let new = try await reader.state(at: to ?? .revision(reader.revision))
-        Output.write(globals.printer.difference(StateDifference(from: old, to: new)))
+        let printer: Printer = globals.printer.disclosing(try await secrets.disclosure(client))
+        Output.write(printer.difference(StateDifference(from: old, to: new)))
     }
 }
 
@@ -90,6 +94,8 @@ struct RollbackCommand: AsyncParsableCommand {
     @Flag(help: "Print the diff without writing.")
     var dryRun = false
 
+    @OptionGroup var preview: PreviewOptions
+
     @OptionGroup var atomicity: AtomicOption
 
     @OptionGroup var change: ChangeOptions
@@ -112,7 +118,8 @@ struct RollbackCommand: AsyncParsableCommand {
         let difference = whole.withoutLeased
         // JSON output has only the result, without the diff.
         if globals.writeOut != .json || dryRun {
-            Output.write(globals.printer.difference(difference))
+            let disclosure: Disclosure = try await preview.disclosure(client, on: STDOUT_FILENO)
+            Output.write(globals.printer.disclosing(disclosure).difference(difference))
         }
         let leased = Set(whole.items.map(\.key)).subtracting(difference.items.map(\.key))
         if !leased.isEmpty {

@@ -83,7 +83,7 @@ struct DirectoryWriter {
         do { try FileDestination.checkLinks(toDirectory: String(rawBytes: path)) } catch {
             throw FileIO.failure(error)
         }
-        if FileIO.withPath(path, { mkdir($0, 0o755) }) != 0 {
+        if FileIO.withPath(path, { mkdir($0, FileIO.newDirectoryMode) }) != 0 {
             guard errno == EEXIST else {
                 throw FileIO.failure("cannot create the directory", String(rawBytes: path))
             }
@@ -104,7 +104,8 @@ struct DirectoryWriter {
     private static func moveIntoDirectory(_ path: [UInt8]) throws(CommandFailure) {
         let aside = AtomicFile.temporaryPath(beside: String(rawBytes: path)).rawBytes
         let value = FileTree.join(path, KeyPathMapping.ownValue)
-        guard rename(path, aside) == 0, FileIO.withPath(path, { mkdir($0, 0o755) }) == 0,
+        guard rename(path, aside) == 0,
+            FileIO.withPath(path, { mkdir($0, FileIO.newDirectoryMode) }) == 0,
             rename(aside, value) == 0
         else {
             throw FileIO.failure(

@@ -52,6 +52,8 @@ struct ImportCommand: AsyncParsableCommand {
         completion: .file())
     var fromBackup: String?
 
+    @OptionGroup var identity: IdentityOption
+
     @Option(help: "Prefix to prepend to every key.")
     var prefix: String = ""
 
@@ -60,8 +62,10 @@ struct ImportCommand: AsyncParsableCommand {
     @Flag(help: "Print the diff and what the server would reject, without writing.")
     var dryRun = false
 
-    @Flag(help: "Also print the changed lines, which may contain secrets.")
+    @Flag(help: "Also print the changed lines, except those of secret keys.")
     var diff: Bool = false
+
+    @OptionGroup var secrets: DisclosureOption
 
     @Flag(help: "With --dry-run, exit with 5 if the import would change a key.")
     var exitCode: Bool = false
@@ -94,7 +98,9 @@ struct ImportCommand: AsyncParsableCommand {
 
     private func origin() throws -> ImportSource.Origin {
         let source = DirectoryPrefix((fromPrefix ?? prefix).rawBytes)
-        if let fromBackup { return .backup(try ImportSource.Backup(fromBackup, under: source)) }
+        if let fromBackup {
+            return .backup(try ImportSource.Backup(fromBackup, identity, under: source))
+        }
         return folder.map { .directory($0) } ?? .prefix(source)
     }
 
@@ -125,7 +131,8 @@ struct ImportCommand: AsyncParsableCommand {
         }
         var wait: WriteWait? = try await WriteWait(
             for: .imported(source, prunes: prune), waiting, loop, globals)
-        let (plan, difference) = try await plan(source, client)
+        let preview: Printer = try await previewPrinter(client)
+        let (plan, difference) = try await plan(source, client, preview)
         try await StoredRules.check(
             plan.changes.lazy.compactMap { change in
                 (try? plan.write(for: change).value).map { (change.key, [UInt8]($0)) }
@@ -139,7 +146,8 @@ struct ImportCommand: AsyncParsableCommand {
         let failureCount =
             source.failureCount + plan.failures.count + plan.changes.count - written.count
         let result: [(String, JSON)] = summarize(
-            written, of: plan, source, failureCount: failureCount, findings, difference)
+            written, of: plan, source, failureCount: failureCount, findings,
+            difference.map { $0.items.map(preview.json) })
         if failureCount > 0 || findings.unknownOutcome != nil { wait = nil }
         let printer: Printer =
             written.isEmpty ? globals.printer : globals.printer.awaitingConfirmation(of: changes)
@@ -164,7 +172,7 @@ struct ImportCommand: AsyncParsableCommand {
     /// Prints the counts, and returns the properties of the JSON output.
     private func summarize(
         _ written: [ImportPlan.Change], of plan: ImportPlan, _ source: ImportSource,
-        failureCount: Int, _ findings: ImportWriter.Findings, _ difference: StateDifference?
+        failureCount: Int, _ findings: ImportWriter.Findings, _ changes: [JSON]?
     ) -> [(String, JSON)] {
         let deleted: [ImportPlan.Change] = written.filter(\.isDeletion)
         Output.note(
@@ -185,9 +193,7 @@ struct ImportCommand: AsyncParsableCommand {
             ("failed", .integer(Int64(failureCount))), ("dry_run", .bool(dryRun)),
         ]
         if let revision = findings.revision { members.append(("revision", .integer(revision))) }
-        if let difference {
-            members.append(("changes", .array(difference.items.map(Printer.json))))
-        }
+        if let changes { members.append(("changes", .array(changes))) }
         return members
     }
 
@@ -207,10 +213,19 @@ struct ImportCommand: AsyncParsableCommand {
         Output.note("kvctl: wrote revision \(revision); to revert it: \(command)")
     }
 
+    private func previewPrinter(_ client: KVClient) async throws -> Printer {
+        globals.printer.disclosing(
+            try await secrets.disclosure(client, includesValues: diff).copying(
+                from: DirectoryPrefix((fromPrefix ?? prefix).rawBytes).bytes,
+                to: DirectoryPrefix(prefix.rawBytes).bytes))
+    }
+
     /// Compares the source with the store, and prints the diff.
-    private func plan(_ source: ImportSource, _ client: KVClient) async throws -> (
-        ImportPlan, StateDifference?
-    ) {
+    private func plan(_ source: ImportSource, _ client: KVClient, _ preview: Printer) async throws
+        -> (
+            ImportPlan, StateDifference?
+        )
+    {
         var plan: ImportPlan = try await ImportPlan(source, client)
         for failure in plan.failures { Output.printError(failure) }
         // With --prune, an unreadable directory would look like deleted files.
@@ -221,9 +236,10 @@ struct ImportCommand: AsyncParsableCommand {
         }
         let pruning: PrunePlan? = prune ? try await PrunePlan(source, client) : nil
         plan.delete(pruning?.stale ?? [])
-        let difference: StateDifference? = diff ? try await plan.difference(client) : nil
+        let difference: StateDifference? =
+            diff || secrets.showValues ? try await plan.difference(client) : nil
         if let difference, globals.writeOut != .json {
-            Output.write(globals.printer.difference(difference))
+            Output.write(preview.difference(difference))
         } else {
             Self.show(plan.changes, globals.printer)
         }

@@ -15,12 +15,12 @@ extension ImportSource {
 
         /// Verifies and reads a snapshot, or the data directory of a stopped member. As in an
         /// export, the prefix `app` also selects the key `app`.
-        init(_ path: String, under prefix: DirectoryPrefix) throws {
+        init(_ path: String, _ identity: IdentityOption, under prefix: DirectoryPrefix) throws {
             let selectsAll: Bool = prefix.bytes.isEmpty
             if !selectsAll { try ImportSource.checkHasNoRollouts(prefix.bytes) }
             let view: StoreView =
                 try BackupContents.ofStoppedMember(path, action: "import")
-                ?? BackupContents.of(SnapshotFile(path))
+                ?? BackupContents.of(SnapshotFile(path, identity))
             let own: [UInt8]? = prefix.hasAddedSlash ? prefix.directoryKey : nil
             let ranges: [KeyRange] = (own.map { [.key($0)] } ?? []) + [.prefix(prefix.bytes)]
             name = path == "-" ? "the backup" : path

@@ -10,7 +10,7 @@ final class InputFile {
 
     let name: String
     let byteCount: Int
-    private let descriptor: Int32
+    let descriptor: Int32
     /// Whether it is a copy of standard input or a pipe, whose writer may have stopped early.
     let isStreamed: Bool
 
@@ -87,6 +87,12 @@ final class InputFile {
             }
             position += count
         }
+    }
+
+    /// The first bytes; none if they cannot be read.
+    func start(maxBytes: Int) -> [UInt8] {
+        var bytes: [UInt8] = []
+        return (try? read(0, min(byteCount, maxBytes), into: &bytes)) == nil ? [] : bytes
     }
 
     /// Passes the first `byteCount` bytes to `body` in chunks.

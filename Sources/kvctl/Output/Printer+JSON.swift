@@ -1,3 +1,4 @@
+import FoundationEssentials
 import KVClient
 import MartletClientCommand
 import MartletJSONCoding
@@ -39,13 +40,24 @@ extension Printer {
         }.json
     }
 
-    static func json(_ kv: Etcd.KeyValue) -> JSON {
+    /// A version in a history or a diff.
+    func json(version kv: Etcd.KeyValue) -> JSON {
+        let treatment: Disclosure.Treatment = disclosure.treatment(kv.key)
+        var shown: Etcd.KeyValue = kv
+        if treatment != .shown { shown.value = Data() }
+        return Self.json(shown, isSecret: treatment == .concealed)
+    }
+
+    static func json(_ kv: Etcd.KeyValue) -> JSON { json(kv, isSecret: false) }
+
+    private static func json(_ kv: Etcd.KeyValue, isSecret: Bool) -> JSON {
         JSONObject {
             $0.add("key", .base64(kv.key))
             $0.add("create_revision", kv.createRevision)
             $0.add("mod_revision", kv.modRevision)
             $0.add("version", kv.version)
             if !kv.value.isEmpty { $0.add("value", .base64(kv.value)) }
+            if isSecret { $0.add("secret", .bool(true)) }
             $0.add("lease", kv.lease)
         }.json
     }

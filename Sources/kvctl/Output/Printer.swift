@@ -12,6 +12,13 @@ struct Printer {
     var additions: [(String, JSON)] = []
     /// Whether a response that has the format of `Fields` uses it.
     var showsFields: Bool = false
+    private(set) var disclosure: Disclosure = .keysOnly
+
+    func disclosing(_ disclosure: Disclosure) -> Printer {
+        var printer: Printer = self
+        printer.disclosure = disclosure
+        return printer
+    }
 
     /// The raw bytes, or `\x66\x6f` with `--hex`.
     func bytes(_ data: Data) -> [UInt8] {

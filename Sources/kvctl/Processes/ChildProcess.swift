@@ -69,8 +69,10 @@ final class ChildProcess: Sendable {
     ///   - environment: variables to add to kvctl's own; nil removes one.
     ///   - reason: the file in which the command can explain a failure.
     ///   - hasOwnGroup: whether it leads a new process group.
+    ///   - streams: the descriptors that become its stdin, stdout and stderr, in this order.
     static func start(
-        _ command: [String], input: Input = .inherited, environment: [String: String?] = [:],
+        _ command: [String], input: Input = .inherited, streams: [Int32] = [],
+        environment: [String: String?] = [:],
         reason: ReasonFile? = nil, hasOwnGroup: Bool = false
     ) throws(CommandFailure) -> ChildProcess {
         var actions = posix_spawn_file_actions_t()
@@ -81,6 +83,9 @@ final class ChildProcess: Sendable {
         if case .bytes(let bytes) = input {
             descriptor = try unnamedFile(bytes)
             posix_spawn_file_actions_adddup2(&actions, descriptor, STDIN_FILENO)
+        }
+        for (number, stream) in streams.enumerated() {
+            posix_spawn_file_actions_adddup2(&actions, stream, Int32(number))
         }
         if let reason {
             posix_spawn_file_actions_adddup2(

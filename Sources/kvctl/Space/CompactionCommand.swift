@@ -11,7 +11,7 @@ struct CompactionCommand: AsyncParsableCommand {
     @Argument(help: "The oldest revision to keep.")
     var revision: Int64
 
-    @Flag(help: "Wait until the space is free.")
+    @Flag(help: "Also make each member replace its files, so that none keeps a discarded value.")
     var physical = false
 
     @OptionGroup var globals: GlobalOptions

@@ -71,13 +71,19 @@ struct CertificateDirectory: ParsableArguments {
 
     var caCommand: String { "kvctl tls ca --dir=\(root.shellQuoted)" }
 
-    /// Fails if one of these files exists, unless it may be replaced.
-    func checkAbsent(_ names: [String], in subdirectory: [String]) throws(CommandFailure) {
-        guard !overwrite, let name = names.first(where: { exists(subdirectory + [$0]) }) else {
-            return
+    /// Fails unless `--overwrite` is given exactly if one of these files exists. In a mistyped directory,
+    /// a renewal would otherwise make a new CA.
+    func checkOverwrite(of names: [String], in subdirectory: [String]) throws(CommandFailure) {
+        switch (names.first { exists(subdirectory + [$0]) }, overwrite) {
+        case (nil, false), (_?, true): return
+        case (let name?, false):
+            throw CommandFailure(
+                "\(path(subdirectory + [name])) exists; to renew the certificate, add --overwrite")
+        case (nil, true):
+            throw CommandFailure(
+                "\(path(subdirectory + [names[0]])) does not exist, so there is nothing to renew; check "
+                    + "the name and --dir, or omit --overwrite")
         }
-        throw CommandFailure(
-            "\(path(subdirectory + [name])) exists; to renew the certificate, add --overwrite")
     }
 
     /// Writes and syncs all files before it renames any, so that a full disk cannot separate a

@@ -40,14 +40,19 @@ struct TLSCommand: AsyncParsableCommand {
         var path: String { directory.path(subdirectory) }
         var names: CertificateNames { directory.names(ofCertificate: subdirectory + [certificate]) }
 
+        /// It leaves out the profile, because that of a machine may have a newer login.
+        func renewalAdvice(on machine: String) -> String {
+            "Copy \(certificate), \(key) and \(CertificateDirectory.caCertificate) over the old ones on \(machine)."
+        }
+
         /// Returns the files and the certificate's expiry. It writes nothing.
         func issue(to holder: CertificateAuthority.Holder, days: Int) throws -> (
             files: [CertificateDirectory.File], notAfter: Int64
         ) {
             let (now, end) = try TLSCommand.validity(days: days)
             let authority: CertificateAuthority = try directory.authority()
-            try directory.checkAbsent(
-                [certificate, key, CertificateDirectory.caCertificate], in: subdirectory)
+            try directory.checkOverwrite(
+                of: [certificate, key, CertificateDirectory.caCertificate], in: subdirectory)
             let expiry: String = CalendarTime(seconds: authority.notAfter).text
             let renewal: String = "renew it with: \(directory.caCommand) --overwrite"
             guard authority.notAfter > now else {
@@ -87,7 +92,7 @@ struct TLSCommand: AsyncParsableCommand {
             let (now, end) = try TLSCommand.validity(days: days)
             let certificate: String = CertificateDirectory.caCertificate
             let key: String = CertificateDirectory.caKey
-            try directory.checkAbsent([certificate, key], in: [])
+            try directory.checkOverwrite(of: [certificate, key], in: [])
             var authority: CertificateAuthority
             var files: [CertificateDirectory.File] = []
             let advice: [String]
@@ -125,7 +130,10 @@ struct TLSCommand: AsyncParsableCommand {
             discussion: """
                 Writes member.pem, member.key and a copy of ca.pem to members/NAME in --dir, and \
                 prints the member's settings. The common name is always \
-                \(CertificateAuthority.memberCommonName), which the settings require of peers.
+                \(CertificateAuthority.memberCommonName), which members then require of their peers.
+
+                A renewal keeps the certificate's hosts, and adds those that are given. To drop one, \
+                delete members/NAME first.
                 """)
 
         private static let installedDirectory: String = "/etc/martlet/tls"
@@ -137,7 +145,7 @@ struct TLSCommand: AsyncParsableCommand {
             help: ArgumentHelp(
                 "Each host name and IP address that clients or peers connect to, or that the "
                     + "member connects from.", valueName: "host"))
-        var hosts: [String]
+        var hosts: [String] = []
 
         @Option(help: "The validity in days.")
         var days: Int = 365
@@ -150,16 +158,18 @@ struct TLSCommand: AsyncParsableCommand {
             for host in hosts { try CertificateText.checkHost(host) }
             let bundle = Bundle(
                 directory: directory, subdirectory: ["members", name], stem: "member")
+            let previous: CertificateNames = bundle.names
+            let hosts: [String] =
+                previous.hosts + previous.addresses.map(\.text)
+                + hosts.filter { !previous.contains($0) }
+            guard !hosts.isEmpty else {
+                throw CommandFailure.usage(
+                    "\(bundle.path) has no certificate to take the hosts from; list the member's addresses and host names"
+                )
+            }
             let (files, notAfter) = try bundle.issue(
                 to: .member(name: name, hosts: hosts), days: days)
-            let previous: CertificateNames = bundle.names
             try directory.write(files, to: bundle.subdirectory)
-            let dropped: CertificateNames = previous.subtracting(bundle.names)
-            if !dropped.isEmpty {
-                Output.printError(
-                    "warning: the certificate no longer covers \(dropped.text); if clients or "
-                        + "peers still connect there, repeat this command with all hosts")
-            }
             let installed: String = Self.installedDirectory
             let certificate: String = "\(installed)/\(bundle.certificate)"
             let key: String = "\(installed)/\(bundle.key)"
@@ -167,19 +177,22 @@ struct TLSCommand: AsyncParsableCommand {
                 globals.printer.certificate(
                     of: "\(name) (\(hosts.joined(separator: ", ")))", in: bundle.path,
                     notAfter: notAfter,
-                    advice: [
-                        "Copy its files to \(installed) on the member, owned by the user martlet.",
-                        "In its martlet.yaml, use https:// URLs and these settings:",
-                    ],
-                    settings: [
-                        ("cert-file", certificate), ("key-file", key),
-                        ("peer-cert-file", certificate), ("peer-key-file", key),
-                        (
-                            "peer-trusted-ca-file",
-                            "\(installed)/\(CertificateDirectory.caCertificate)"
-                        ),
-                        ("peer-cert-allowed-cn", CertificateAuthority.memberCommonName),
-                    ]))
+                    advice: directory.overwrite
+                        ? [bundle.renewalAdvice(on: "the member")]
+                        : [
+                            "Copy its files to \(installed) on the member, owned by the user martlet.",
+                            "In its martlet.yaml, use https:// URLs and these settings:",
+                        ],
+                    settings: directory.overwrite
+                        ? []
+                        : [
+                            ("cert-file", certificate), ("key-file", key),
+                            ("peer-cert-file", certificate), ("peer-key-file", key),
+                            (
+                                "peer-trusted-ca-file",
+                                "\(installed)/\(CertificateDirectory.caCertificate)"
+                            ),
+                        ]))
         }
     }
 
@@ -229,7 +242,9 @@ struct TLSCommand: AsyncParsableCommand {
             ]
             settings += paths.filter { previous?[$0.flag] == nil }
             let (files, notAfter) = try bundle.issue(to: .client(user: name), days: days)
-            try directory.checkAbsent([Self.profile], in: bundle.subdirectory)
+            if !directory.overwrite {
+                try directory.checkOverwrite(of: [Self.profile], in: bundle.subdirectory)
+            }
             let password: String? = try password()
             // A profile removes one pair of single quotes, and has no escapes.
             if let password { settings += [("user", "'\(name)'"), ("password", "'\(password)'")] }
@@ -243,13 +258,20 @@ struct TLSCommand: AsyncParsableCommand {
                 password != nil || previous?.holdsPassword == true
                 ? "The profile logs in with the password."
                 : "The profile has no password: only members with client-cert-auth learn its user."
+            var advice: [String] = [
+                login, "Copy its files to ~/.config/martlet of that user, or try it with:",
+                "  kvctl --profile=\(profile.shellQuoted) endpoint health",
+            ]
+            if isRenewal {
+                let changed: String = Words.list(settings.map(\.flag))
+                advice =
+                    [bundle.renewalAdvice(on: "the user's machines")]
+                    + (settings.isEmpty ? [] : ["In their profiles, set the new \(changed) too."])
+            }
             Output.write(
                 globals.printer.certificate(
-                    of: name, in: bundle.path, notAfter: notAfter,
-                    advice: [
-                        login, "Copy its files to ~/.config/martlet of that user, or try it with:",
-                        "  kvctl --profile=\(profile.shellQuoted) endpoint health",
-                    ], additions: [("profile", .string(profile))]))
+                    of: name, in: bundle.path, notAfter: notAfter, advice: advice,
+                    additions: [("profile", .string(profile))]))
         }
 
         /// The default endpoint is refused, because a profile is meant for other machines.

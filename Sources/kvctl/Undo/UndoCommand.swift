@@ -75,6 +75,8 @@ struct UndoCommand: AsyncParsableCommand {
     @Flag(help: "Finish an interrupted undo that other changes have followed, and keep those.")
     var resume: Bool = false
 
+    @OptionGroup var preview: PreviewOptions
+
     @OptionGroup var atomicity: AtomicOption
 
     @OptionGroup var change: ChangeOptions
@@ -115,7 +117,10 @@ struct UndoCommand: AsyncParsableCommand {
         let difference: StateDifference = try await plan(target, marker, reader)
         let asks: Bool =
             !yes && !dryRun && !difference.items.isEmpty && Output.isTerminal(STDIN_FILENO)
-        if globals.writeOut != .json || dryRun { Output.write(printer.difference(difference)) }
+        if globals.writeOut != .json || dryRun {
+            let disclosure: Disclosure = try await preview.disclosure(client, on: STDOUT_FILENO)
+            Output.write(printer.disclosing(disclosure).difference(difference))
+        }
         try await warnIfPartial(target.change, client)
         try await warnOfBusyKeys(target.change, reader)
         try await StoredRules.check(difference.newValues, client, isDryRun: dryRun)
@@ -135,7 +140,7 @@ struct UndoCommand: AsyncParsableCommand {
             let outcome: String = difference.items.isEmpty ? result : "nothing was changed"
             return Output.note("kvctl: dry run; \(outcome)")
         }
-        if asks { try ask(difference) }
+        if asks { try await ask(difference, client) }
 
         var wait: WriteWait? = try await beginWait(for: difference, skipped, client)
         var reason: ReasonOption = change.reason
@@ -283,9 +288,10 @@ struct UndoCommand: AsyncParsableCommand {
         }
     }
 
-    private func ask(_ difference: StateDifference) throws(CommandFailure) {
+    private func ask(_ difference: StateDifference, _ client: KVClient) async throws {
         if globals.writeOut == .json || !Output.isTerminal(STDOUT_FILENO) {
             let plain = Printer(format: .simple, isHex: globals.hex)
+                .disclosing(try await preview.disclosure(client, on: STDERR_FILENO))
             Output.preview(plain.difference(difference))
         }
         guard try Question.ask("Revert it (\(difference.summary))?", byDefault: false) else {

@@ -12,7 +12,7 @@ import MartletValidation
 struct RulesCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rules",
-        abstract: "Manage validation rules for values.",
+        abstract: "Manage validation rules, and mark keys as secret.",
         discussion: """
             A rule applies to one key (--exact), to a directory (--dir) or to all keys with its \
             prefix. The longest match takes precedence. The server validates writes from every client.
@@ -24,6 +24,11 @@ struct RulesCommand: AsyncParsableCommand {
 
             Rule types: json, yaml, properties, env, integer, number, boolean, duration, url, \
             one-of, pattern, schema, yaml-schema.
+
+            The rule "secret" applies beside any other. Histories, diffs and errors then hide the \
+            values, unless --show-values is given. It is no access control.
+
+              kvctl rules set config/db --dir secret
             """,
         subcommands: [Set.self, List.self, Test.self, Delete.self])
 
@@ -92,6 +97,13 @@ struct RulesCommand: AsyncParsableCommand {
                         + "quotes")
             }
             var text = rule.joined(separator: " ")
+            if [SecretMarks.ruleText, SecretMarks.exactText].contains(text), file == nil {
+                let isExact: Bool = exact || text == SecretMarks.exactText
+                let mark = SecretMarks.Mark(
+                    prefix: try storedPrefix(isExact: isExact), isExact: isExact)
+                return try await mark.store(
+                    isDryRun: dryRun, try globals.makeClient(reason: reason), globals)
+            }
             if let file {
                 let bytes: [UInt8] = try FileIO.read(file)
                 let argument: String
@@ -107,7 +119,7 @@ struct RulesCommand: AsyncParsableCommand {
             }
             var rule = try Self.rule(text.rawBytes)
             if exact { rule.isExact = true }
-            let prefix = try storedPrefix(of: rule)
+            let prefix = try storedPrefix(isExact: rule.isExact)
             for warning in rule.warnings { Output.note("kvctl: warning: \(warning)") }
             let client = try globals.makeClient(reason: reason)
             if rule.isExact, let old = try? await client.get(ReservedKeys.rules + prefix),
@@ -154,7 +166,8 @@ struct RulesCommand: AsyncParsableCommand {
             rules.set(rule, for: prefix)
             var neighbors = NeighborKeys(of: prefix)
             let count = try await RuleViolations.list(
-                in: rule.isExact ? .key(prefix) : .prefix(prefix), rules, client, globals.printer,
+                in: rule.isExact ? .key(prefix) : .prefix(prefix), rules, client,
+                globals.printer.disclosing(try await .ofUnmarkedKeys(client)),
                 after: result
             ) { key in
                 if rules.rule(for: key)?.prefix == prefix { neighbors.consider(key) }
@@ -178,9 +191,9 @@ struct RulesCommand: AsyncParsableCommand {
                 .map { $0.drop { $0 == " " || $0 == "\t" } }.joined(separator: "\n")
         }
 
-        private func storedPrefix(of rule: ValidationRule) throws(CommandFailure) -> [UInt8] {
-            if rule.isExact, dir { throw .usage("--exact and --dir are mutually exclusive") }
-            if prefix.isEmpty, rule.isExact || dir {
+        private func storedPrefix(isExact: Bool) throws(CommandFailure) -> [UInt8] {
+            if isExact, dir { throw .usage("--exact and --dir are mutually exclusive") }
+            if prefix.isEmpty, isExact || dir {
                 throw .usage(
                     "--exact and --dir need a key or a prefix; omit them with --all")
             }
@@ -198,27 +211,33 @@ struct RulesCommand: AsyncParsableCommand {
     }
 
     struct List: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "List the validation rules.")
+        static let configuration = CommandConfiguration(
+            abstract: "List the validation rules and the secret keys.")
 
         @OptionGroup var globals: GlobalOptions
 
         func run() async throws {
-            let rules = try await StoredRules.read(try globals.makeClient())
+            let client: KVClient = try globals.makeClient()
+            let rules: [(prefix: [UInt8], text: String)] = try await
+                (StoredRules.read(client).entries.map { ($0.prefix, $0.value.text) }
+                + client.secretMarks().all.map { ($0.prefix, $0.text) }).sorted {
+                    $0.prefix.lexicographicallyPrecedes($1.prefix)
+                }
             let printer = globals.printer
             if globals.writeOut == .json {
-                let items = rules.entries.map { entry in
+                let items = rules.map { entry in
                     JSONObject {
                         $0.add("prefix", .base64(Data(entry.prefix)))
-                        $0.add("rule", .string(entry.value.text))
+                        $0.add("rule", .string(entry.text))
                     }.json
                 }
                 return Output.write(printer.jsonLine(.array(items)))
             }
             var lines = AlignedLines()
-            for entry in rules.entries {
+            for entry in rules {
                 lines.add([
                     RulesCommand.shown(entry.prefix, printer),
-                    printer.cell(Data(entry.value.text.utf8)),
+                    printer.cell(Data(entry.text.utf8)),
                 ])
             }
             Output.write(lines.text)
@@ -240,15 +259,19 @@ struct RulesCommand: AsyncParsableCommand {
         @Option(help: "Read the value from this file.", completion: .file())
         var file: String?
 
+        @OptionGroup var secrets: DisclosureOption
+
         @OptionGroup var globals: GlobalOptions
 
         func run() async throws {
             let client = try globals.makeClient()
+            let disclosure: Disclosure = try await secrets.disclosure(client)
             let rules = try await StoredRules.read(client)
             guard let text = try ValueInput.read(value, file: file) else {
                 await SlashHint.note(for: key.rawBytes, client)
                 let count = try await RuleViolations.list(
-                    in: .prefix(key.rawBytes), rules, client, globals.printer)
+                    in: .prefix(key.rawBytes), rules, client, globals.printer.disclosing(disclosure)
+                )
                 if count > 0 {
                     throw CommandFailure(
                         count == 1 ? "1 key violates its rule" : "\(count) keys violate their rules"
@@ -263,9 +286,10 @@ struct RulesCommand: AsyncParsableCommand {
                     globals.printer.result("OK: \(key) has no rule", [("valid", .bool(true))]))
             }
             let rule = ("rule", JSON.string(entry.value.text))
-            if let fault = entry.value.check(text) {
+            if let error = entry.value.check(text) {
+                let fault: String = disclosure.text(of: error, for: Data(key.rawBytes))
                 globals.writeIfJSON([
-                    ("valid", .bool(false)), rule, ("reason", .string("\(fault)")),
+                    ("valid", .bool(false)), rule, ("reason", .string(fault)),
                 ])
                 throw CommandFailure("\(key): \(fault)")
             }
@@ -276,10 +300,14 @@ struct RulesCommand: AsyncParsableCommand {
 
     struct Delete: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "del", abstract: "Delete the validation rule of a prefix.")
+            commandName: "del",
+            abstract: "Delete the validation rule of a prefix, or its secret mark.")
 
         @Argument(help: "The prefix, as printed by `kvctl rules list`.")
         var prefix: String = ""
+
+        @Flag(help: "Delete the secret mark, and keep the validation rule.")
+        var secret: Bool = false
 
         @OptionGroup var everything: AllKeysOption
 
@@ -291,23 +319,28 @@ struct RulesCommand: AsyncParsableCommand {
 
         func run() async throws {
             let client = try globals.makeClient(reason: reason)
+            let ruled: [[UInt8]] = (try? await StoredRules.read(client).entries.map(\.prefix)) ?? []
+            let marked: [[UInt8]] = (try? await client.secretMarks().all.map(\.prefix)) ?? []
+            let names: [[UInt8]] = secret ? marked : ruled
             // Accept the escaped form that `rules list` prints for a prefix that cannot be typed.
-            let listed = try? await StoredRules.read(client).entries.first {
-                RulesCommand.shown($0.prefix, globals.printer) == prefix
-            }
+            let name: [UInt8] =
+                names.first { RulesCommand.shown($0, globals.printer) == prefix } ?? prefix.rawBytes
             var request = Etcd.DeleteRangeRequest()
-            request.key = Data(ReservedKeys.rules + (listed?.prefix ?? prefix.rawBytes))
+            request.key = Data((secret ? ReservedKeys.secrets : ReservedKeys.rules) + name)
             let response = try await writing(check: "kvctl rules list") {
                 () throws(KVClientError) in
                 try await client.delete(request)
             }
             guard response.deleted > 0 else {
-                let rules: RuleSet? = try? await StoredRules.read(client)
-                RulesCommand.noteTwin(of: prefix) { twin in
-                    rules?.entries.contains { $0.prefix == twin } ?? false
+                if !secret, marked.contains(name) {
+                    throw CommandFailure(
+                        "\"\(prefix)\" has no validation rule; to delete its secret mark, add --secret"
+                    )
                 }
+                RulesCommand.noteTwin(of: prefix, hasRule: names.contains)
                 throw CommandFailure(
-                    "\"\(prefix)\" has no rule; kvctl rules list shows the prefixes that have one")
+                    "\"\(prefix)\" has no \(secret ? "secret mark" : "rule"); kvctl rules list shows the prefixes that have one"
+                )
             }
             Output.write(globals.printer.done("OK", response.header))
         }

@@ -31,13 +31,16 @@ enum StoredRules {
             }
         }
         guard !rules.isEmpty else { return }
-        var count = 0
-        for (key, value) in values {
-            guard let fault = rules.check(value, for: key) else { continue }
-            Output.printError("\(String(rawBytes: key)): \(fault)")
-            count += 1
+        let faults: [(key: [UInt8], fault: InvalidValueError)] = values.compactMap { key, value in
+            rules.check(value, for: key).map { (key, $0) }
         }
-        if count > 0 { throw failure(count) }
+        guard !faults.isEmpty else { return }
+        let disclosure: Disclosure = try await Disclosure.ofUnmarkedKeys(client)
+        for (key, fault) in faults {
+            Output.printError(
+                "\(String(rawBytes: key)): \(disclosure.text(of: fault, for: Data(key)))")
+        }
+        throw failure(faults.count)
     }
 
     /// Validates on the server, for a client that may write the values but not read the rules.
@@ -84,6 +87,12 @@ enum StoredRules {
     }
 }
 
+extension Disclosure {
+    func text(of fault: InvalidValueError, for key: Data) -> String {
+        "\(treatment(key) == .shown ? fault : fault.concealed)"
+    }
+}
+
 /// Finds stored values that violate their validation rule.
 enum RuleViolations {
     private static let pageKeys: Int64 = 1_000
@@ -103,10 +112,11 @@ enum RuleViolations {
         while let page = try await scan.next() {
             for pair in page where !pair.key.starts(with: ReservedKeys.start) {
                 visit(pair.key)
-                guard let fault = rules.check([UInt8](pair.value), for: pair.key) else { continue }
+                guard let error = rules.check([UInt8](pair.value), for: pair.key) else { continue }
+                let fault: String = printer.disclosure.text(of: error, for: pair.key)
                 if printer.format == .json {
                     violations.append(
-                        .object([("key", .base64(pair.key)), ("reason", .string("\(fault)"))]))
+                        .object([("key", .base64(pair.key)), ("reason", .string(fault))]))
                 } else {
                     output.line("\(printer.cell(pair.key)): \(fault)")
                 }

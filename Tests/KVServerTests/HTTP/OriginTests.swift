@@ -10,15 +10,15 @@ import Testing
 struct OriginTests {
     /// Returns the response to a request with these headers, sent to a member at `db:2379`.
     private func send(
-        _ method: String, _ headers: [String], allowed: [String] = []
+        _ method: String, _ headers: [String], allowed: [String] = [], host: String = "db:2379"
     ) throws -> String {
         let loop = EmbeddedEventLoop()
-        let router = HTTPRouter(origins: Origins(allowed: allowed))
+        let router = HTTPRouter(origins: Origins(allowed: allowed, ownURLs: ["http://db:2379"]))
         router.on("/call", [.GET, .POST]) { _, exchange in exchange.respond(.ok, "served") }
         let channel = EmbeddedChannel(loop: loop)
         try HTTPConnections(loop: loop).serve(router, on: channel)
         try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
-        let head = ["\(method) /call HTTP/1.1", "host: db:2379", "content-length: 0"] + headers
+        let head = ["\(method) /call HTTP/1.1", "host: \(host)", "content-length: 0"] + headers
         try channel.writeInbound(ByteBuffer(string: head.joined(separator: "\r\n") + "\r\n\r\n"))
         var text = ""
         while let bytes = try channel.readOutbound(as: ByteBuffer.self) {
@@ -44,6 +44,20 @@ struct OriginTests {
         }
         #expect(try !send("GET", [Self.foreign]).contains("access-control"))
         #expect(try !send("OPTIONS", [Self.foreign]).contains("access-control"))
+    }
+
+    @Test("a page under a foreign name is refused, and other clients may use that name")
+    func rebinding() throws {
+        func status(_ host: String, allowed: [String] = []) throws -> Substring {
+            let headers = ["origin: http://\(host)", "x-martlet-request: 1"]
+            return try send("POST", headers, allowed: allowed, host: host).split(separator: " ")[1]
+        }
+        #expect(try status("elsewhere.example:2379") == "403")
+        #expect(try status("proxy", allowed: ["http://proxy"]) == "200")
+        for host in ["localhost:8080", "10.0.0.1:2379", "[::1]:2379", "DB"] {
+            #expect(try status(host) == "200", "\(host)")
+        }
+        #expect(try send("POST", [], host: "elsewhere.example").hasSuffix("served"))
     }
 
     @Test("a same-origin POST is served only with the X-Martlet-Request header")

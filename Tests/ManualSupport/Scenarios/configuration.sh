@@ -27,10 +27,6 @@ scenario() {
     example revision "s/REVISION/$revision/"
     has_value config/limit 100
 
-    kvctl put config/password hunter2
-    example purge
-    printed purge "purged 1 retained value"
-
     example provisional
     id=$(grep -oP 'confirm \K[0-9a-f]+' logs/provisional)
     example confirm "s/694d8e0a5f3c1b02/$id/"

@@ -40,7 +40,7 @@ secure_cluster() {
         start_member $n
     done
     # The guide has each setting that the command prints.
-    [ "$(grep -cFf <(grep '^[a-z-]*: ' logs/certificates | sed "s, /, $HOME/,") examples/martlet.yaml)" = 6 ]
+    [ "$(grep -cFf <(grep '^[a-z-]*: ' logs/certificates | sed "s, /, $HOME/,") examples/martlet.yaml)" = 5 ]
     example root
     prints "user name is empty" kvctl --profile /dev/null --cacert tls/ca.pem --endpoints https://10.0.0.1:2379 get k
 }
@@ -54,6 +54,9 @@ team() {
     start shop kvctl --profile tls/clients/alice/default.conf run /shop/ --app shop --as shop-1 --drain 0s \
         --put /services/shop/1=address -- sleep infinity
     eventually has_value /services/shop/1 address
+    alice put /services/shop/2 127.0.0.1:8002
+    alice service drain shop 2 --force
+    prints drained alice service show shop
 }
 
 agent() {
@@ -111,7 +114,8 @@ change_ca() {
     example new-ca
     for file in /etc/martlet/tls{1,2,3}/ca.pem tls/clients/root/ca.pem; do cp tls-new/ca.pem "$file"; done
     for member in 1 2 3; do
-        example reissue "s/n1/n$member/; s/client root/& --overwrite/"
+        rm -rf tls-new/clients
+        example reissue "s/n1/n$member/"
         install -m 0600 -t /etc/martlet/tls$member tls-new/members/n$member/*
         stop n$member
         start_member $member
@@ -179,6 +183,17 @@ require_certificates() {
     printed certificate-user rotated
 }
 
+revoke_certificate() {
+    prints "still admits" kvctl user passwd alice-2
+    example revocation s/alice/shop-1/
+    for n in 1 2 3; do
+        cp tls/crl.pem /etc/martlet/tls$n
+        echo "client-crl-file: /etc/martlet/tls$n/crl.pem" >>n$n.yaml
+    done
+    restart_members
+    fails kvctl --profile tls/clients/shop-1/default.conf get /shop/greeting
+}
+
 # In a new cluster: certificates with http:// URLs, then https:// only.
 migrate() {
     local -x MARTLET_PROFILE='' MARTLET_ENDPOINTS=http://10.0.0.1:2379,http://10.0.0.2:2379,http://10.0.0.3:2379
@@ -226,6 +241,7 @@ scenario() {
     lose_root_password
     change_ca
     require_certificates
+    revoke_certificate
     delete_cluster
     migrate
     # A CA and its users can be created only once, so each round secures a new cluster.

@@ -88,11 +88,11 @@ struct LostSegmentTests {
             #expect(driver.read[request] == [])
         }
         #expect(driver.damage.count == 1 && driver.damage[0].cause.contains(first))
-        let needed = driver.log.lastDamagedEntry
+        let needed = driver.log.lastCondemnedEntry
         let index = try #require(needed)
         driver.log.compact(to: LogBase(index: index, term: 1, chain: 3, configuration: []))
         driver.settle()
-        let remaining = driver.log.lastDamagedEntry
+        let remaining = driver.log.lastCondemnedEntry
         #expect(remaining == nil && driver.failure == nil)
         let recovered = try LogRecovery.open(&driver.disk, identity: testIdentity)
         #expect(recovered.base.index == index && recovered.lastIndex == last)

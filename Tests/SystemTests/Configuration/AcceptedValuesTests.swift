@@ -73,6 +73,40 @@ struct AcceptedValuesTests {
         try await eventually("the correction") { config.int(forKey: "workers") == 4 }
     }
 
+    @Test("a marked key is secret, from the start or from the moment of the mark")
+    func secretMarks() async throws {
+        let path = cluster.directory.appendingPathComponent("cache").path
+        try await client.put("/app/db/password", "planted")
+        try await client.put("/app/.env", "PORT=80\n")
+        try await client.put("/app/keys/app.yaml", "token: planted")
+        try cluster.control("rules", "set", "/app/db", "--dir", "secret")
+        let provider = try await start { options in
+            options.cachePath = path
+            options.expandsDocuments = true
+        }
+        func isSecret(_ name: AbsoluteConfigKey) throws -> Bool? {
+            try provider.value(forKey: name, type: .string).value?.isSecret
+        }
+        func cached() -> Set<String> {
+            Set(ProviderCache(path: path).read()?.map(\.pair.key) ?? [])
+        }
+        #expect(try isSecret("db.password") == true && isSecret("workers") == false)
+        #expect(try isSecret("keys.token") == false)
+        #expect(cached() == ["/app/workers", "/app/.env", "/app/keys/app.yaml"])
+
+        async let _: Void = provider.run()
+        try cluster.control("rules", "set", "/app/keys/app.yaml", "--exact", "secret")
+        try await eventually("the new mark") { cached() == ["/app/workers", "/app/.env"] }
+        #expect(try isSecret("keys.token") == true)
+        #expect(ProviderCache(path: path).readMarks().all.map(\.isExact) == [false, true])
+        try await client.put("/app/workers", "4")
+        try await eventually("later changes") {
+            ConfigReader(provider: provider).int(forKey: "workers") == 4
+        }
+        try cluster.control("rules", "del", "/app/db/", "--secret")
+        try await eventually("the end of a mark") { try isSecret("db.password") == false }
+    }
+
     @Test("an empty prefix needs allowsEmptyPrefix, even if the cache file is empty too")
     func emptyPrefix() async throws {
         let path = cluster.directory.appendingPathComponent("cache").path

@@ -40,6 +40,7 @@ struct ManualApplicationExampleTests {
 struct ManualOperatorExampleTests {
     @Test func deployment() throws { try check(.deployment) }
     @Test(.needs(.curl)) func sites() throws { try check(.sites) }
+    @Test(.needs(.age)) func secrets() throws { try check(.secrets) }
     @Test func recovery() throws { try check(.recovery) }
     @Test(.needs(.curl, .openssl, .prometheus)) func security() throws { try check(.security) }
     @Test(.needs(.curl, .prometheus, .python3)) func monitoring() throws { try check(.monitoring) }

@@ -21,10 +21,12 @@ struct AuditTests {
         var cluster: String
     }
 
+    /// Those of changes, without logins.
     private func lines(_ path: String) throws -> [Line] {
-        try String(contentsOfFile: path, encoding: .utf8).split(separator: "\n").map {
-            try JSONDecoder().decode(Line.self, from: Data($0.utf8))
-        }
+        try String(contentsOfFile: path, encoding: .utf8).split(separator: "\n")
+            .filter { $0.contains(#""revision":"#) }.map {
+                try JSONDecoder().decode(Line.self, from: Data($0.utf8))
+            }
     }
 
     @Test(

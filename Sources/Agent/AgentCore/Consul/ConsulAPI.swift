@@ -17,7 +17,7 @@ final class ConsulAPI: Sendable {
     private static let visibilityWait: TimeAmount = .seconds(2)
 
     let catalog: ConsulCatalog
-    private let access: ConsulAccess
+    let access: ConsulAccess
     private let registrar: Registrar
     private let agent: AgentRoutes
     private let external: ExternalCatalog

@@ -21,6 +21,10 @@ package struct ConsulAccess: Sendable {
 
     func check(_ request: ConsulRequest) throws(ConsulError) {
         try checkOrigin(request.head.headers)
+        try checkToken(of: request)
+    }
+
+    func checkToken(of request: ConsulRequest) throws(ConsulError) {
         guard let token = tokenFile?.token else { return }
         // Digests are compared in constant time.
         let given = Self.token(of: request) ?? ""

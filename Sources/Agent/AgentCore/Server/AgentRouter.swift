@@ -25,8 +25,10 @@ struct AgentRouter: Sendable {
             guard request.head.method == .PUT else {
                 return .error(.methodNotAllowed, "a TTL check update must use PUT")
             }
-            do {
-                try ConsulScope.check(ConsulRequest(request.head, body: nil))
+            do throws(ConsulError) {
+                let update: ConsulRequest = ConsulRequest(request.head, body: nil)
+                try agent.consul?.access.checkToken(of: update)
+                try ConsulScope.check(update)
             } catch {
                 return Response(text: error.message, error.status)
             }

@@ -642,6 +642,8 @@ extension MessageShape {
             FieldShape(1068, "unreachablePeers", .string, .list),
             FieldShape(1069, "plaintextListenURLs", .string, .list),
             FieldShape(1070, "acceptsAnyPeer", .bool),
+            FieldShape(1071, "failingLogins", .string, .list),
+            FieldShape(1072, "certificatesNameUsers", .bool),
         ]),
         MessageShape("etcdserverpb.DowngradeInfo", [
             FieldShape(1, "enabled", .bool),

@@ -127,7 +127,11 @@ struct SimulatedRequest {
         case .txn(let txn): bytes = Self.bytes(txn)
         case .range(let range): bytes = Self.bytes(range)
         case .compact(let revision):
-            bytes = Self.bytes(Etcdserverpb_CompactionRequest.with { $0.revision = revision })
+            bytes = Self.bytes(
+                Etcdserverpb_CompactionRequest.with {
+                    $0.revision = revision
+                    $0.physical = revision.isMultiple(of: 4)
+                })
         case .grant(let lease, let seconds):
             bytes = Self.bytes(
                 Etcdserverpb_LeaseGrantRequest.with {

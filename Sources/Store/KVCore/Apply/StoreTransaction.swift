@@ -213,7 +213,7 @@ extension Store {
     )
         -> OperationOutcome
     {
-        let filter = StagedValueFilter(permissions, request.keys)
+        let filter = ReservedKeyFilter(permissions, request.keys)
         let reader = RangeReader(
             tree: tree.reader, revision: visibleRevision, compactedRevision: compactedRevision)
         do throws(EtcdError) {

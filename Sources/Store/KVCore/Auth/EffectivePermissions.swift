@@ -87,6 +87,10 @@ final class EffectivePermissions: Sendable {
         isRoot || (access == .read ? readable : writable).contains { $0.contains(key) }
     }
 
+    func allowReadingAnyKey(under prefix: ArraySlice<UInt8>) -> Bool {
+        isRoot || readable.contains { $0.first(from: prefix)?.starts(with: prefix) == true }
+    }
+
     /// The keys that a user other than root may read. A staged value also needs permission for its
     /// target key.
     var readableKeys: RangeUnion {

@@ -18,7 +18,9 @@ extension Store {
     /// Fails unless the user may read the whole requested range.
     public func check(_ request: RangeRequest, by principal: Principal?) throws(EtcdError) {
         guard isAuthEnabled else { return }
-        try self.permissions(of: principal)?.check(request)
+        let permissions: EffectivePermissions? = try self.permissions(of: principal)
+        if request.key.isReservedKey, request.keys.holdsOnlySecretMarks { return }
+        try permissions?.check(request)
     }
 
     /// Returns whether the user may read the whole requested range.
@@ -47,16 +49,16 @@ extension Store {
         try check(KeyRange(key: request.key, rangeEnd: request.rangeEnd), by: principal)
     }
 
-    /// Returns the filter for the staged values to omit from an authorized read, if any.
+    /// Returns the filter for the reserved keys to omit from an authorized read, if any.
     func filter(
         _ range: @autoclosure () -> KeyRange, for principal: Principal?
-    ) throws(EtcdError) -> StagedValueFilter? {
-        isAuthEnabled ? StagedValueFilter(try self.permissions(of: principal), range()) : nil
+    ) throws(EtcdError) -> ReservedKeyFilter? {
+        isAuthEnabled ? ReservedKeyFilter(try self.permissions(of: principal), range()) : nil
     }
 
     func check(_ range: KeyRange, by principal: Principal?) throws(EtcdError) {
         guard let permissions = try self.permissions(of: principal),
-            !permissions.allow(.read, range)
+            !permissions.allow(.read, range), !range.holdsOnlySecretMarks
         else {
             return
         }

@@ -140,7 +140,7 @@ extension Store {
     @inline(__always)
     func range(
         _ request: RangeRequest, on reader: RangeReader, within bounds: RangeBounds,
-        _ filter: StagedValueFilter?
+        _ filter: ReservedKeyFilter?
     ) throws(EtcdError) -> RangeOutcome? {
         if request.sortTarget == .create, filter == nil, bounds.visits > 0, bounds.bytes > 0,
             let outcome = creationOrders.range(request, reader, history, visits: bounds.visits)

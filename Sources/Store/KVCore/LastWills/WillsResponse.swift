@@ -44,13 +44,13 @@ private struct WillEncoder: Sendable {
     private static let namedKeys: Int = 20
 
     private let permissions: EffectivePermissions?
-    private let filter: StagedValueFilter?
+    private let filter: ReservedKeyFilter?
     private let leases: LeaseTable
 
     init(permissions: EffectivePermissions?, leases: LeaseTable) {
         self.permissions = permissions
         self.leases = leases
-        filter = StagedValueFilter(permissions, .everything)
+        filter = ReservedKeyFilter(permissions, .everything)
     }
 
     /// A user sees the part of a confirmed commit that they may read, because it will revert those

@@ -38,7 +38,7 @@ public struct LargeRange: Sendable {
     private let limit: Int
     private let keysOnly: Bool
     private let whole: KeyRange
-    private let filter: StagedValueFilter?
+    private let filter: ReservedKeyFilter?
 
     private var phase = Phase.measuring
     private var isStream: Bool = false
@@ -58,7 +58,7 @@ public struct LargeRange: Sendable {
 
     init(
         _ request: RangeRequest, revision: Int64, includedChanges: UInt32 = 0,
-        header: ResponseHeader, _ filter: StagedValueFilter? = nil
+        header: ResponseHeader, _ filter: ReservedKeyFilter? = nil
     ) {
         self.includedChanges = includedChanges
         self.revision = revision

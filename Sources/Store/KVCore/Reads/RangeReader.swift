@@ -39,7 +39,7 @@ struct RangeReader {
     /// Executes a request that has passed `RequestValidation.check`, or returns nil if that would
     /// exceed `bounds`.
     func range(
-        _ request: RangeRequest, within bounds: RangeBounds, _ filter: StagedValueFilter? = nil
+        _ request: RangeRequest, within bounds: RangeBounds, _ filter: ReservedKeyFilter? = nil
     ) throws(EtcdError) -> RangeOutcome? {
         let target = try readRevision(request.revision)
         let range = KeyRange(key: request.key, rangeEnd: request.rangeEnd)

@@ -15,6 +15,8 @@ public struct StoredValidationRules: Sendable {
     public var rules: [(prefix: [UInt8], text: [UInt8])] = []
     /// The revision at which a rule was last changed or deleted.
     public var revision: Int64 = 0
+    /// The keys whose values a rejection must not quote.
+    package var secrets: SecretMarks = SecretMarks()
 }
 
 extension Store {
@@ -76,6 +78,11 @@ extension Store {
             stored.rules.append((prefix, version.withValue { [UInt8]($0) }))
             stored.revision = max(stored.revision, version.modRevision)
         }
+        var marks: [SecretMarks.Mark] = []
+        visit(below: ReservedKeys.secrets) { prefix, version in
+            marks.append(version.withValue { SecretMarks.Mark(prefix: prefix, text: $0) })
+        }
+        stored.secrets = SecretMarks(marks)
         return stored
     }
 

@@ -69,9 +69,9 @@ extension WatchHub {
     ) {
         do throws(EtcdError) {
             try store.check(watcher.range, by: watcher.principal)
-            watcher.stagedValues = try store.filter(watcher.range, for: watcher.principal)
+            watcher.reservedKeys = try store.filter(watcher.range, for: watcher.principal)
             // The events replayed so far were filtered by the watcher's earlier permissions.
-            if watcher.stagedValues != nil { watcher.restartReplay() }
+            if watcher.reservedKeys != nil { watcher.restartReplay() }
         } catch {
             deliver(
                 .canceled(compactRevision: 0, reason: error.watchReason), to: watcher,

@@ -110,9 +110,9 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
         if request.startRevision < 0 { return refuse(EtcdError.compacted.message) }
         let range = request.range
         if range.isEmpty { return refuse("mvcc: watcher range is empty") }
-        let stagedValues: StagedValueFilter?
+        let reservedKeys: ReservedKeyFilter?
         do throws(EtcdError) {
-            stagedValues = try store.filter(range, for: principal)
+            reservedKeys = try store.filter(range, for: principal)
         } catch {
             return refuse(error.watchReason)
         }
@@ -124,7 +124,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
         let watcher = Watcher(
             stream: state, id: id, request: request, by: principal, range: range,
             next: request.startRevision == 0 ? revision + 1 : request.startRevision)
-        watcher.stagedValues = stagedValues
+        watcher.reservedKeys = reservedKeys
         watcher.client = client
         deliver(.created, to: watcher, into: &deliveries)
         state.add(watcher, at: revision)

@@ -9,8 +9,8 @@ final class Watcher {
     let principal: Principal?
     let range: KeyRange
     let filters: WatchFilters
-    /// The filter for staged rollout values, updated when the user's permissions change.
-    @exclusivity(unchecked) var stagedValues: StagedValueFilter?
+    /// The filter for staged values and secret marks, updated when the user's permissions change.
+    @exclusivity(unchecked) var reservedKeys: ReservedKeyFilter?
     let prevKV: Bool
     let fragment: Bool
     let progressNotify: Bool
@@ -74,7 +74,7 @@ final class Watcher {
     func wants(_ version: VersionStorage) -> Bool {
         version.modRevision >= nextRevision
             && !filters.contains(version.isTombstone ? .noDelete : .noPut)
-            && stagedValues?.hides(version) != true
+            && reservedKeys?.hides(version) != true
     }
 }
 

@@ -132,7 +132,7 @@ struct SnapshotManager: ~Copyable {
     /// last snapshot's size, so that snapshots at most double the bytes written. On a full disk, it
     /// starts one as soon as that would free a segment. A store that has shrunk gets one to free
     /// its files, and a small store also after `snapshotEntries` entries. A snapshot also replaces
-    /// damaged files.
+    /// damaged files, and those with a purged value.
     mutating func takeSnapshotIfDue(
         _ node: inout NodeState, _ corruption: borrowing CorruptionGuard
     ) {
@@ -144,7 +144,8 @@ struct SnapshotManager: ~Copyable {
         // resync.
         guard entries > 0 || isDamaged, !corruption.isAlarmed || !requested.isEmpty,
             hasEnoughLog(node) || hasEnoughEntries(node) || hasShrunk(node) || isDamaged
-                || node.log.lastDamagedEntry ?? 0 > mark.position.index
+                || (node.log.lastCondemnedEntry ?? 0 > mark.position.index
+                    && !node.log.isLeavingSegment)
                 || (node.log.isDiskFull && node.log.hasOlderSegments) || isRequested,
             node.now >= pausedUntil
         else { return }
@@ -228,9 +229,14 @@ struct SnapshotManager: ~Copyable {
         forgetMemberships(before: through)
     }
 
-    /// On a full disk or with a damaged segment, that matters more than entries for followers.
+    /// Gives up the retained entries if they keep a condemned segment in the log.
+    mutating func compactCondemnedLog(_ node: inout NodeState) {
+        if node.log.lastCondemnedEntry != nil { compactLog(&node) }
+    }
+
+    /// On a full disk or with a condemned segment, that matters more than entries for followers.
     private static func mustFreeSegments(_ node: borrowing NodeState) -> Bool {
-        node.log.isDiskFull || node.log.lastDamagedEntry != nil
+        node.log.isDiskFull || node.log.lastCondemnedEntry != nil
     }
 
     /// Returns how far the log can be compacted, so that no peer needs a second snapshot.

@@ -122,10 +122,13 @@ def renew_profile(martlet):
 
 def renew_hosts(martlet):
     renew = "member", "n2", "--overwrite"
-    assert "no longer" not in tls(martlet, *renew, HOST, "::1", "a.b.example", "c.example", "*.d.example")
-    assert "no longer" not in tls(martlet, *renew, HOST, "0::1", "*.b.example", "C.example", "*.d.example")
-    warning = tls(martlet, *renew, "::1", "c.example", "a.d.example")
-    assert f"no longer covers *.b.example, *.d.example, {HOST};" in warning
+    assert "nothing to renew" in tls(martlet, *renew, HOST, code=1)
+    assert "nothing to renew" in martlet.kvctl("tls", "ca", "--dir", "mistyped", "--overwrite", check=False).stderr
+    tls(martlet, "member", "n2", HOST, "::1", "a.b.example", "*.d.example")
+    text = tls(martlet, *renew, "0::1", "c.example", "a.d.example")
+    assert f"(a.b.example, *.d.example, {HOST}, ::1, c.example)" in text and "martlet.yaml" not in text, text
+    assert "c.example" in tls(martlet, *renew)
+    assert "default.conf" not in tls(martlet, "client", "bob", "--overwrite")
 
 
 def renewal(martlet):

@@ -645,6 +645,56 @@ def masks_secrets(page: Page) -> None:
     page.shows(".changes", "hunter4")
 
 
+def hides_marked_keys(page: Page) -> None:
+    def is_hidden() -> bool:
+        return "planted" not in page.driver.page_source
+
+    for value in "planted-1", "planted-2":
+        call("kv/put", {"key": b64("/marked/a/url"), "value": b64(value)}, reason="rotation")
+    call("kv/txn", writes(**{"/marked/b/url": "other", "/marked/a/urls": "plain"}))
+    put("martlet/secrets//marked/a/url", "exact secret")
+    # Bob may read nothing under martlet/.
+    open_as(page, "bob", "#/keys?in=/marked/a/&key=/marked/a/url")
+    page.shows(".entries", "plain")
+    page.shows(".history", "version 2")
+    page.all(".history summary")[0].click()
+    page.shows(".history", "Show the secret value")
+    assert is_hidden()
+    page.click("Show the secret value", ".history")
+    page.shows(".history", "planted-1")
+    page.click("Edit")
+    page.write("planted-3")
+    page.click("Review")
+    page.shows(".editor", "Show the secret value")
+    assert is_hidden()
+    page.click("Save")
+    page.until("it is saved", lambda: get("/marked/a/url") == b"planted-3")
+
+    page.open("#/keys?in=/marked/")
+    page.all("#search")[0].send_keys("nted-")
+    page.shows(".entries", "••••••")
+    assert "nted-3" not in page.driver.page_source
+    page.open("#/changes?in=/marked/a/")
+    page.click("Details")
+    page.shows(".expansion", "Show the secret value")
+    assert is_hidden()
+    page.open("#/compare?from=/marked/a/&to=/marked/b/")
+    page.shows(".differences", "plain")
+    assert is_hidden() and "other" not in page.text(".differences")
+    page.open("#/live?in=/marked/")
+    page.shows("main", "Watching")
+    put("/marked/a/url", "planted-4")
+    page.shows(".changes", "••••••")
+    assert is_hidden()
+
+    def follows_a_new_mark() -> bool:
+        put("/marked/a/urls", "plain")
+        return page.texts(".changes .preview")[:2] == ["••••••"] * 2
+
+    put("martlet/secrets//marked/", "secret")
+    page.until("the page has the new mark", follows_a_new_mark)
+
+
 def hides_reserved_keys_in_live(page: Page) -> None:
     open_as(page, "root", "#/live")
     page.shows("main", "Watching")
@@ -685,6 +735,7 @@ run([
     warns_of_broken_documents, checks_syntax_only_for_writable_keys, lists_and_searches_values,
     bounds_the_values_that_it_reads, offers_only_permitted_actions, isolates_right_to_left_text,
     shows_a_stopped_rolling_change, repairs_a_stopped_rolling_change, undoes_an_import, masks_secrets,
+    hides_marked_keys,
     hides_reserved_keys_in_live, finds_leases_and_critical_instances, blames_a_deletion_and_a_repeated_value,
     reloads_the_list_with_the_key, shows_a_stalled_rolling_change, merges_as_intended_or_asks,
     shows_distant_edits_as_two_hunks, keeps_asking_for_the_login,

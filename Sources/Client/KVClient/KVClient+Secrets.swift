@@ -1,0 +1,17 @@
+import EtcdWire
+
+extension SecretMarks.Mark {
+    package init(_ pair: Etcd.KeyValue) {
+        self.init(prefix: pair.key.dropFirst(ReservedKeys.secrets.count), text: pair.value)
+    }
+}
+
+extension KVClient {
+    /// The marks that concern the keys which the user may read.
+    ///
+    /// etcd and members of 0.10.0 deny this to a user without permission for all marks.
+    package func secretMarks() async throws(KVClientError) -> SecretMarks {
+        SecretMarks(
+            try await state(of: .prefix(ReservedKeys.secrets)).pairs.map(SecretMarks.Mark.init))
+    }
+}
