@@ -160,7 +160,7 @@ make_authority() {
 
 make_certificate() {
     [ ! -e "$dir/tls/members/n$1/member.pem" ] || return 0
-    "$(bin)/kvctl" tls member "n$1" localhost 127.0.0.1 --dir "$dir/tls" --overwrite >/dev/null
+    "$(bin)/kvctl" tls member "n$1" localhost 127.0.0.1 --dir "$dir/tls" >/dev/null
 }
 
 # One word a line. Clients need only the CA's certificate; members show one another their own.

@@ -89,8 +89,10 @@ struct BackupRetentionTests {
                 of: #/"cluster_id":(\d+)/#
             ).flatMap { UInt64($0.1) })
         let error = await #expect(throws: (any Error).self) {
-            try await BackupDirectory(harness.path("backups")).add(name, of: clusterID) {
-                try $0.write(content)
+            try await BackupDirectory(harness.path("backups")).add(
+                name, of: clusterID, BackupEncryption.parse([])
+            ) {
+                try $0(content)
             }
         }
         #expect(String(describing: error).contains("failed verification"))
