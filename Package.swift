@@ -475,8 +475,8 @@ let package = Package(
             "Tests/kvctlTests",
             [
                 "ArgumentParser", "CMartletGuard", "EtcdWire", "KVClient", "MartletClientCommand",
-                "MartletFileAccess", "MartletJSONCoding", "MartletLineDiff", "MartletSettings",
-                "MartletTestSupport", "kvctl",
+                "MartletFileAccess", "MartletJSONCoding", "MartletLineDiff", "MartletRollingCore",
+                "MartletSettings", "MartletTestSupport", "kvctl",
             ]),
     ],
     swiftLanguageModes: [.v6]

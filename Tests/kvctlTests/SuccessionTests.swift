@@ -45,6 +45,18 @@ struct SuccessionTests {
             ]) == [])
     }
 
+    @Test("a restart fills the vacancy of an orderly exit, and an expired status leaves none")
+    func vacancies() {
+        func fills(_ steps: Succession.Step...) -> Bool {
+            Succession(id: "9", name: "new", ttl: .seconds(10)).fillsVacancy(
+                in: [.traceCreated(id: "1")] + steps + [.traceCreated(id: "9")])
+        }
+        #expect(fills(.traceDeleted(id: "1"), .statusDeleted(id: "1")))
+        #expect(!fills(.traceDeleted(id: "1"), .statusDeleted(id: "1"), .traceCreated(id: "2")))
+        #expect(!fills(.statusDeleted(id: "1"), .traceDeleted(id: "1")))
+        #expect(!fills())
+    }
+
     @Test("an instance that returns replaces only its namesake")
     func namesake() {
         #expect(replaced([["2": 2, "3": 3, "9": 4], ["3": 3, "9": 4]], name: "a") == ["a"])

@@ -33,6 +33,8 @@ package struct RollingState<Values: ProgramValues> {
         /// Nil if the outcome is unknown.
         case written(isCommitted: Bool?)
         case registered(Bool)
+        /// How many instances the program's service can do without, if that is a further limit.
+        case spare(Int?)
     }
 
     /// The facts about the program that `ProgramState` passes to `coordinate`.
@@ -104,6 +106,7 @@ package struct RollingState<Values: ProgramValues> {
     private var turn: Turn = .none
     private var writer: Writer = .idle(basis: 0)
     private var registration = Registration()
+    package private(set) var spare: Int?
     private var hasLeft: Bool = false
 
     package init(
@@ -142,6 +145,7 @@ package struct RollingState<Values: ProgramValues> {
         case .written(let isCommitted): finishWrite(isCommitted: isCommitted)
         case .registered(let isRegistered):
             registration.confirmedAt = isRegistered == registration.isWanted ? now : nil
+        case .spare(let count): spare = count
         }
         return []
     }
@@ -396,10 +400,17 @@ package struct RollingState<Values: ProgramValues> {
         }
     }
 
+    private func skips(_ program: Program) -> Bool {
+        application.skip > program.target.version.changedAt
+    }
+
+    private func turnLimit(_ program: Program) -> Int {
+        skips(program) ? maxUnavailable : min(maxUnavailable, spare ?? .max)
+    }
+
     /// The unready and missing instances that count against the limit (rules 1 and 6).
     private func unreadyCount(_ program: Program, isLastAvailable: Bool) -> Int {
-        let skips: Bool = application.skip > program.target.version.changedAt
-        guard !skips, !isCatchingUp(program) else { return 0 }
+        guard !skips(program), !isCatchingUp(program) else { return 0 }
         return others.count(where: \.isUnready)
             + vacancies.count(at: program.now, isLastAvailable: isLastAvailable)
     }
@@ -416,7 +427,7 @@ package struct RollingState<Values: ProgramValues> {
             application.turnCount(before: (place, id))
             + unreadyCount(program, isLastAvailable: !othersServe)
         // A holder that is stuck with the older change takes nothing out of service (rule 7).
-        return !program.isReady || unavailable < maxUnavailable
+        return !program.isReady || unavailable < turnLimit(program)
     }
 
     // MARK: - The registration
@@ -495,8 +506,13 @@ package struct RollingState<Values: ProgramValues> {
         // An instance that has a turn is about to be available again.
         let staysLast: Bool = others.allSatisfy(\.isUnready)
         guard case .waiting = turn,
-            unreadyCount(program, isLastAvailable: staysLast) >= maxUnavailable
+            unreadyCount(program, isLastAvailable: staysLast) >= turnLimit(program)
         else { return nil }
+        if turnLimit(program) < maxUnavailable, !others.contains(where: \.isUnready) {
+            // An instance that is back from its turn may not be in service yet.
+            return others.contains { $0.hasTurn && $0.waitingSince == nil }
+                ? nil : "an operator has taken the other instances out of service"
+        }
         if others.contains(where: \.isUnready) { return "waiting for unready instances" }
         return vacancies.includesTurn(at: program.now)
             ? "waiting for an instance that left during its turn"

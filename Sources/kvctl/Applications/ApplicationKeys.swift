@@ -74,6 +74,21 @@ struct ApplicationKeys: ExpressibleByArgument, Equatable, Sendable {
         }.sorted { $0.app.name < $1.app.name }
     }
 
+    /// The arrivals, and the departures of the last five minutes. An older one was a scale-in.
+    func membershipHistory(_ client: KVClient) async throws(KVClientError) -> [Succession.Step] {
+        let since: Int64 = try await client.revision(at: TimeText.now - 300_000, asking: all) ?? 0
+        return try await client.history(of: all).events.compactMap { event in
+            let id = String(
+                untrusted: event.kv.key.split(separator: KeyPathMapping.slash).last ?? Data())
+            return switch (Array(event.kv.key), event.type) {
+            case (options(id), .put): .traceCreated(id: id)
+            case (options(id), .delete): .traceDeleted(id: id)
+            case (instance(id), .delete) where event.kv.modRevision > since: .statusDeleted(id: id)
+            default: nil
+            }
+        }
+    }
+
     /// Passes on the newest state after each change, until the task is cancelled.
     ///
     /// Every instance sees every other's writes, and its work for one state grows with their number.

@@ -52,6 +52,11 @@ actor ApplicationSession {
         let start: ContinuousClock.Instant = .now
         for await state in states {
             for trace in succession.candidates(in: state, at: .now - start) {
+                if trace.name != name {
+                    guard let history = try? await keys.membershipHistory(client),
+                        !succession.fillsVacancy(in: history)
+                    else { return }
+                }
                 // Of several new instances, only one succeeds.
                 guard (try? await client.leaseRevoke(trace.lease)) != nil else { continue }
                 succession.hasReplaced = true

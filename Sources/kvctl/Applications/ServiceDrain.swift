@@ -9,8 +9,7 @@ import MartletClientCommand
 /// It writes the override that `kvctl service drain` writes, but on a lease, so that a crash does
 /// not leave the instance drained. An operator's drain has no lease, and is neither replaced nor
 /// removed. The instance counts as back only once the agent's own checks pass, because the next
-/// turn could otherwise take the last one in service. For the same reason, a turn waits while an
-/// operator has drained the only others.
+/// turn could otherwise take the last one in service.
 actor ServiceDrain: ProgramRegistration {
     /// The value of `--service`.
     struct Target: ExpressibleByArgument, Sendable {
@@ -125,17 +124,7 @@ actor ServiceDrain: ProgramRegistration {
     }
 
     private func withdraw() async throws {
-        guard drainedAt == nil, var (service, ids) = try await lookUp() else { return }
-        if !isShuttingDown, Self.isKeptInService(ids, of: service) {
-            Output.printError(
-                "the change waits, because an operator has drained the other instances of "
-                    + "\(service.name); see: \(options.suggestion("show", service.name))")
-            repeat {
-                try await Task.sleep(for: Self.retryPause)
-                guard let found = try await lookUp() else { return }
-                (service, ids) = found
-            } while Self.isKeptInService(ids, of: service)
-        }
+        guard drainedAt == nil, let (service, ids) = try await lookUp() else { return }
         if reconciliation == nil {
             reconciliation = Task { [overrides] in await overrides.run() }
         }
@@ -145,12 +134,26 @@ actor ServiceDrain: ProgramRegistration {
         drainedAt = .now
     }
 
-    /// The other instances' turns count a drained one as available, because its program is.
-    private static func isKeptInService(_ ids: [String], of service: ServiceCatalog.Service) -> Bool
-    {
-        let serving: [ServiceInstance] = service.instances.filter(\.status.isInService)
-        return !serving.isEmpty && serving.allSatisfy { ids.contains($0.id) }
-            && service.instances.contains { ![nil, reason].contains($0.override.drainReason) }
+    /// The other instances that are in service, or only out for their turns. Nil unless an operator
+    /// has taken one out, whose program the application still counts as available.
+    func spareCount() async throws -> Int? {
+        guard let (service, ids) = try await lookUp() else { return nil }
+        let (own, others) = (
+            service.instances.filter { ids.contains($0.id) },
+            service.instances.filter { !ids.contains($0.id) }
+        )
+        guard own.contains(where: \.status.isInService),
+            others.contains(where: Self.isInMaintenance)
+        else { return nil }
+        let spare: [ServiceInstance] = others.filter {
+            !Self.isInMaintenance($0) && ($0.status.isInService || $0.override.drainReason != nil)
+        }
+        return Set(spare.map(\.id)).count
+    }
+
+    private static func isInMaintenance(_ instance: ServiceInstance) -> Bool {
+        instance.withoutOverride.status == .maintenance
+            || ![nil, reason].contains(instance.override.drainReason)
     }
 
     private func resume() async throws {

@@ -3,7 +3,8 @@ import MartletRollingCore
 /// Decides, without I/O, which lost instances a new one replaces: all of its own name, or else one
 /// whose status was on record when it joined, and has expired without another write.
 ///
-/// An instance that was already lost stays so. The new one may only be the restart of a third.
+/// The new one may only be the restart of a third. So an instance that was already lost stays so, and
+/// `fillsVacancy` tells whether a third had left in order.
 struct Succession {
     /// An election extends all leases.
     private static let slack: Duration = .seconds(15)
@@ -21,6 +22,30 @@ struct Succession {
         self.id = id
         self.name = name
         window = ttl + Self.slack
+    }
+
+    /// An entry of the application's history.
+    enum Step {
+        case traceCreated(id: String)
+        case traceDeleted(id: String)
+        case statusDeleted(id: String)
+    }
+
+    /// Whether this instance took the place of one that had left in order, which deletes its trace
+    /// before its status.
+    func fillsVacancy(in history: [Step]) -> Bool {
+        var traces: Set<String> = []
+        var vacancies: Int = 0
+        for step in history {
+            switch step {
+            case .traceCreated(id): return vacancies > 0
+            case .traceCreated(let other):
+                if traces.insert(other).inserted { vacancies = max(vacancies - 1, 0) }
+            case .traceDeleted(let other): traces.remove(other)
+            case .statusDeleted(let other): vacancies += traces.contains(other) ? 0 : 1
+            }
+        }
+        return false
     }
 
     /// The traces to remove. Of those with other names, the first that can be removed is enough.

@@ -297,7 +297,12 @@ struct ProgramRunner {
                 send(.rolling(.recalled(failed, revision: failure.revision)))
             }
         case .write(let write):
-            begin(.write) { [application] in
+            let restarts: Bool = write.isClaim && options.policy.reloadSignal == nil
+            let service: ServiceDrain? = restarts ? registration as? ServiceDrain : nil
+            begin(.write) { [application, known = state.rolling?.spare] in
+                if let service, await !Self.confirm(spare: known, service, send) {
+                    return send(.rolling(.written(isCommitted: nil)))
+                }
                 send(.rolling(.written(isCommitted: await application?.commit(write))))
             }
         case .leave: leaveApplication(state)
@@ -388,5 +393,28 @@ struct ProgramRunner {
                 events.send(.checked(.checkedLiveness(problem: problem), delivery: deliveries))
             }
         }
+    }
+}
+
+extension ProgramRunner {
+    /// Checks before a claim that its decision had the service's present limit, and otherwise reports
+    /// that limit. It expires, so that a blocked instance claims, and checks, again.
+    private static func confirm(
+        spare known: Int?, _ service: ServiceDrain,
+        _ send: @escaping @Sendable (State.Event) -> Void
+    ) async -> Bool {
+        do {
+            let spare: Int? = try await service.spareCount()
+            guard spare != known else { return true }
+            send(.rolling(.spare(spare)))
+            Task {
+                try await Task.sleep(for: checkInterval)
+                send(.rolling(.spare(nil)))
+            }
+        } catch {
+            Output.printError("cannot read the instances of --service: \(error); retrying")
+            try? await Task.sleep(for: checkInterval)
+        }
+        return false
     }
 }

@@ -208,11 +208,17 @@ def drains(martlet: Martlet) -> None:
     kvctl(martlet, "put /services/web/other 127.0.0.1:2")
     kvctl(martlet, "service drain web other")
     background(martlet, "wait", f"put /shop/v 6 {WAIT}")
-    assert wait_for(lambda: "an operator has drained the other instances" in martlet.log("web"))
+    assert wait_for(lambda: "STALLED: an operator has taken" in kvctl(martlet, "rollout status --app web"))
     kvctl(martlet, "rollout status --app web --wait --timeout 1s", 4)
     assert status() == "passing"
     kvctl(martlet, "service resume web other")
     assert result_of(martlet, "wait")[0] == 0
+    kvctl(martlet, """put /services/web/other '{"address": "127.0.0.1", "port": 2, "status": "maintenance"}'""")
+    background(martlet, "wait", f"put /shop/v 7 {WAIT}")
+    assert wait_for(lambda: "STALLED: an operator has taken" in kvctl(martlet, "rollout status --app web"))
+    kvctl(martlet, "rollout retry --app web --skip-unready")
+    assert result_of(martlet, "wait")[0] == 0
+    kvctl(martlet, "del /services/web/other")
 
     Path("5.slow").touch()
     kvctl(martlet, "put /shop/v 5")
