@@ -1,16 +1,22 @@
 #!/usr/bin/env bash
 # Builds programs into .build/release, and shows the progress. It returns at once if they are current.
-#   Scripts/build.sh kvserver kvctl kvagent
+#   Scripts/build.sh [--optimized] kvserver kvctl kvagent
+# --optimized   optimize every module, as for an installation, and build into .build-optimized/release
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 Scripts/require-linux.sh
+configuration=release directory=.build minutes="4 to 8"
+if [ "${1-}" = --optimized ]; then
+    configuration=optimized directory=.build-optimized minutes="10 to 15"
+    shift
+fi
 case ${1-} in
--h | --help) sed -n '2,3s/^# //p' Scripts/build.sh; exit ;;
-"" | -*) sed -n '2,3s/^# //p' Scripts/build.sh >&2; exit 64 ;;
+-h | --help) sed -n '2,4s/^# //p' Scripts/build.sh; exit ;;
+"" | -*) sed -n '2,4s/^# //p' Scripts/build.sh >&2; exit 64 ;;
 esac
 
 programs=("$@")
-log=$PWD/.build/build.log
+log=$PWD/$directory/build.log
 die() { echo "build.sh: $*" >&2; exit 1; }
 
 # SwiftPM takes up to half a minute to find that there is nothing to do. A program's stamp therefore
@@ -25,14 +31,14 @@ inputs() {
 stamp() {
     local objects
     mapfile -t objects < <(objects_of "$1")
-    { echo "$sources"; identify Package.resolved ".build/release/$1" "${objects[@]}"; } | sha256sum
+    { echo "$sources"; identify Package.resolved "$directory/release/$1" "${objects[@]}"; } | sha256sum
 }
 
 # The object files of these programs, according to the plan that SwiftPM writes before it compiles.
 objects_of() {
     local program
     for program; do
-        grep -s -A 2 "^  \"C\.$program-.*\.exe\":" .build/release.yaml | grep -o '/[^"]*\.o"' | tr -d '"' || true
+        grep -s -A 2 "^  \"C\.$program-.*\.exe\":" "$directory/release.yaml" | grep -o '/[^"]*\.o"' | tr -d '"' || true
     done | LC_ALL=C sort -u
 }
 
@@ -83,26 +89,26 @@ progress() {
 }
 
 Scripts/require-swift.sh
-Scripts/install-packages.sh --log .build/apt.log || {
+Scripts/install-packages.sh --log "$directory/apt.log" || {
     (($? != 2)) || exit 2
-    die "cannot install the build dependencies; see $PWD/.build/apt.log"
+    die "cannot install the build dependencies; see $PWD/$directory/apt.log"
 }
 
 # Taken first, so that an edit during the build outdates its result.
 sources=$(inputs)
 goals=""
 for program; do
-    [ "$(cat ".build/stamps/$program" 2>/dev/null)" = "$(stamp "$program")" ] || goals+=" --product=$program"
+    [ "$(cat "$directory/stamps/$program" 2>/dev/null)" = "$(stamp "$program")" ] || goals+=" --product=$program"
 done
 [ -n "$goals" ] || exit 0
 
-mkdir -p .build/stamps
-[ -e .build/release/kvserver ] || echo "first build: 4 to 8 minutes on two cores, or twice that if they are slow (log: $log)"
+mkdir -p "$directory/stamps"
+[ -e "$directory/release/kvserver" ] || echo "first build: $minutes minutes on two cores, or twice that if they are slow (log: $log)"
 # One invocation of SwiftPM builds one goal, and this target lets it build two programs in parallel.
 if ! for goal in ${goals/--product=kvserver --product=kvctl/--target=MartletClusterPrograms}; do
-    Scripts/swiftpm.sh build release "$goal" 2>&1 || exit
+    Scripts/swiftpm.sh build "$configuration" "$goal" 2>&1 || exit
 done | tee "$log" | progress; then
     tail -n 20 "$log" >&2
     die "the build failed; the full log is in $log"
 fi
-for program; do stamp "$program" >".build/stamps/$program"; done
+for program; do stamp "$program" >"$directory/stamps/$program"; done

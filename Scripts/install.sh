@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs kvserver, kvctl and kvagent with their man pages and completions. They then need neither
-# this checkout nor Swift. It reuses the build of cluster.sh. Run it again to upgrade.
+# this checkout nor Swift. It makes an optimized build of its own. Run it again to upgrade.
 #   Scripts/install.sh [--prefix DIR] [--bin DIR]
 #   Scripts/install.sh [--prefix DIR] --uninstall
 # --prefix DIR   where to install (default: /usr/local for root, otherwise ~/.local);

@@ -26,7 +26,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 root=$work/root
 Scripts/staging/stage.sh "$root/usr" "$bin" >&2
-bin=${bin:-.build/release}
+bin=${bin:-.build-optimized/release}
 mv "$root"/usr/share/zsh/{site-functions,vendor-completions}
 # What somebody's umask forbids is allowed in a package.
 umask 022

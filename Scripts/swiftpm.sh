@@ -2,6 +2,7 @@
 # Runs `swift build` or `swift test` without debug information, and with shortcuts for a cold build.
 # Its release build is the one that cluster.sh, the tests, the simulator and the API reference share.
 #   Scripts/swiftpm.sh build release --product kvserver
+# `build optimized` is the build that is installed. It optimizes every module, and is in .build-optimized.
 # Use plain `swift build` for a debugger. Switching between the two rebuilds that configuration.
 # MARTLET_COMPILER_WRAPPERS=off runs the compilers directly, without Scripts/compilers.
 set -euo pipefail
@@ -9,16 +10,23 @@ case ${1-} in -h | --help) sed -n '2,/^set/s/^# //p' "$0"; exit ;; esac
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 case "${1-} ${2-}" in
-"build release" | "test release" | "build debug" | "test debug") ;;
-*) echo "usage: swiftpm.sh build|test release|debug [ARGUMENT...]" >&2; exit 64 ;;
+"build release" | "build optimized" | "test release" | "build debug" | "test debug") ;;
+*) echo "usage: swiftpm.sh build|test release|debug|optimized [ARGUMENT...]" >&2; exit 64 ;;
 esac
 wrappers=${MARTLET_COMPILER_WRAPPERS:-on}
 [[ $wrappers =~ ^(on|off)$ ]] || { echo "swiftpm.sh: MARTLET_COMPILER_WRAPPERS must be on or off" >&2; exit 64; }
 
 MARTLET_COMMIT=$(Scripts/commit.sh)
 MARTLET_TOOLCHAIN=$(Scripts/toolchain.sh)
-# MARTLET_SCRIPT_BUILD selects the options for our own modules in Package.swift.
-export MARTLET_COMMIT MARTLET_TOOLCHAIN MARTLET_SCRIPT_BUILD=1 MARTLET_PRECOMPILED=$PWD/.build/precompiled
+if [ "$2" = optimized ]; then
+    directory=.build-optimized flags=(-c release --scratch-path .build-optimized)
+    unset MARTLET_SCRIPT_BUILD
+else
+    directory=.build flags=(-c "$2")
+    # It makes our modules testable, and leaves some unoptimized: see Package.swift and swift-frontend.sh.
+    export MARTLET_SCRIPT_BUILD=1
+fi
+export MARTLET_COMMIT MARTLET_TOOLCHAIN MARTLET_PRECOMPILED=$PWD/$directory/precompiled
 
 # Precompiled headers last for one build, so an upgrade of the system cannot outdate them.
 mkdir -p "$MARTLET_PRECOMPILED"
@@ -27,7 +35,7 @@ flock --nonblock 9 || { echo "waiting for another build in this checkout"; flock
 rm -f "$MARTLET_PRECOMPILED"/*
 
 # The wrappers and the other scripts rely on the commands and the directories of this build system.
-flags=(-c "$2" --build-system native -debug-info-format none)
+flags+=(--build-system native -debug-info-format none)
 
 # The rest only saves time, and each part is left out if the toolchain lacks its program.
 has() { [ -x "$MARTLET_TOOLCHAIN/bin/$1" ]; }

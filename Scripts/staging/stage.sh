@@ -11,8 +11,8 @@ die() { echo "$*" >&2; exit 1; }
 
 "$scripts/install-packages.sh" python3=python3 readelf=binutils
 if [ -z "$bin" ]; then
-    "$scripts/build.sh" "${programs[@]}"
-    bin=$scripts/../.build/release
+    "$scripts/build.sh" --optimized "${programs[@]}"
+    bin=$scripts/../.build-optimized/release
 fi
 for program in "${programs[@]}"; do
     [ -x "$bin/$program" ] || die "$bin has no $program; omit --bin to build all programs with the Swift toolchain"
