@@ -19,7 +19,7 @@ KEYS, CHANGES, DIRECTORY_CHANGES = 1_000, 300, 15
 FILE_COUNTS = (1_000, 2_500, 5_000, 10_000)
 PAUSE_SECONDS = 0.05
 
-start_member: Callable[[str, str], tuple["subprocess.Popen[bytes]", int]] = lone_member.start
+start_member: Callable[..., tuple["subprocess.Popen[bytes]", int]] = lone_member.start
 stop_member: Callable[["subprocess.Popen[bytes]"], None] = lone_member.stop
 
 # Prints a line at its start and for each SIGHUP.
@@ -39,6 +39,7 @@ class Store:
         self.port = port
         self.connection = http.client.HTTPConnection("127.0.0.1", port, timeout=10)
         self.writes = 0
+        self.revision = 0
 
     def put(self, keys: list[str]) -> None:
         """Gives these keys a new value of 32 bytes, in one transaction."""
@@ -49,6 +50,7 @@ class Store:
         response = self.connection.getresponse()
         body = response.read()
         assert response.status == 200, body
+        self.revision = int(json.loads(body)["header"]["revision"])
 
     def fill(self, prefix: str, count: int) -> list[str]:
         keys = [f"{prefix}group{number % 50}/setting{number}" for number in range(count)]

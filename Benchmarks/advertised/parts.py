@@ -135,6 +135,13 @@ def measure_leads(workspace: Workspace) -> Run:
     return Run({each.row: each.lead(ratios[each.work, each.figure]) for each in COMPARISONS})
 
 
+def measure_commands(workspace: Workspace) -> Run:
+    # The build for development has an unoptimized kvctl, so the script then installs another.
+    is_unoptimized = (workspace.programs / "kvctl").resolve() == (ROOT / ".build/release/kvctl").resolve()
+    output = workspace.run("Benchmarks/commands.sh", *([] if is_unoptimized else ["--bin", str(workspace.programs)]))
+    return Run(tables.numbers(output, "Ratio"))
+
+
 PARTS: list[Part] = [
     # Half an election timeout: a failover that needs one more timeout than it should is a miss.
     Part(
@@ -156,4 +163,7 @@ PARTS: list[Part] = [
     Part(
         "etcd", "the lead over etcd in throughput and latency", Margin("×", factor=0.65, is_minimum=True),
         advertised_leads, measure_leads),
+    Part(
+        "kvctl", "the CPU time of commands, relative to other programs", Margin("×", factor=1.5),
+        lambda: manual(PERFORMANCE, "Ratio"), measure_commands),
 ]

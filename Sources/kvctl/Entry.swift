@@ -11,6 +11,7 @@
 // responses. This module does not import the full Foundation, because scripts start kvctl often.
 
 import ArgumentParser
+import CMartletGuard
 import Glibc
 import KVClient
 import MartletClientCommand
@@ -21,6 +22,8 @@ import MartletSettings
 @main
 enum Entry {
     static func main() async {
+        // Further arenas grow by one page per system call, which slows down large responses.
+        mallopt(M_ARENA_MAX, 1)
         FirstProcess.exitOnSignals()
         occupyClosedStreams()
         _ = Inheritance.atStart
@@ -86,6 +89,10 @@ enum Entry {
         let text = KVCtl.fullMessage(for: error)
         switch KVCtl.exitCode(for: error) {
         case .success:
+            if let failure = UsageHints.mistakenHelp(in: arguments) {
+                Output.printError(lines: failure.lines, as: .error)
+                return failure.status
+            }
             Output.write(
                 (CompletionScript.addingNames(to: text) ?? HelpLayout.ownOptionsFirst(text)) + "\n")
             return ExitStatus.success

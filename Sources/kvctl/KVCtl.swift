@@ -14,9 +14,10 @@ struct KVCtl: AsyncParsableCommand {
             streams. Notes and errors go to stderr. A command that kvctl runs keeps its own output. \
             -w fields applies to keys, leases, member list, endpoint status and endpoint hashkv.
 
-            Tab completes commands, flags, keys, leases, applications and members. Add this line \
-            to ~/.bashrc, or with "zsh" to ~/.zshrc after compinit:
-              eval "$(kvctl --generate-completion-script bash)"
+            Tab completes commands, flags, keys, leases, applications and members. An installed \
+            kvctl needs no setup. Otherwise save the script, and source it in ~/.bashrc, or with \
+            "zsh" in ~/.zshrc after compinit:
+              kvctl --generate-completion-script bash > ~/.kvctl-completion
 
             \(ExitStatus.help)
             """,

@@ -137,26 +137,32 @@ struct OutputTests {
         #expect(printer(.simple).cell(.init("a\tb\n".utf8)) == #"a\tb\n"#)
     }
 
+    private func changes<Line>(_ old: [Line], _ new: [Line]) -> [String] {
+        let texts = [old, new].map { lines in
+            TextLines(lines.isEmpty ? nil : lines.flatMap { "\($0)\n".utf8 })
+        }
+        return LineDifference.between(texts[0], texts[1]).flatMap { hunk in
+            hunk.removed.map { "-\(old[$0])" } + hunk.added.map { "+\(new[$0])" }
+        }
+    }
+
     @Test("a diff lists removed and added lines in order")
     func difference() {
-        #expect(
-            LineDifference.between(["a", "b", "c", "d"], ["a", "x", "c", "e", "d"])
-                == [.removed("b"), .added("x"), .added("e")])
-        #expect(LineDifference.between(["a"], ["a"]).isEmpty)
-        #expect(LineDifference.between([], ["a"]) == [.added("a")])
+        #expect(changes(["a", "b", "c", "d"], ["a", "x", "c", "e", "d"]) == ["-b", "+x", "+e"])
+        #expect(changes(["a"], ["a"]).isEmpty)
+        #expect(changes([], ["a"]) == ["+a"])
+        #expect(changes(["", "a"], ["a", ""]).count == 2)
     }
 
     @Test("a diff is minimal for all short texts, and for distant edits of a long one")
     func minimalDifference() {
         let texts: [[Character]] = (1..<64).map { Array(String($0, radix: 2).dropFirst()) }
         for old in texts {
-            for new in texts {
-                #expect(LineDifference.between(old, new).count == new.difference(from: old).count)
-            }
+            for new in texts { #expect(changes(old, new).count == new.difference(from: old).count) }
         }
         let long = [Int](1...25_000)
-        #expect(LineDifference.between([0] + long, long + [0]) == [.removed(0), .added(0)])
-        #expect(LineDifference.between(long, long.reversed()).count == 50_000)
+        #expect(changes([0] + long, long + [0]) == ["-0", "+0"])
+        #expect(changes(long, long.reversed()).count == 50_000)
     }
 
     @Test("a listing names each subdirectory once, and skips past its keys")

@@ -27,8 +27,15 @@ public struct ChangeHistory: Equatable, Sendable {
 extension KVClient {
     /// Reads the change history of a range.
     public func changeHistory(of range: KeyRange) async throws(KVClientError) -> ChangeHistory {
+        try await changeHistory(of: range, keysOnly: false)
+    }
+
+    package func changeHistory(of range: KeyRange, keysOnly: Bool) async throws(KVClientError)
+        -> ChangeHistory
+    {
         var kept = ChangeHistory()
         var request = Martletpb_HistoryRequest()
+        request.keysOnly = keysOnly
         request.key = Data(range.start)
         request.rangeEnd = Data(range.end)
         while true {

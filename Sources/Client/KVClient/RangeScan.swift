@@ -27,6 +27,8 @@ package struct RangeScan: Sendable {
     /// The next page's request, with the revision once it is known. Without streaming, it may be
     /// changed between pages.
     package var request: Etcd.RangeRequest
+    /// The number of keys that followed the last page.
+    package private(set) var remainingCount: Int64 = 0
 
     /// - Parameters:
     ///   - client: the client to read with.
@@ -79,6 +81,7 @@ package struct RangeScan: Sendable {
         }
         let page: Etcd.RangeResponse = try await client.range(request)
         if request.revision == 0 { request.revision = page.header.revision }
+        remainingCount = page.count - Int64(page.kvs.count)
         guard page.more, let last = page.kvs.last else {
             isAtEnd = true
             return page

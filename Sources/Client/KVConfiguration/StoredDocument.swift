@@ -93,7 +93,7 @@ indirect enum StoredDocument: Equatable, Sendable {
         case .undefinedAlias:
             "line \(error.line) refers to an undefined anchor with *; "
                 + "write the value out, or put quotes around it"
-        case .encoding, .syntax, .aliasNotAllowed, .duplicateKey, .excessiveAliasing:
+        case .encoding, .syntax, .aliasNotAllowed, .duplicateKey, .tooManyNodes, .excessiveAliasing:
             "cannot parse line \(error.line): \(error.summary)"
         }
     }

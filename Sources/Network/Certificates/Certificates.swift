@@ -114,6 +114,8 @@ package struct DistinguishedName: Hashable, Sendable {
     package private(set) var commonName: String?
     /// The name as text, such as `CN=node1,O=Example`.
     package private(set) var text = ""
+    /// The DER encoding.
+    package let encoded: [UInt8]
     /// Alternating attribute types and values, normalized for case, spacing and string type.
     private var normalized: [[UInt8]] = []
 
@@ -124,6 +126,7 @@ package struct DistinguishedName: Hashable, Sendable {
     ]
 
     init(_ node: ASN1Node) throws {
+        encoded = Array(node.encodedBytes)
         var parts: [String] = []
         for attribute in try node.fields().flatMap({ try $0.fields() }) {
             let fields = try attribute.fields(atLeast: 2)

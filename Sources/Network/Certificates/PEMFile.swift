@@ -60,8 +60,9 @@ package struct PEMFile: Sendable {
     }
 
     private static func label(of line: ArraySlice<UInt8>, _ start: String) -> String? {
-        let end = Array("-----".utf8)
-        guard line.starts(with: start.utf8), line.count >= start.utf8.count + end.count,
+        let end: String.UTF8View = "-----".utf8
+        guard line.first == end.first, line.starts(with: start.utf8),
+            line.count >= start.utf8.count + end.count,
             line.suffix(end.count).elementsEqual(end)
         else { return nil }
         let label = line.dropFirst(start.utf8.count).dropLast(end.count)

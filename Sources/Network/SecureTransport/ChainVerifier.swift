@@ -5,7 +5,7 @@ import MartletCertificates
 /// As in Go, every certificate in the CA file is a trust anchor and one valid path suffices.
 /// BoringSSL tries a single path, which fails during a CA renewal, so candidates are built here.
 struct ChainVerifier: Sendable {
-    let anchors: [ParsedCertificate]
+    var anchors: [ParsedCertificate]
     let revocations: RevocationList
     /// The extended key usage that the peer's certificate must allow.
     let purpose: CertificateFacts.Purpose

@@ -19,6 +19,8 @@ package struct TLSMaterial: Sendable {
     package let caCertificates: [CertificateFacts]
     private let contents: Contents
     private let verifier: ChainVerifier
+    /// Takes the place of a CA file.
+    private let systemTrust: SystemTrust?
     private var sessions = SessionValidity()
 
     /// The leaf certificate that this side presents.
@@ -90,9 +92,9 @@ package struct TLSMaterial: Sendable {
         let trusted = contents.trusted
         chain = identity?.facts ?? []
         caCertificates = trusted.map(\.parsed.facts)
+        systemTrust = options.caFile == nil && options.verifiesPeer ? SystemTrust() : nil
         verifier = ChainVerifier(
-            anchors: options.caFile == nil && options.verifiesPeer
-                ? SystemTrust.anchors() : trusted.map(\.parsed),
+            anchors: trusted.map(\.parsed),
             revocations: contents.revocations,
             purpose: isServer ? .clientAuth : .serverAuth,
             anchorSource: options.caFile?.title ?? "the system's CA list",
@@ -193,10 +195,18 @@ package struct TLSMaterial: Sendable {
     ) throws(CertificateRejection) -> CertificateFacts {
         let parsed = presented.compactMap { ParsedCertificate($0) }
         guard parsed.count == presented.count else { throw .malformed }
-        let path = try verifier.verify(parsed, now: now)
+        let path = try trustedPath(parsed, now: now)
         let notAfter = path.dropFirst().map(\.facts.notAfter).min() ?? .max
         sessions.notAfter.withLock { $0 = min($0, notAfter) }
         return path[0].facts
+    }
+
+    private func trustedPath(_ presented: [ParsedCertificate], now: Int64)
+        throws(CertificateRejection) -> [ParsedCertificate]
+    {
+        var verifier: ChainVerifier = verifier
+        if let systemTrust { verifier.anchors = systemTrust.anchors(for: presented) }
+        return try verifier.verify(presented, now: now)
     }
 
     /// Replaces the context once a CA that a session relied on has expired. A resumed session skips
@@ -243,7 +253,7 @@ package struct TLSMaterial: Sendable {
     package func rejection(ofChainOf other: TLSMaterial) -> CertificateRejection? {
         guard options.verifiesPeer, let identity = other.contents.identity else { return nil }
         do throws(CertificateRejection) {
-            let path: [ParsedCertificate] = try verifier.verify(
+            let path: [ParsedCertificate] = try trustedPath(
                 identity.chain.compactMap { ParsedCertificate($0) }, now: Self.now)
             return rejection(of: path[0].facts, now: Self.now)
         } catch {

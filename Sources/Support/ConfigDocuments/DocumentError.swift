@@ -21,6 +21,8 @@ package struct DocumentError: Error, Equatable, Sendable, CustomStringConvertibl
                 "\(problem); the line is indented with a tab, and YAML allows only spaces"
             case .undefinedAlias: "\(error.summary); define it, or quote the value"
             case .duplicateKey: "\(error.summary); remove one of them"
+            case .tooManyNodes:
+                "\(error.summary); use fewer aliases, or split it over several keys"
             case .encoding, .syntax, .aliasNotAllowed, .tooDeep, .excessiveAliasing,
                 .secondDocument:
                 error.summary

@@ -77,8 +77,10 @@ package enum DocumentReader {
 
     /// The documents of a YAML stream with aliases resolved, without the empty ones that a leading
     /// or trailing `---` creates. Duplicate keys are errors.
-    package static func yamlDocuments(_ bytes: [UInt8]) throws(DocumentError) -> [YAMLNode] {
-        try yamlDocuments(decoded: DocumentText.decode(bytes))
+    package static func yamlDocuments(_ bytes: [UInt8], maxNodes: Int = .max) throws(DocumentError)
+        -> [YAMLNode]
+    {
+        try yamlDocuments(decoded: DocumentText.decode(bytes), maxNodes: maxNodes)
     }
 
     /// Checks the syntax of a `.properties` file, and that no section sets a name twice.
@@ -157,10 +159,13 @@ package enum DocumentReader {
         }
     }
 
-    private static func yamlDocuments(decoded text: [UInt8]) throws(DocumentError) -> [YAMLNode] {
+    private static func yamlDocuments(decoded text: [UInt8], maxNodes: Int = .max)
+        throws(DocumentError) -> [YAMLNode]
+    {
         var documents: [YAMLNode] = []
         do throws(YAMLError) {
-            var reader = YAMLTreeReader(text, maxDepth: maxDepth, mode: .resolveStrictly)
+            var reader = YAMLTreeReader(
+                text, maxDepth: maxDepth, maxNodes: maxNodes, mode: .resolveStrictly)
             while let root = try reader.nextDocument() {
                 if !(root.isNull && root.text == "") { documents.append(root) }
             }

@@ -10,12 +10,25 @@ package enum JSON: Equatable {
     case string(String)
     case array([JSON])
     case object([(String, JSON)])
+    case encoded([UInt8])
 
     package static func == (left: JSON, right: JSON) -> Bool { left.text == right.text }
 
     /// Bytes in base64, as Go's encoder writes them.
+    @inlinable
     package static func base64(_ bytes: some Sequence<UInt8>) -> JSON {
-        .string(Base64.encode(Array(bytes)))
+        base64(array: Array(bytes))
+    }
+
+    @usableFromInline
+    static func base64(array: [UInt8]) -> JSON { .string(Base64.encode(array)) }
+
+    /// An array whose elements are encoded at once, so that a long one needs no large tree.
+    @inlinable
+    package static func array<Element>(of elements: [Element], _ json: (Element) -> JSON) -> JSON {
+        var bytes: [UInt8] = []
+        appendArray(elements, to: &bytes) { json($0).append(to: &$1) }
+        return .encoded(bytes)
     }
 
     /// The compact, single-line encoding.
@@ -40,6 +53,7 @@ package enum JSON: Equatable {
         case .number(let value): out.append(contentsOf: String(value).utf8)
         case .string(let value): Self.appendQuoted(value.utf8, to: &out)
         case .array(let elements): Self.appendArray(elements, to: &out) { $0.append(to: &$1) }
+        case .encoded(let bytes): out += bytes
         case .object(let members):
             out.append(UInt8(ascii: "{"))
             for (index, member) in members.enumerated() {

@@ -1,10 +1,9 @@
 /// Computes line-by-line differences, in the style of `diff -u`.
 package enum LineDifference {
-    /// One line of a comparison.
-    package enum Line<Text: Equatable>: Equatable {
-        case removed(Text)
-        case added(Text)
-        case unchanged(Text)
+    /// Consecutive lines of the old text, and those that replace them.
+    package struct Hunk: Equatable {
+        package let removed: Range<Int>
+        package let added: Range<Int>
     }
 
     /// The number of context lines before and after a change.
@@ -13,52 +12,42 @@ package enum LineDifference {
     /// Formats the differences with context; nil if the texts are equal.
     package static func text(from old: [UInt8], to new: [UInt8]) -> String? {
         guard old != new else { return nil }
-        return excerpt(
-            align(lines(old), lines(new)).map { line in
-                switch line {
-                case .removed(let text): ("-", text)
-                case .added(let text): ("+", text)
-                case .unchanged(let text): (" ", text)
-                }
-            })
-    }
-
-    /// The removed and added lines, without context.
-    package static func between<Text: Equatable>(_ old: [Text], _ new: [Text]) -> [Line<Text>] {
-        align(old, new).filter { if case .unchanged = $0 { false } else { true } }
-    }
-
-    /// Interleaves all lines of both texts. If they differ too much, everything from the first
-    /// change to the last counts as replaced.
-    private static func align<Text: Equatable>(_ old: [Text], _ new: [Text]) -> [Line<Text>] {
-        let head: Int = zip(old, new).prefix { $0 == $1 }.count
-        let tail: Int = zip(old.dropFirst(head).reversed(), new.dropFirst(head).reversed())
-            .prefix { $0 == $1 }.count
-        let runs: [CommonRun] = CommonRun.find(
-            oldCount: old.count - head - tail, newCount: new.count - head - tail
-        ) { old[head + $0] == new[head + $1] }
-        let lastRun = CommonRun(
-            old: old.count - head - tail, new: new.count - head - tail, count: tail)
-        var lines: [Line<Text>] = old[..<head].map(Line.unchanged)
-        var left: Int = head
-        var right: Int = head
-        for run in runs + [lastRun] {
-            lines += old[left..<head + run.old].map(Line.removed)
-            lines += new[right..<head + run.new].map(Line.added)
-            left = head + run.old + run.count
-            right = head + run.new + run.count
-            lines += old[left - run.count..<left].map(Line.unchanged)
+        let before = TextLines(old.isEmpty ? nil : old)
+        let after = TextLines(new.isEmpty ? nil : new)
+        var merged: [(mark: Character, line: ArraySlice<UInt8>)] = []
+        var next: Int = 0
+        for hunk in between(before, after) {
+            merged += (next..<hunk.removed.lowerBound).map { (" ", before[$0]) }
+            merged += hunk.removed.map { ("-", before[$0]) } + hunk.added.map { ("+", after[$0]) }
+            next = hunk.removed.upperBound
         }
-        return lines
+        return excerpt(merged + (next..<before.count).map { (" ", before[$0]) })
     }
 
-    private static func lines(_ text: [UInt8]) -> [String] {
-        var lines = text.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
-        if lines.last?.isEmpty == true { lines.removeLast() }
-        return lines.map { String(decoding: $0, as: UTF8.self) }
+    /// The changes, in order. If the texts differ too much, everything from the first change to the
+    /// last counts as replaced.
+    package static func between(_ old: TextLines, _ new: TextLines) -> [Hunk] {
+        let shorter: Int = min(old.count, new.count)
+        let head: Int = (0..<shorter).first { !old.line($0, equals: $0, of: new) } ?? shorter
+        let tail: Int =
+            (0..<shorter - head).first {
+                !old.line(old.count - 1 - $0, equals: new.count - 1 - $0, of: new)
+            } ?? shorter - head
+        let end = CommonRun(old: old.count - head - tail, new: new.count - head - tail, count: tail)
+        let runs: [CommonRun] = CommonRun.find(oldCount: end.old, newCount: end.new) {
+            old.line(head + $0, equals: head + $1, of: new)
+        }
+        var hunks: [Hunk] = []
+        var (left, right) = (head, head)
+        for run in runs + [end] {
+            let hunk = Hunk(removed: left..<head + run.old, added: right..<head + run.new)
+            if !hunk.removed.isEmpty || !hunk.added.isEmpty { hunks.append(hunk) }
+            (left, right) = (hunk.removed.upperBound + run.count, hunk.added.upperBound + run.count)
+        }
+        return hunks
     }
 
-    private static func excerpt(_ merged: [(mark: Character, line: String)]) -> String {
+    private static func excerpt(_ merged: [(mark: Character, line: ArraySlice<UInt8>)]) -> String {
         let changes = merged.indices.filter { merged[$0].mark != " " }
         var shown: Set<Int> = []
         for change in changes {
@@ -69,7 +58,7 @@ package enum LineDifference {
         var last = -1
         for index in shown.sorted() {
             if index != last + 1 { text += "...\n" }
-            text += "\(merged[index].mark)\(merged[index].line)\n"
+            text += "\(merged[index].mark)\(String(decoding: merged[index].line, as: UTF8.self))\n"
             last = index
         }
         return text

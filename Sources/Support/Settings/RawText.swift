@@ -12,16 +12,20 @@ extension String {
     private static let rawMark: UInt8 = 0xf4
 
     /// Decodes arbitrary bytes losslessly: `rawBytes` returns the same bytes.
-    public init(rawBytes bytes: some Sequence<UInt8>) {
-        let bytes = Array(bytes)
-        guard (try? UntrustedText.decode(bytes)) != nil else {
+    @inlinable
+    public init(rawBytes bytes: some Sequence<UInt8>) { self.init(rawArray: Array(bytes)) }
+
+    @usableFromInline
+    init(rawArray bytes: [UInt8]) {
+        var repaired = String(decoding: bytes, as: UTF8.self)
+        guard (try? UntrustedText.accept(repaired)) != nil else {
             self = String(
                 String.UnicodeScalarView(
                     bytes.map { $0 < 0x80 ? Unicode.Scalar($0) : Self.rawScalar($0) }))
             return
         }
-        if !bytes.contains(Self.rawMark), let text = String(validating: bytes, as: UTF8.self) {
-            self = text
+        if !bytes.contains(Self.rawMark), repaired.withUTF8({ $0.elementsEqual(bytes) }) {
+            self = repaired
             return
         }
         var text = String.UnicodeScalarView()
@@ -53,8 +57,18 @@ extension String {
     }
 
     /// The bytes that the string was decoded from; for an ordinary string, its UTF-8.
-    public var rawBytes: [UInt8] {
-        guard utf8.contains(Self.rawMark) else { return Array(utf8) }
+    public var rawBytes: [UInt8] { withRawBytes { Array($0) } }
+
+    /// Lends `rawBytes`, which for an ordinary string need no copy.
+    package func withRawBytes<Value>(_ body: (UnsafeRawBufferPointer) -> Value) -> Value {
+        var text: String = self
+        return text.withUTF8 {
+            $0.contains(Self.rawMark)
+                ? restoredBytes.withUnsafeBytes(body) : body(UnsafeRawBufferPointer($0))
+        }
+    }
+
+    private var restoredBytes: [UInt8] {
         var bytes: [UInt8] = []
         for scalar in unicodeScalars {
             if scalar.value >= Self.firstRawScalar {

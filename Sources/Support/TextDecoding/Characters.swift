@@ -16,10 +16,14 @@ package struct DecodedCharacter: Equatable {
 
     /// Decodes the character at an offset.
     package init(_ bytes: [UInt8], at offset: Int) {
+        self = bytes.withUnsafeBytes { DecodedCharacter($0, at: offset) }
+    }
+
+    init(_ bytes: UnsafeRawBufferPointer, at offset: Int) {
         self = Self.read(bytes, at: offset) ?? Self.invalid
     }
 
-    private static func read(_ bytes: [UInt8], at offset: Int) -> DecodedCharacter? {
+    private static func read(_ bytes: UnsafeRawBufferPointer, at offset: Int) -> DecodedCharacter? {
         guard offset < bytes.count else { return nil }
         let first = bytes[offset]
         if first < 0x80 { return DecodedCharacter(scalar: UnicodeScalar(first), size: 1) }

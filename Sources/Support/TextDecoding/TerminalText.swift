@@ -3,27 +3,27 @@ package enum TerminalText {
     /// The bytes as one line, with control characters and invalid UTF-8 as `\n` or `\x1b`.
     /// Backslashes are kept, so escaping twice changes nothing.
     package static func escaped(_ text: some Sequence<UInt8>) -> String {
-        let bytes: [UInt8] = Array(text)
-        if bytes.allSatisfy({ $0 >= 0x20 && $0 < 0x7f }) {
-            return String(decoding: bytes, as: UTF8.self)
-        }
-        var line: String = ""
-        var offset: Int = 0
-        while offset < bytes.count {
-            let character = DecodedCharacter(bytes, at: offset)
+        Array(text).withUnsafeBytes(escaped(buffer:))
+    }
+
+    package static func escaped(buffer: UnsafeRawBufferPointer) -> String {
+        var line: [UInt8] = []
+        append(buffer, to: &line)
+        return String(decoding: line, as: UTF8.self)
+    }
+
+    /// Appends what `escaped` returns.
+    package static func append(_ text: UnsafeRawBufferPointer, to out: inout [UInt8]) {
+        out.append(text) {
+            $0 >= 0x20 && $0 < 0x7f
+        } escape: { character, bytes in
             switch character.scalar {
-            case "\n": line += "\\n"
-            case "\r": line += "\\r"
-            case "\t": line += "\\t"
-            case let scalar where character.isInvalid || isControl(scalar):
-                for byte in bytes[offset..<offset + character.size] {
-                    line += (byte < 16 ? "\\x0" : "\\x") + String(byte, radix: 16)
-                }
-            case let scalar: line.unicodeScalars.append(scalar)
+            case "\n": "\\n"
+            case "\r": "\\r"
+            case "\t": "\\t"
+            case let scalar: character.isInvalid || isControl(scalar) ? HexEscape.of(bytes) : nil
             }
-            offset += character.size
         }
-        return line
     }
 
     private static func isControl(_ scalar: Unicode.Scalar) -> Bool {

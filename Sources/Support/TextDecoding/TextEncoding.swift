@@ -93,7 +93,9 @@ package struct TextError: Error, Equatable, CustomStringConvertible {
 
 extension Collection<UInt8> {
     /// Whether the bytes begin with the byte-order mark of UTF-8, which editors on Windows add.
+    @inlinable
     package var hasByteOrderMark: Bool { first == 0xef && starts(with: "\u{feff}".utf8) }
 
+    @inlinable
     package var withoutByteOrderMark: SubSequence { dropFirst(hasByteOrderMark ? 3 : 0) }
 }

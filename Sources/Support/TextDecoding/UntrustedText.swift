@@ -11,7 +11,7 @@ package enum UntrustedText {
     private static let maxRun: Int = 100
 
     /// The text as it is. Invalid UTF-8 becomes U+FFFD.
-    @discardableResult
+    @discardableResult @inlinable
     package static func decode(_ bytes: some Collection<UInt8>) throws(Refusal) -> String {
         try accept(String(decoding: bytes, as: UTF8.self))
     }

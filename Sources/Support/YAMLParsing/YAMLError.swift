@@ -10,6 +10,7 @@ package struct YAMLError: Error, Equatable {
         case aliasNotAllowed
         case duplicateKey(String)
         case tooDeep(limit: Int)
+        case tooManyNodes(limit: Int)
         case excessiveAliasing
         case secondDocument
     }
@@ -28,6 +29,8 @@ package struct YAMLError: Error, Equatable {
         case .aliasNotAllowed: "aliases (*name) are not supported"
         case .duplicateKey: "a key appears twice"
         case .tooDeep(let limit): "lists and maps are nested more than \(limit) levels deep"
+        case .tooManyNodes(let limit):
+            "the value has more than \(limit) nodes once its aliases expand"
         case .excessiveAliasing:
             "aliases expand to more than \(YAMLTreeReader.maxAliasedNodes) values"
         case .secondDocument: "a second document begins here"

@@ -53,7 +53,7 @@ package enum YAMLFile {
         case .aliasNotAllowed: remedy = "replace the alias with its value"
         case .duplicateKey: remedy = "remove one of them"
         case .tooDeep: remedy = "reduce the nesting"
-        case .excessiveAliasing: remedy = "use fewer aliases"
+        case .tooManyNodes, .excessiveAliasing: remedy = "use fewer aliases"
         case .secondDocument: remedy = secondDocumentRemedy
         }
         return YAMLFileError(line: error.line, cause: cause, remedy: remedy)

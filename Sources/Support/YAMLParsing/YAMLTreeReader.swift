@@ -35,8 +35,11 @@ package struct YAMLTreeReader {
 
     private let parser: YAMLParser
     private let maxDepth: Int
+    private let maxNodes: Int
+    /// The nodes of all documents so far, with their aliases expanded.
+    private var nodeCount: Int = 0
     private let mode: Mode
-    private var anchors: [String: Subtree] = [:]
+    private var anchors: [String: (tree: Subtree, nodeCount: Int)] = [:]
     private var aliasedNodes: Int = 0
     private var lastSerialNumber: Int = 0
     /// Whether a sequence or mapping has begun. After an error, this distinguishes a broken
@@ -44,7 +47,10 @@ package struct YAMLTreeReader {
     package private(set) var hasSeenCollection: Bool = false
 
     /// Reads UTF-8 or, with a byte-order mark, UTF-16. Collections may nest `maxDepth` levels.
-    package init(_ text: [UInt8], maxDepth: Int, mode: Mode = .resolveAliases) {
+    package init(
+        _ text: [UInt8], maxDepth: Int, maxNodes: Int = .max, mode: Mode = .resolveAliases
+    ) {
+        self.maxNodes = maxNodes
         parser = YAMLParser(text)
         self.maxDepth = maxDepth
         self.mode = mode
@@ -76,6 +82,7 @@ package struct YAMLTreeReader {
         let event = try parser.next()
         let line = parser.line
         let column = parser.column
+        let earlierNodes: Int = nodeCount
         var extent = Extent()
         let content: YAMLNode.Content
         let anchor: String?
@@ -83,10 +90,12 @@ package struct YAMLTreeReader {
         case .end, .startOfDocument, .other: return nil
         case .alias(let name): return try resolve(name, depth: depth)
         case .scalar(let text, let isPlain, let name, let tag):
+            try count(nodes: 1)
             anchor = name
             extent.nodeCount += (text.utf8.count + (tag?.utf8.count ?? 0)) / Self.bytesPerNode
             content = .scalar(text, isPlain: isPlain, tag: tag)
         case .startOfList(let name), .startOfMap(let name):
+            try count(nodes: 1)
             anchor = name
             hasSeenCollection = true
             guard depth < maxDepth else { throw failure(.tooDeep(limit: maxDepth)) }
@@ -103,17 +112,25 @@ package struct YAMLTreeReader {
                 content: content, line: line, column: column, serialNumber: lastSerialNumber),
             extent: extent)
         // Defining the anchor only now rules out cycles.
-        if let anchor { anchors[anchor] = result }
+        if let anchor { anchors[anchor] = (result, nodeCount - earlierNodes) }
         return result
+    }
+
+    private mutating func count(nodes: Int) throws(YAMLError) {
+        nodeCount += nodes
+        guard nodeCount <= maxNodes else { throw failure(.tooManyNodes(limit: maxNodes)) }
     }
 
     private mutating func resolve(_ alias: String, depth: Int) throws(YAMLError) -> Subtree {
         guard mode != .rejectAliases else { throw failure(.aliasNotAllowed) }
-        guard let target = anchors[alias] else { throw failure(.undefinedAlias(alias)) }
+        guard let (target, expandedCount) = anchors[alias] else {
+            throw failure(.undefinedAlias(alias))
+        }
         guard mode != .validate else {
             return Subtree(
                 node: YAMLNode(content: .sequence([]), line: parser.line), extent: Extent())
         }
+        try count(nodes: expandedCount)
         aliasedNodes += target.extent.nodeCount
         guard aliasedNodes <= Self.maxAliasedNodes else { throw failure(.excessiveAliasing) }
         guard depth + target.extent.depth <= maxDepth else {
@@ -164,7 +181,7 @@ package struct YAMLTreeReader {
             extent.add(child: key.extent)
             extent.add(child: valueExtent)
         }
-        return merged + own
+        return merged.isEmpty ? own : merged + own
     }
 
     /// The entries of `<<: value`; nil unless the value is a mapping or a sequence of them.

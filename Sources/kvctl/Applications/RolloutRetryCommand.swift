@@ -6,6 +6,7 @@ import MartletRollingCore
 extension RolloutCommand {
     struct Retry: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "retry",
             abstract: "Try a stopped or stalled rolling change again, with the same values.")
 
         @Option(help: ArgumentHelp("The application of kvctl run --app.", valueName: "name"))

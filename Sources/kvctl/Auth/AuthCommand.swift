@@ -13,7 +13,7 @@ struct AuthCommand: AsyncParsableCommand {
 
     struct Enable: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Require authentication for every request.",
+            commandName: "enable", abstract: "Require authentication for every request.",
             discussion:
                 "The user root must exist (kvctl user add root). It is granted the root role.")
 
@@ -41,6 +41,7 @@ struct AuthCommand: AsyncParsableCommand {
 
     struct Disable: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "disable",
             abstract: "Disable authentication, giving every client full access.")
 
         @OptionGroup var globals: GlobalOptions
@@ -55,7 +56,7 @@ struct AuthCommand: AsyncParsableCommand {
 
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show whether authentication is enabled.")
+            commandName: "status", abstract: "Show whether authentication is enabled.")
 
         @OptionGroup var globals: GlobalOptions
 

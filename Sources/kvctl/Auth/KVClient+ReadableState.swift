@@ -40,7 +40,9 @@ extension KVClient {
     func userName() throws -> String? { try configuration.user?.name ?? certificateName() }
 
     private func certificateName() throws -> String? {
-        try TLSSource(configuration.tls.options(), isServer: false).current.certificate?.subject
+        guard configuration.tls.certificateFile != nil else { return nil }
+        return try TLSSource(configuration.tls.options(), isServer: false).current.certificate?
+            .subject
             .commonName
     }
 }

@@ -18,7 +18,7 @@ struct RoleCommand: AsyncParsableCommand {
 
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Add a role without permissions.")
+            commandName: "add", abstract: "Add a role without permissions.")
 
         @Argument(help: "The role's name.")
         var name: NameText
@@ -36,7 +36,7 @@ struct RoleCommand: AsyncParsableCommand {
 
     struct Delete: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Delete a role and revoke it from all users.")
+            commandName: "delete", abstract: "Delete a role and revoke it from all users.")
 
         @Argument(help: "The role's name.")
         var name: NameText
@@ -53,7 +53,8 @@ struct RoleCommand: AsyncParsableCommand {
     }
 
     struct Get: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Show a role's permissions.")
+        static let configuration = CommandConfiguration(
+            commandName: "get", abstract: "Show a role's permissions.")
 
         @Argument(help: "The role's name.")
         var name: NameText
@@ -67,7 +68,8 @@ struct RoleCommand: AsyncParsableCommand {
     }
 
     struct List: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "List all roles.")
+        static let configuration = CommandConfiguration(
+            commandName: "list", abstract: "List all roles.")
 
         @OptionGroup var globals: GlobalOptions
 
@@ -79,6 +81,7 @@ struct RoleCommand: AsyncParsableCommand {
 
     struct GrantPermission: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "grant-permission",
             abstract: "Grant a role permission to read or write keys.",
             discussion: """
                   kvctl role grant-permission app readwrite /app/ --prefix
@@ -112,6 +115,7 @@ struct RoleCommand: AsyncParsableCommand {
 
     struct RevokePermission: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "revoke-permission",
             abstract: "Revoke a role's permission for exactly this key or range.")
 
         @Argument(help: "The role's name.")

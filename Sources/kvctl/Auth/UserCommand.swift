@@ -31,7 +31,7 @@ struct UserCommand: AsyncParsableCommand {
 
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Add a user.",
+            commandName: "add", abstract: "Add a user.",
             discussion: "Prompts for the password, or reads it from the first line of stdin.")
 
         @Argument(help: ArgumentHelp("The user's name.", valueName: "name[:password]"))
@@ -72,7 +72,8 @@ struct UserCommand: AsyncParsableCommand {
     }
 
     struct Delete: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Delete a user.")
+        static let configuration = CommandConfiguration(
+            commandName: "delete", abstract: "Delete a user.")
 
         @Argument(help: "The user's name.")
         var name: NameText
@@ -89,7 +90,8 @@ struct UserCommand: AsyncParsableCommand {
     }
 
     struct Get: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Show a user's roles.")
+        static let configuration = CommandConfiguration(
+            commandName: "get", abstract: "Show a user's roles.")
 
         @Argument(help: "The user's name.")
         var name: NameText
@@ -110,7 +112,8 @@ struct UserCommand: AsyncParsableCommand {
     }
 
     struct List: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "List all users.")
+        static let configuration = CommandConfiguration(
+            commandName: "list", abstract: "List all users.")
 
         @OptionGroup var globals: GlobalOptions
 
@@ -161,7 +164,8 @@ struct UserCommand: AsyncParsableCommand {
     }
 
     struct GrantRole: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Grant a role to a user.")
+        static let configuration = CommandConfiguration(
+            commandName: "grant-role", abstract: "Grant a role to a user.")
 
         @Argument(help: "The user's name.")
         var user: NameText
@@ -181,7 +185,8 @@ struct UserCommand: AsyncParsableCommand {
     }
 
     struct RevokeRole: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Revoke a role from a user.")
+        static let configuration = CommandConfiguration(
+            commandName: "revoke-role", abstract: "Revoke a role from a user.")
 
         @Argument(help: "The user's name.")
         var user: NameText

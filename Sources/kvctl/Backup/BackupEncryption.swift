@@ -19,7 +19,9 @@ struct BackupEncryption: ParsableArguments {
             throw ValidationError("--encrypt-to is empty; check for an unset variable")
         }
         // age would repeat it in its error.
-        if recipients.contains(where: { $0.contains("AGE-SECRET-KEY-") }) {
+        if recipients.contains(where: {
+            $0.contains("AGE-SECRET-KEY-") || $0.contains("PRIVATE KEY")
+        }) {
             throw ValidationError(
                 "--encrypt-to has a private key; pass the public one, which `age-keygen -y FILE` prints"
             )

@@ -10,6 +10,7 @@ import MartletFileAccess
 extension SnapshotCommand {
     struct Export: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "export",
             abstract: "Write an etcd snapshot of a cluster, a snapshot or a stopped member.",
             discussion: """
                 `etcdutl snapshot restore` accepts FILE. It has the store's revision, the keys with \

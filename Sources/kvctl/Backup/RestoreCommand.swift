@@ -19,6 +19,7 @@ extension SnapshotCommand {
     /// which the new cluster tells to stop serving; otherwise both clusters could accept writes.
     struct Restore: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "restore",
             abstract: "Create a data directory from a snapshot or a surviving member.",
             discussion: """
                 SOURCE is a snapshot of Martlet or of etcd 3.4 to 3.7 (`snapshot save`) or, after \

@@ -51,7 +51,7 @@ struct SnapshotCommand: AsyncParsableCommand {
 
     struct Save: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Download a snapshot.",
+            commandName: "save", abstract: "Download a snapshot.",
             discussion: """
                 Downloads from the first of --endpoints that a quorum confirms to have every \
                 acknowledged write. With --no-require-quorum, it falls back to the one that has the most. \
@@ -271,7 +271,7 @@ struct SnapshotCommand: AsyncParsableCommand {
 
     struct Status: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Verify a snapshot file and summarize its contents.",
+            commandName: "status", abstract: "Verify a snapshot file and summarize its contents.",
             discussion:
                 "Also reads etcd snapshots. Exits with 1 if the file is corrupt or not a snapshot.")
 

@@ -49,6 +49,7 @@ struct RolloutCommand: AsyncParsableCommand {
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "list",
             abstract: "List the canary rollouts and rolling changes in progress, one per line.")
 
         @OptionGroup var globals: GlobalOptions
@@ -65,6 +66,7 @@ struct RolloutCommand: AsyncParsableCommand {
 
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "status",
             abstract: "Show which readers run the current values, and which keys the others lack.",
             discussion: """
                 Readers are the instances of kvctl run --app, agents, and subscribers with a name.
@@ -177,6 +179,7 @@ struct RolloutCommand: AsyncParsableCommand {
 
     struct Widen: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "widen",
             abstract: "Extend a rollout to more subscribers, or retry after a failure.")
 
         @Argument(help: "The rollout's key or key prefix.")
@@ -207,6 +210,7 @@ struct RolloutCommand: AsyncParsableCommand {
 
     struct Promote: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "promote",
             abstract: "Make the staged values the stable values for all clients.",
             discussion: """
                 Fails unless all selected subscribers, and at least one, have applied the staged \
@@ -285,7 +289,7 @@ struct RolloutCommand: AsyncParsableCommand {
 
     struct Abort: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Discard the staged values and revert all subscribers.")
+            commandName: "abort", abstract: "Discard the staged values and revert all subscribers.")
 
         @Argument(help: "The rollout's key or key prefix.")
         var prefix: String

@@ -10,6 +10,7 @@ extension RolloutCommand {
     /// `kvctl rollout start`.
     struct Start: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "start",
             abstract: "Start a rollout of one key, of a directory, or of another prefix.",
             discussion: """
                 --from and --from-prefix read their source as kvctl import does; other keys are \

@@ -190,6 +190,6 @@ extension Rollouts {
     /// The keys that existed at a revision, as far as the history shows.
     private func formerKeys(below prefix: [UInt8], at revision: Int64) async throws -> Set<Data> {
         var reader = try await HistoryReader(client, Subtree(text: String(rawBytes: prefix)))
-        return Set((try? await reader.state(at: .revision(revision)))?.pairs.keys.map { $0 } ?? [])
+        return Set((try? await reader.state(at: .revision(revision)))?.pairs.map(\.key) ?? [])
     }
 }

@@ -9,7 +9,7 @@ struct AlarmCommand: AsyncParsableCommand {
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "List active alarms.",
+            commandName: "list", abstract: "List active alarms.",
             discussion: """
                 NOSPACE: live keys fill the quota, so writes are rejected. The alarm clears \
                 automatically when space is freed.
@@ -26,7 +26,7 @@ struct AlarmCommand: AsyncParsableCommand {
 
     struct Disarm: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Disarm all alarms and list them.")
+            commandName: "disarm", abstract: "Disarm all alarms and list them.")
 
         @OptionGroup var globals: GlobalOptions
 

@@ -48,6 +48,7 @@ struct EndpointCommand: AsyncParsableCommand {
 
     struct Health: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "health",
             abstract: "Check that each server can reach a leader with a quorum.",
             discussion: """
                 Exits with 1 if a server is unhealthy, an alarm is active, or the servers belong to \
@@ -89,6 +90,7 @@ struct EndpointCommand: AsyncParsableCommand {
 
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "status",
             abstract: "Show version, size, role and log position of each server.",
             discussion: "Exits with 1 if a server does not respond.")
 

@@ -14,7 +14,8 @@ struct MemberCommand: AsyncParsableCommand {
         ])
 
     struct List: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "List the members.")
+        static let configuration = CommandConfiguration(
+            commandName: "list", abstract: "List the members.")
 
         @Flag(help: "Query every member, and show zones, leader priorities, lag and round trips.")
         var zones: Bool = false
@@ -40,7 +41,7 @@ struct MemberCommand: AsyncParsableCommand {
 
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Add a member and print its startup settings.",
+            commandName: "add", abstract: "Add a member and print its startup settings.",
             discussion: """
                 The member becomes a voter automatically once it has caught up. A learner does not \
                 vote until it is promoted.
@@ -79,6 +80,7 @@ struct MemberCommand: AsyncParsableCommand {
 
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "remove",
             abstract: "Remove a member permanently. Its data directory cannot rejoin.")
 
         @Argument(help: "The member's name or ID, as printed by `kvctl member list`.")
@@ -126,7 +128,7 @@ struct MemberCommand: AsyncParsableCommand {
 
     struct Update: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Change a member's peer URLs.")
+            commandName: "update", abstract: "Change a member's peer URLs.")
 
         @Argument(help: "The member's name or ID, as printed by `kvctl member list`.")
         var member: MemberIdentifier
@@ -153,7 +155,8 @@ struct MemberCommand: AsyncParsableCommand {
     }
 
     struct Promote: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Promote a learner to a voter.")
+        static let configuration = CommandConfiguration(
+            commandName: "promote", abstract: "Promote a learner to a voter.")
 
         @Argument(help: "The member's name or ID, as printed by `kvctl member list`.")
         var member: MemberIdentifier

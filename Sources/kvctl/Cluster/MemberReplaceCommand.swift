@@ -14,7 +14,7 @@ extension MemberCommand {
     /// keeps no state: a repeated run finds out from the member list which steps are done.
     struct Replace: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Replace a member whose disk or machine is lost.",
+            commandName: "replace", abstract: "Replace a member whose disk or machine is lost.",
             discussion: """
                 Removes the member, adds a new one with the same name and peer URLs, prints its start \
                 command, and waits until it has caught up and votes. Start the new member with an \

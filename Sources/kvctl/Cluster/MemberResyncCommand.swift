@@ -12,7 +12,7 @@ extension MemberCommand {
     /// stop the repair.
     struct Resync: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Repair a member whose data has diverged.",
+            commandName: "resync", abstract: "Repair a member whose data has diverged.",
             discussion: """
                 Replaces the member's state with the leader's, and waits until the member serves \
                 again. `kvctl alarm list` shows diverged members as CORRUPT.

@@ -1,4 +1,4 @@
-import Glibc
+import FoundationEssentials
 import KVClient
 import KVRollouts
 
@@ -20,12 +20,7 @@ struct PrefixValues: Equatable, Sendable {
         prefix = []
     }
 
-    var sortedKeys: [[UInt8]] {
-        values.keys.sorted { left, right in
-            let order: Int32 = memcmp(left, right, min(left.count, right.count))
-            return order == 0 ? left.count < right.count : order < 0
-        }
-    }
+    var sortedKeys: [[UInt8]] { values.keys.sorted { $0.precedes($1) } }
 
     mutating func apply(_ events: [Etcd.Event]) {
         for event in events {

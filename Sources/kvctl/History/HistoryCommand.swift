@@ -15,6 +15,7 @@ struct HistoryCommand: AsyncParsableCommand {
 
     struct Show: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "show",
             abstract: "Show the changes of a key, or of all keys with a prefix.",
             discussion: """
                 Lists changes oldest first, with author, reason and a line diff for text. Changes \
@@ -69,6 +70,7 @@ struct HistoryCommand: AsyncParsableCommand {
 
     struct Keep: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "keep",
             abstract: "Also retain the changes that applications make under a prefix.",
             discussion: """
                 Without PREFIX or --all, lists the configured prefixes. The change history uses at most a \

@@ -31,13 +31,15 @@ struct HistoryReader {
     private let subtree: Subtree
     /// The subtree's ranges that the caller may read.
     private let ranges: [KeyRange]
-    /// The current state of the keys.
-    private(set) var current: [Data: Etcd.KeyValue] = [:]
+    private let keysOnly: Bool
+    /// The current state of the keys, in key order.
+    private(set) var current: [Etcd.KeyValue] = []
     /// The revision at which `present` was read.
     private(set) var revision: Int64 = 0
     private var cachedHistory: ChangeHistory?
 
-    init(_ client: KVClient, _ subtree: Subtree) async throws {
+    init(_ client: KVClient, _ subtree: Subtree, keysOnly: Bool = false) async throws {
+        self.keysOnly = keysOnly
         self.client = client
         self.subtree = subtree
         (ranges, revision) = try await Self.readable(subtree.ranges, by: client)
@@ -57,18 +59,19 @@ struct HistoryReader {
         }
     }
 
-    private func pairs(at revision: Int64) async throws(KVClientError) -> [Data: Etcd.KeyValue] {
-        var pairs: [Data: Etcd.KeyValue] = [:]
+    private func pairs(at revision: Int64) async throws(KVClientError) -> [Etcd.KeyValue] {
+        var pairs: [Etcd.KeyValue] = []
         for range in ranges {
             var request = Etcd.RangeRequest.keys(range)
             request.revision = revision
             request.limit = Self.pageKeys
+            request.keysOnly = keysOnly
             if request.rangeEnd.isEmpty {
-                for pair in try await client.range(request).kvs { pairs[pair.key] = pair }
+                pairs += try await client.range(request).kvs
                 continue
             }
             var scan = RangeScan(client, request)
-            while let page = try await scan.next() { for pair in page { pairs[pair.key] = pair } }
+            while let page = try await scan.next() { pairs += page }
         }
         return pairs
     }
@@ -78,7 +81,7 @@ struct HistoryReader {
         if let cachedHistory { return cachedHistory }
         var all = ChangeHistory()
         for range in ranges {
-            let part = try await client.changeHistory(of: range)
+            let part = try await client.changeHistory(of: range, keysOnly: keysOnly)
             all.changes += part.changes
             all.oldestRevision = part.oldestRevision
             all.truncatedRevisions = part.truncatedRevisions
@@ -87,10 +90,20 @@ struct HistoryReader {
         return all
     }
 
-    /// The authors and reasons of the recorded changes, by revision and key.
-    mutating func notes() async throws(KVClientError) -> [Int64: [Data: Etcd.ChangeNote]] {
-        try await changeHistory().changes.reduce(into: [:]) {
-            $0[$1.kv.modRevision, default: [:]][$1.kv.key] = $1.note
+    /// The current keys, each with the author and reason of its last change if that is recorded.
+    mutating func lastChanges() async throws(KVClientError)
+        -> [(pair: Etcd.KeyValue, note: Etcd.ChangeNote?)]
+    {
+        var rest: ArraySlice<Etcd.ChangeRecord> = try await changeHistory().changes[...]
+        return current.map { pair in
+            rest = rest.drop {
+                $0.kv.key == pair.key
+                    ? $0.kv.modRevision > pair.modRevision : $0.kv.key.precedes(pair.key)
+            }
+            guard let change = rest.first, change.kv.modRevision == pair.modRevision,
+                change.kv.key == pair.key
+            else { return (pair, nil) }
+            return (pair, change.note)
         }
     }
 
@@ -150,49 +163,14 @@ struct HistoryReader {
                     + "the other keys that it deleted")
         }
         let changes = Dictionary(grouping: retained.changes) { $0.kv.key }
-        for key in Set(current.keys).union(changes.keys) {
-            switch PastValue(at: wanted, changes[key] ?? [], present: current[key]) {
+        let present = Dictionary(current.map { ($0.key, $0) }) { $1 }
+        for key in Set(present.keys).union(changes.keys).sorted(by: { $0.precedes($1) }) {
+            switch PastValue(at: wanted, changes[key] ?? [], present: present[key]) {
             case .absent: break
-            case .value(let pair): state.pairs[key] = pair
+            case .value(let pair): state.pairs.append(pair)
             case .unknown: state.unknown.insert(key)
             }
         }
         return state
-    }
-}
-
-/// The state of some keys at a revision.
-struct PastState {
-    var revision: Int64
-    var pairs: [Data: Etcd.KeyValue] = [:]
-    /// The keys whose state cannot be reconstructed.
-    var unknown: Set<Data> = []
-    /// Whether it comes from the change history, and so lacks keys whose deletion has no record.
-    var isReconstructed: Bool = false
-}
-
-/// The difference between two states.
-struct StateDifference {
-    /// A key, with its pair in each state.
-    struct Item {
-        let key: Data
-        let old: Etcd.KeyValue?
-        let new: Etcd.KeyValue?
-    }
-
-    /// Sorted by key.
-    let items: [Item]
-    /// The keys whose state is unknown on either side, sorted.
-    let unknown: [Data]
-}
-
-extension StateDifference {
-    init(from old: PastState, to new: PastState) {
-        let unknown = old.unknown.union(new.unknown)
-        self.unknown = unknown.sorted { $0.lexicographicallyPrecedes($1) }
-        items = Set(old.pairs.keys).union(new.pairs.keys).subtracting(unknown)
-            .filter { old.pairs[$0]?.value != new.pairs[$0]?.value }
-            .sorted { $0.lexicographicallyPrecedes($1) }
-            .map { Item(key: $0, old: old.pairs[$0], new: new.pairs[$0]) }
     }
 }

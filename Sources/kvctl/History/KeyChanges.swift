@@ -79,34 +79,35 @@ struct KeyChanges {
         compactedRevision = history.compactedRevision
         revision = history.revision
         truncatedRevisions = retained.truncatedRevisions.filter { $0 <= history.compactedRevision }
-        struct Place: Hashable {
-            let key: Data
-            let revision: Int64
+        // Of the entries for one version, the last has the most information.
+        var all: [Change] = retained.changes.filter(\.hasPrevKv).map { Change(pair: $0.prevKv) }
+        all.reserveCapacity(all.count + history.events.count + retained.changes.count)
+        all += history.events.lazy.map { Change(pair: $0.kv) }
+        all += retained.changes.lazy.map {
+            Change(pair: $0.kv, note: $0.note, previousRevision: $0.previousRevision)
         }
-        var all: [Place: Change] = [:]
-        for event in history.events {
-            all[Place(key: event.kv.key, revision: event.kv.modRevision)] = Change(pair: event.kv)
+        // Sorting indices is cheaper than moving changes.
+        let revisions: [Int64] = all.map(\.pair.modRevision)
+        let keys: [Data] = all.map(\.pair.key)
+        let order: [Int] = all.indices.sorted {
+            revisions[$0] == revisions[$1]
+                ? keys[$0].precedes(keys[$1]) : revisions[$0] < revisions[$1]
         }
-        for change in retained.changes {
-            if change.hasPrevKv {
-                let place = Place(key: change.kv.key, revision: change.prevKv.modRevision)
-                if all[place] == nil { all[place] = Change(pair: change.prevKv) }
+        var latest: [Data: Int] = Dictionary(minimumCapacity: history.events.count)
+        changes.reserveCapacity(history.events.count)
+        for (position, index) in order.enumerated() {
+            if position + 1 < order.count, case let next = order[position + 1],
+                revisions[next] == revisions[index], keys[next] == keys[index]
+            {
+                continue
             }
-            all[Place(key: change.kv.key, revision: change.kv.modRevision)] = Change(
-                pair: change.kv, note: change.note, previousRevision: change.previousRevision)
-        }
-        changes = all.values.sorted {
-            $0.pair.modRevision == $1.pair.modRevision
-                ? $0.pair.key.lexicographicallyPrecedes($1.pair.key)
-                : $0.pair.modRevision < $1.pair.modRevision
-        }
-        var last: [Data: Etcd.KeyValue] = [:]
-        for index in changes.indices {
-            let pair = changes[index].pair
-            if let old = last[pair.key], old.version > 0, follows(changes[index], old) {
-                changes[index].replaced = old
+            var change: Change = all[index]
+            if let old = latest.updateValue(index, forKey: keys[index]).map({ all[$0].pair }),
+                old.version > 0, follows(change, old)
+            {
+                change.replaced = old
             }
-            last[pair.key] = pair
+            changes.append(change)
         }
     }
 }

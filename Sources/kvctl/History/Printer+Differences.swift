@@ -8,7 +8,7 @@ extension Printer {
         guard format != .json else {
             return jsonLine(
                 .object([
-                    ("changes", .array(difference.items.map(json))),
+                    ("changes", .array(of: difference.items, json)),
                     (
                         "unknown",
                         .array(difference.unknown.map { JSON.base64($0) })
@@ -23,9 +23,8 @@ extension Printer {
             case (_, nil): text.line(Style.removed("- \(key)", on: 1))
             case (_?, _?): text.line(Style.changed("~ \(key)", on: 1))
             }
-            for line in self.difference(of: item.key, from: item.old?.value, to: item.new?.value) {
-                text.line(Style.plain("    ") + line)
-            }
+            appendDifference(
+                of: item.key, from: item.old?.value, to: item.new?.value, indent: "    ", to: &text)
         }
         for key in difference.unknown {
             text.line("? \(cell(key))    the value is not retained")

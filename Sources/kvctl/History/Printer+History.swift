@@ -2,7 +2,6 @@ import EtcdWire
 import FoundationEssentials
 import KVClient
 import MartletJSONCoding
-import MartletLineDiff
 
 extension Printer {
     /// - Parameter namesKeys: whether to print each change's key.
@@ -13,7 +12,7 @@ extension Printer {
                 JSONObject {
                     $0.add("revision", past.revision)
                     $0.add("compact_revision", past.compactedRevision)
-                    $0.add("events", .array(past.changes.map(json)))
+                    $0.add("events", .array(of: past.changes, json))
                 }.json)
         case .table:
             var table = Table(["REVISION", "KEY", "CHANGE", "TIME", "WHO", "REASON", "VALUE"])
@@ -67,9 +66,7 @@ extension Printer {
 
     private func appendDifference(of change: KeyChanges.Change, to text: inout TextBuilder) {
         if change.hasUnknownPast { text.line("  the previous value is not retained") }
-        for line in difference(of: change.pair.key, from: change.before, to: change.after) {
-            text.line(line)
-        }
+        appendDifference(of: change.pair.key, from: change.before, to: change.after, to: &text)
     }
 
     private func json(_ change: KeyChanges.Change) -> JSON {
@@ -111,53 +108,5 @@ extension Printer {
         case .concealed: change.isDeletion ? "" : "(secret)"
         case .omitted: ""
         }
-    }
-
-    /// The removed and added lines. For binary values, only the sizes.
-    func difference(of key: Data, from old: Data?, to new: Data?) -> [[UInt8]] {
-        let same: [[UInt8]] = [Style.plain("  the value is unchanged")]
-        switch disclosure.treatment(key) {
-        case .shown: break
-        case .omitted: return []
-        case .concealed:
-            if old == new { return old == nil ? [] : same }
-            return [Style.plain("  the secret value has changed; --show-values shows it")]
-        }
-        guard let oldLines = lines(old), let newLines = lines(new) else {
-            guard old != new else { return same }
-            return (old.map { [Style.plain("- \($0.count) bytes")] } ?? [])
-                + (new.map { [Style.plain("+ \($0.count) bytes")] } ?? [])
-        }
-        if old == new { return old == nil ? [] : same }
-        let difference = LineDifference.between(oldLines, newLines)
-        guard !difference.isEmpty else {
-            return [Style.plain("  only the trailing newline differs")]
-        }
-        var removed: Set<String> = []
-        var added: Set<String> = []
-        let shown = difference.compactMap { line -> [UInt8]? in
-            switch line {
-            case .unchanged: return nil
-            case .removed(let text):
-                removed.insert(cell(text))
-                return Style.removed("- \(cell(text))", on: 1)
-            case .added(let text):
-                added.insert(cell(text))
-                return Style.added("+ \(cell(text))", on: 1)
-            }
-        }
-        // Escaping can make lines look equal: both a tab and a literal \t are shown as \t.
-        return shown
-            + (removed.isDisjoint(with: added)
-                ? [] : [Style.plain("  the lines look identical; --hex shows the bytes")])
-    }
-
-    /// Nil for a binary value.
-    private func lines(_ value: Data?) -> [Data]? {
-        guard let value else { return [] }
-        guard !isHex, String(validating: value, as: UTF8.self) != nil else { return nil }
-        var lines = value.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
-        if lines.count > 1, lines.last?.isEmpty == true { lines.removeLast() }
-        return lines
     }
 }

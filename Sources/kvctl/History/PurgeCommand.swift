@@ -9,7 +9,7 @@ extension HistoryCommand {
     /// `kvctl history purge`.
     struct Purge: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Remove a key's old values from the change history.",
+            commandName: "purge", abstract: "Remove a key's old values from the change history.",
             discussion: """
                 For a secret that was rotated, or stored by mistake: overwrite or delete the key, purge \
                 it, and run the compaction that this prints. Purging affects all members, includes values staged by rollouts, and \

@@ -56,14 +56,11 @@ struct BlameCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try globals.makeClient()
-        var reader = try await HistoryReader(client, Subtree(text: key))
+        var reader = try await HistoryReader(client, Subtree(text: key), keysOnly: true)
         if reader.current.isEmpty { await SlashHint.note(forHistoryOf: Subtree(text: key), client) }
-        let notes = try await reader.notes()
-        let pairs = reader.current.values.sorted { $0.key.lexicographicallyPrecedes($1.key) }
         Output.write(
             globals.printer.blame(
-                pairs.map { ($0, notes[$0.modRevision]?[$0.key]) },
-                since: try await reader.oldestRevision()))
+                try await reader.lastChanges(), since: try await reader.oldestRevision()))
     }
 }
 
@@ -75,7 +72,7 @@ struct RollbackCommand: AsyncParsableCommand {
         discussion: """
             Covers KEY and all keys under KEY/. Prints the diff first: "+" is recreated, "-" did \
             not exist then and is deleted, "~" gets its old value. Concurrent changes are never \
-            overwritten. Keys attached to a lease are skipped.
+            overwritten. Keys attached to a lease are skipped, and secret keys stay secret.
 
               kvctl rollback config --to 10m -m "the new limits were wrong"
               kvctl rollback config/app.yaml --to 1234 --dry-run
@@ -114,27 +111,25 @@ struct RollbackCommand: AsyncParsableCommand {
         var reader = try await HistoryReader(client, Subtree(text: key))
         let target = try await reader.state(at: to, isRollbackTarget: true)
         let present = try await reader.state(at: .revision(reader.revision))
-        let whole = StateDifference(from: present, to: target)
+        let whole: StateDifference = StateDifference(from: present, to: target).keepingMarks
         let difference = whole.withoutLeased
         // JSON output has only the result, without the diff.
         if globals.writeOut != .json || dryRun {
             let disclosure: Disclosure = try await preview.disclosure(client, on: STDOUT_FILENO)
             Output.write(globals.printer.disclosing(disclosure).difference(difference))
         }
-        let leased = Set(whole.items.map(\.key)).subtracting(difference.items.map(\.key))
+        let leased: [Data] = whole.items.filter(\.isLeased).map(\.key)
         if !leased.isEmpty {
-            let names = leased.sorted { $0.lexicographicallyPrecedes($1) }.map(globals.printer.cell)
+            let names = leased.map(globals.printer.cell)
             Output.note("kvctl: skipped keys that are attached to a lease: \(Words.list(names))")
         }
-        let differing = Set(whole.items.map(\.key))
+        lazy var differing: Set<Data> = Set(whole.items.map(\.key))
         try await UnconfirmedChanges(in: Subtree(text: key).ranges, client).checkNone(globals) {
             key, _ in !differing.contains(key)
         }
-        let permanent: [Data: Etcd.KeyValue?] = present.pairs.filter {
-            $0.value.lease == 0 && !$0.key.starts(with: ReservedKeys.start)
-        }
         var wait: WriteWait? = try await WriteWait(
-            for: WrittenValues(difference, otherwise: permanent), waiting, waiting.options.begin(),
+            for: WrittenValues(difference, otherwise: Self.permanent(in: present)), waiting,
+            waiting.options.begin(),
             globals)
         guard !difference.items.isEmpty else {
             if present.pairs.isEmpty {
@@ -172,6 +167,13 @@ struct RollbackCommand: AsyncParsableCommand {
         if target.isReconstructed { Output.note("kvctl: \(Self.caveat(about: target))") }
         writer.printConfirmationHint(globals)
         try await wait?.run(printer, result: result)
+    }
+
+    private static func permanent(in state: PastState) -> [Data: Etcd.KeyValue?] {
+        let pairs: [Etcd.KeyValue] = state.pairs.filter {
+            $0.lease == 0 && !$0.key.starts(with: ReservedKeys.start)
+        }
+        return Dictionary(pairs.map { ($0.key, $0) }) { $1 }
     }
 
     /// What a rollback to a compacted revision cannot know.

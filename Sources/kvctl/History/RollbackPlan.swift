@@ -1,3 +1,4 @@
+import EtcdWire
 import FoundationEssentials
 import KVClient
 import MartletClientCommand
@@ -7,8 +8,13 @@ extension StateDifference {
     /// Omits the keys that are or were attached to a lease, because their lifetime belongs to a
     /// process.
     var withoutLeased: StateDifference {
+        StateDifference(items: items.filter { !$0.isLeased }, unknown: unknown)
+    }
+
+    /// Omits the changes of existing secret marks, without which the history would show later values.
+    var keepingMarks: StateDifference {
         StateDifference(
-            items: items.filter { ($0.old?.lease ?? 0) == 0 && ($0.new?.lease ?? 0) == 0 },
+            items: items.filter { $0.old == nil || !$0.key.starts(with: ReservedKeys.secrets) },
             unknown: unknown)
     }
 

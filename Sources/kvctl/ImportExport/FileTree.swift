@@ -1,4 +1,5 @@
 import ArgumentParser
+import FoundationEssentials
 import Glibc
 import MartletClientCommand
 import MartletSettings
@@ -64,7 +65,7 @@ struct FileTree {
         }
         var waiting = [Directory(path: [], chain: [Identity(status)])]
         while let next = waiting.popLast() { list(next, in: root, &waiting) }
-        files.sort { Self.precedes($0.path, $1.path) }
+        files.sort { $0.path.precedes($1.path) }
     }
 
     /// Whether a file at this relative path would be left out, itself or with a parent.
@@ -135,19 +136,6 @@ struct FileTree {
     }
 
     private static let dot = UInt8(ascii: ".")
-
-    private static func precedes(_ left: [UInt8], _ right: [UInt8]) -> Bool {
-        // Compare the common length first, then the lengths.
-        let order = left.withUnsafeBytes { left in
-            right.withUnsafeBytes { right in
-                let count = min(left.count, right.count)
-                guard count > 0, let first = left.baseAddress, let second = right.baseAddress
-                else { return Int32(0) }
-                return memcmp(first, second, count)
-            }
-        }
-        return order == 0 ? left.count < right.count : order < 0
-    }
 
     static func join(_ directory: [UInt8], _ name: [UInt8]) -> [UInt8] {
         if directory.isEmpty { return name }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import EtcdWire
 import FoundationEssentials
 import KVClient
 import MartletClientCommand
@@ -33,7 +34,7 @@ struct ImportCommand: AsyncParsableCommand {
             With --from-backup, the source is a snapshot of Martlet or etcd, or a stopped member's \
             data directory. It is verified first. The keys that it has under --prefix return, or \
             those under --from-prefix are copied there. Keys attached to a lease are skipped, and \
-            so are those under martlet/ with --all.
+            so are those under martlet/ with --all, except for secret marks.
 
               kvctl import --from-backup backup.snap --prefix shop/ --dry-run
 
@@ -131,7 +132,7 @@ struct ImportCommand: AsyncParsableCommand {
         }
         var wait: WriteWait? = try await WriteWait(
             for: .imported(source, prunes: prune), waiting, loop, globals)
-        let preview: Printer = try await previewPrinter(client)
+        let preview: Printer = try await previewPrinter(for: origin, client)
         let (plan, difference) = try await plan(source, client, preview)
         try await StoredRules.check(
             plan.changes.lazy.compactMap { change in
@@ -213,11 +214,15 @@ struct ImportCommand: AsyncParsableCommand {
         Output.note("kvctl: wrote revision \(revision); to revert it: \(command)")
     }
 
-    private func previewPrinter(_ client: KVClient) async throws -> Printer {
-        globals.printer.disclosing(
+    private func previewPrinter(for origin: ImportSource.Origin, _ client: KVClient) async throws
+        -> Printer
+    {
+        var marks = SecretMarks()
+        if case .backup(let backup) = origin, !secrets.showValues { marks = backup.marks }
+        return globals.printer.disclosing(
             try await secrets.disclosure(client, includesValues: diff).copying(
                 from: DirectoryPrefix((fromPrefix ?? prefix).rawBytes).bytes,
-                to: DirectoryPrefix(prefix.rawBytes).bytes))
+                to: DirectoryPrefix(prefix.rawBytes).bytes, backup: marks))
     }
 
     /// Compares the source with the store, and prints the diff.

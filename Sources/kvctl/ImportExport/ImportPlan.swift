@@ -25,6 +25,9 @@ struct ImportPlan {
         var isDeletion: Bool { kind == .deleted }
     }
 
+    /// The files of a larger source are read again for each use.
+    private static let maxKeptBytes: Int = 32 << 20
+
     let prefix: DirectoryPrefix
     let unconfirmed: UnconfirmedChanges
     private(set) var changes: [Change] = []
@@ -37,8 +40,9 @@ struct ImportPlan {
         let own = prefix.directoryKey.map { [KeyRange.key($0)] } ?? []
         unconfirmed = try await UnconfirmedChanges(in: own + [.prefix(prefix.bytes)], client)
         let batches: [[ImportSource.Entry]] = Batches.of(source.entries, byteCount: \.byteCount)
+        let keepsValues: Bool = source.entries.reduce(0) { $0 + $1.byteCount } <= Self.maxKeptBytes
         try await Batches.forEach(batches) { [unconfirmed] batch in
-            try await Self.compare(batch, with: client, unconfirmed)
+            try await Self.compare(batch, with: client, unconfirmed, keepsValues: keepsValues)
         } take: { result in
             changes += result.changes
             failures += result.failures
@@ -53,7 +57,8 @@ struct ImportPlan {
     }
 
     private static func compare(
-        _ sources: [ImportSource.Entry], with client: KVClient, _ unconfirmed: UnconfirmedChanges
+        _ sources: [ImportSource.Entry], with client: KVClient, _ unconfirmed: UnconfirmedChanges,
+        keepsValues: Bool
     ) async throws -> Comparison {
         var result = Comparison()
         let stored = try await client.pairs(of: sources.map { Data($0.key) })
@@ -70,7 +75,8 @@ struct ImportPlan {
                     result.changes.append(
                         Change(
                             key: source.key, kind: present == nil ? .new : .changed,
-                            content: source.content, byteCount: value.count,
+                            content: keepsValues ? .stored(value) : source.content,
+                            byteCount: value.count,
                             storedRevision: present?.modRevision ?? 0))
                 }
             } catch {
@@ -104,7 +110,7 @@ struct ImportPlan {
             }
         }
         return StateDifference(
-            items: items.sorted { $0.key.lexicographicallyPrecedes($1.key) }, unknown: [])
+            items: items.sorted { $0.key.precedes($1.key) }, unknown: [])
     }
 
     /// Reads a change's value. A deletion applies only if the key is unchanged, because another

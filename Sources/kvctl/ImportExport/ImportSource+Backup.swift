@@ -12,6 +12,7 @@ extension ImportSource {
         fileprivate let name: String
         fileprivate let prefix: DirectoryPrefix
         fileprivate let pairs: [Etcd.KeyValue]
+        let marks: SecretMarks
 
         /// Verifies and reads a snapshot, or the data directory of a stopped member. As in an
         /// export, the prefix `app` also selects the key `app`.
@@ -27,7 +28,14 @@ extension ImportSource {
             self.prefix = prefix
             pairs = try ranges.flatMap { try Self.pairs(in: $0, of: view) }
                 // The cluster's own keys describe instances and rollouts as they were then.
-                .filter { !(selectsAll && $0.key.starts(with: ReservedKeys.start)) }
+                .filter {
+                    !(selectsAll && $0.key.starts(with: ReservedKeys.start))
+                        || $0.key.starts(with: ReservedKeys.secrets)
+                }
+            marks = SecretMarks(
+                try Self.pairs(in: .prefix(ReservedKeys.secrets), of: view).map {
+                    .init(prefix: $0.key.dropFirst(ReservedKeys.secrets.count), text: $0.value)
+                })
         }
 
         private static func pairs(in range: KeyRange, of view: StoreView) throws -> [Etcd.KeyValue]

@@ -12,7 +12,7 @@ struct ImportSource {
         case backup(Backup)
     }
 
-    /// A file is read whenever it is needed, because a directory may not fit into memory.
+    /// A file is read only when it is needed, because a directory may not fit into memory.
     enum Content: Equatable, Sendable {
         case file(directory: [UInt8], path: [UInt8])
         case stored(Data)

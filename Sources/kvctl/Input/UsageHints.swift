@@ -42,6 +42,15 @@ enum UsageHints {
                 + "\(next) is the key or the value, put it before --wait")
     }
 
+    /// The parser takes any word such as `-Xk3h9` for a request of the help, which exits with 0.
+    static func mistakenHelp(in arguments: [String]) -> CommandFailure? {
+        let options: [String] = arguments.prefix { $0 != "--" }.filter { $0.hasPrefix("-") }
+        guard Set(options).isDisjoint(with: ["-h", "-help", "--help"]),
+            options.contains(where: { !$0.hasPrefix("--") && $0.contains("h") })
+        else { return nil }
+        return .usage("unknown option; if a key or a value begins with -, write -- before it")
+    }
+
     /// The lines of a usage error, of which the last one names the help.
     static func lines(of failure: CommandFailure, _ arguments: [String]) -> [String] {
         let help: [String] = failure.lines.suffix(1)

@@ -3,6 +3,8 @@ import KVClient
 /// Lists the direct children of a prefix, skipping over the keys of large subdirectories.
 struct DirectoryListing {
     private static let minKeys: Int64 = 256
+    /// Reading so many keys takes about as long as a round trip in a data center.
+    private static let keysPerRoundTrip: Int64 = 1_000
     private static let maxKeys: Int64 = 50_000
 
     private var lister: DirectoryLister
@@ -16,6 +18,7 @@ struct DirectoryListing {
 
     /// Passes the names to `take` in order, all read at one revision.
     mutating func read(_ take: ([UInt8]) -> Void) async throws {
+        var remainingCount: Int64?
         while let pairs = try await scan.next() {
             var nameCount = 0
             for pair in pairs {
@@ -28,9 +31,13 @@ struct DirectoryListing {
             {
                 scan.skip(directory)
             }
-            let isMostlyPrefixes = pairs.count > 8 * nameCount
+            // Small pages pay off only if the subdirectories are large.
+            let passed: Int64 = max(
+                (remainingCount ?? 0) - scan.remainingCount, Int64(pairs.count))
+            remainingCount = scan.remainingCount
             scan.request.limit =
-                isMostlyPrefixes ? Self.minKeys : min(scan.request.limit * 4, Self.maxKeys)
+                passed > Self.keysPerRoundTrip * Int64(nameCount)
+                ? Self.minKeys : min(scan.request.limit * 8, Self.maxKeys)
         }
     }
 }

@@ -110,7 +110,7 @@ struct PutCommand: AsyncParsableCommand {
                     "the value of \(key) at revision \(revision) is not retained; kvctl history "
                         + "\(key.shellQuoted) lists the known values")
             }
-            found = state.pairs[Data(key.rawBytes)]
+            found = state.pairs.first
         }
         guard let pair = found else {
             await SlashHint.note(forKey: key.rawBytes, client)

@@ -14,7 +14,8 @@ struct LeaseCommand: AsyncParsableCommand {
         ])
 
     struct Grant: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Grant a lease.")
+        static let configuration = CommandConfiguration(
+            commandName: "grant", abstract: "Grant a lease.")
 
         @Argument(help: "The time to live (TTL), in seconds or with a unit: 90, 90s, 5m.")
         var ttl: LeaseTTL
@@ -44,7 +45,7 @@ struct LeaseCommand: AsyncParsableCommand {
 
     struct Revoke: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Revoke a lease and delete its keys.")
+            commandName: "revoke", abstract: "Revoke a lease and delete its keys.")
 
         @Argument(help: "The lease ID, in hexadecimal.")
         var id: LeaseText
@@ -129,6 +130,7 @@ struct LeaseCommand: AsyncParsableCommand {
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "list",
             abstract: "List all leases; with -w table, also their times and keys.")
 
         @OptionGroup var globals: GlobalOptions

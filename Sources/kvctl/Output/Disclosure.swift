@@ -32,11 +32,13 @@ struct Disclosure {
         }
     }
 
-    /// For keys that are copied from another prefix, whose marks then apply too.
-    func copying(from source: [UInt8], to destination: [UInt8]) -> Disclosure {
+    /// For keys that are copied from another prefix or a backup, whose marks then apply too.
+    func copying(from source: [UInt8], to destination: [UInt8], backup: SecretMarks) -> Disclosure {
         Disclosure { [treatment] key in
             let own: Treatment = treatment(key)
-            return own == .shown ? treatment(source + key.dropFirst(destination.count)) : own
+            guard own == .shown else { return own }
+            let original: Data = source + key.dropFirst(destination.count)
+            return backup.cover(original) ? .concealed : treatment(original)
         }
     }
 }

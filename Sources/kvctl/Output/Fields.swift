@@ -1,17 +1,9 @@
 import FoundationEssentials
 import KVClient
+import MartletTextDecoding
 
 /// etcdctl's format `-w fields`: a response's header and fields, one per line.
 struct Fields {
-    private static let escapes: [Unicode.Scalar: String] = [
-        "\u{7}": "a", "\u{8}": "b", "\t": "t", "\n": "n", "\u{b}": "v", "\u{c}": "f", "\r": "r",
-        "\"": "\"", "\\": "\\",
-    ]
-    private static let unprintable: Set<Unicode.GeneralCategory> = [
-        .control, .format, .surrogate, .privateUse, .unassigned, .spaceSeparator, .lineSeparator,
-        .paragraphSeparator,
-    ]
-
     private var bytes: [UInt8] = []
 
     static func of(_ header: Etcd.ResponseHeader?, _ build: (inout Fields) -> Void = { _ in })
@@ -50,35 +42,6 @@ struct Fields {
 
     /// As Go's `%q` writes it.
     static func quoted(_ data: some Collection<UInt8>) -> String {
-        var text: String = "\""
-        var rest: ArraySlice<UInt8> = ArraySlice(data)
-        func escape(_ letter: String, _ value: UInt32, digits: Int) {
-            text += "\\" + letter + String(UInt64(value) | 1 << 32, radix: 16).suffix(digits)
-        }
-        while let first = rest.first {
-            let length: Int = max((~first).leadingZeroBitCount, 1)
-            guard
-                let scalar = String(validating: rest.prefix(length), as: UTF8.self)?.unicodeScalars
-                    .first
-            else {
-                escape("x", UInt32(rest.removeFirst()), digits: 2)
-                continue
-            }
-            rest.removeFirst(length)
-            if let letter = escapes[scalar] {
-                text += "\\" + letter
-            } else if scalar == " " || !unprintable.contains(scalar.properties.generalCategory) {
-                text.unicodeScalars.append(scalar)
-            } else {
-                let (letter, digits) =
-                    switch length {
-                    case 1: ("x", 2)
-                    case ..<4: ("u", 4)
-                    default: ("U", 8)
-                    }
-                escape(letter, scalar.value, digits: digits)
-            }
-        }
-        return text + "\""
+        String(decoding: GoQuoting.quoted(Array(data)), as: UTF8.self)
     }
 }

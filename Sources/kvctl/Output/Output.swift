@@ -103,7 +103,11 @@ struct BufferedOutput {
 
 /// Escapes text, and colors it on a terminal unless `NO_COLOR` is set.
 enum Style {
-    static func plain(_ text: String) -> [UInt8] { Array(TerminalLines.escaped(text).utf8) }
+    static func plain(_ text: String) -> [UInt8] {
+        var bytes: [UInt8] = []
+        TerminalLines.append(text, to: &bytes)
+        return bytes
+    }
 
     static func error(_ text: String, on descriptor: Int32) -> [UInt8] {
         paint(text, "31", descriptor)
@@ -131,8 +135,7 @@ enum Style {
     }
 
     private static func paint(_ text: String, _ code: String, _ descriptor: Int32) -> [UInt8] {
-        let text: String = TerminalLines.escaped(text)
         guard isPainted.contains(where: { $0 == (descriptor, true) }) else { return plain(text) }
-        return Array("\u{1b}[\(code)m\(text)\u{1b}[0m".utf8)
+        return Array("\u{1b}[\(code)m".utf8) + plain(text) + "\u{1b}[0m".utf8
     }
 }

@@ -7,8 +7,12 @@ import MartletJSONCoding
 
 extension Printer {
     func jsonLine(_ json: JSON) -> [UInt8] {
-        guard case .object(let members) = json else { return Array((json.text + "\n").utf8) }
-        return Array((JSON.object(members + additions).text + "\n").utf8)
+        let whole: JSON =
+            if case .object(let members) = json { .object(members + additions) } else { json }
+        var line: [UInt8] = []
+        whole.append(to: &line)
+        line.append(UInt8(ascii: "\n"))
+        return line
     }
 
     func adding(_ properties: [(String, JSON)]) -> Printer {
@@ -65,7 +69,7 @@ extension Printer {
     static func json(_ response: Etcd.RangeResponse) -> JSON {
         JSONObject {
             if response.hasHeader { $0.add("header", json(response.header)) }
-            if !response.kvs.isEmpty { $0.add("kvs", .array(response.kvs.map(json))) }
+            if !response.kvs.isEmpty { $0.add("kvs", .array(of: response.kvs, json)) }
             if response.more { $0.add("more", .bool(true)) }
             $0.add("count", response.count)
         }.json
@@ -83,7 +87,7 @@ extension Printer {
             if response.hasHeader { $0.add("header", json(response.header)) }
             $0.add("deleted", response.deleted)
             if !response.prevKvs.isEmpty {
-                $0.add("prev_kvs", .array(response.prevKvs.map(json)))
+                $0.add("prev_kvs", .array(of: response.prevKvs, json))
             }
         }.json
     }
@@ -118,6 +122,7 @@ struct JSONObject {
     private var members: [(String, JSON)] = []
 
     init(_ build: (inout JSONObject) -> Void) {
+        members.reserveCapacity(6)
         build(&self)
     }
 

@@ -2,7 +2,7 @@ import FoundationEssentials
 import KVClient
 import MartletClientCommand
 import MartletJSONCoding
-import MartletSettings
+import MartletTextDecoding
 
 /// Formats responses in the selected output format. Commands write the result.
 struct Printer {
@@ -22,8 +22,7 @@ struct Printer {
 
     /// The raw bytes, or `\x66\x6f` with `--hex`.
     func bytes(_ data: Data) -> [UInt8] {
-        guard isHex else { return [UInt8](data) }
-        return Array(data.map { "\\x" + Self.hexByte($0) }.joined().utf8)
+        isHex ? Array(cell(data).utf8) : data.withUnsafeBytes { Array($0) }
     }
 
     /// Rows under a header: aligned, or with borders in the table format.
@@ -41,15 +40,21 @@ struct Printer {
 
     /// One line: UTF-8 with control characters escaped, or else hexadecimal.
     func cell(_ data: Data) -> String {
-        guard !isHex, String(validating: data, as: UTF8.self) != nil else {
-            return data.map { "\\x" + Self.hexByte($0) }.joined()
-        }
-        return TerminalLines.escaped(String(rawBytes: data))
+        data.withUnsafeBytes(cell(buffer:))
+    }
+
+    func cell(buffer: UnsafeRawBufferPointer) -> String {
+        showsAsText(buffer) ? TerminalText.escaped(buffer: buffer) : HexEscape.of(buffer)
+    }
+
+    func showsAsText(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        !isHex
+            && (try? UTF8Span(validating: bytes.assumingMemoryBound(to: UInt8.self).span)) != nil
     }
 
     /// A cell of a table, which may have several lines.
     func block(_ data: Data) -> String {
-        guard !isHex, String(validating: data, as: UTF8.self) != nil else { return cell(data) }
+        guard data.withUnsafeBytes(showsAsText) else { return cell(data) }
         var lines = data.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
         // Drop the trailing newline, and the CR of Windows line endings.
         if lines.count > 1, lines.last?.isEmpty == true { lines.removeLast() }
@@ -74,8 +79,12 @@ struct TextBuilder {
 
     /// Appends an escaped line.
     mutating func line(_ text: String) {
-        line(Style.plain(text))
+        append(text)
+        bytes.append(UInt8(ascii: "\n"))
     }
+
+    /// Appends the escaped beginning of a line.
+    mutating func append(_ text: String) { TerminalLines.append(text, to: &bytes) }
 
     mutating func raw(_ content: [UInt8]) {
         bytes += content

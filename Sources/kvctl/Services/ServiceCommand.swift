@@ -84,6 +84,7 @@ struct ServiceCommand: AsyncParsableCommand {
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "list",
             abstract: "List the services, with the number of instances in each state.")
 
         @OptionGroup var options: Options
@@ -101,6 +102,7 @@ struct ServiceCommand: AsyncParsableCommand {
 
     struct Show: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "show",
             abstract: "Show a service's instances, overrides and failing checks.")
 
         @Argument(help: "The service name.")
@@ -117,7 +119,7 @@ struct ServiceCommand: AsyncParsableCommand {
 
     struct Drain: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Take an instance out of service until it is resumed.",
+            commandName: "drain", abstract: "Take an instance out of service until it is resumed.",
             discussion: "The instance stays registered, and its health checks keep running.")
 
         @OptionGroup var selection: Selection
@@ -160,7 +162,7 @@ struct ServiceCommand: AsyncParsableCommand {
 
     struct Resume: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Return a drained instance to service.")
+            commandName: "resume", abstract: "Return a drained instance to service.")
 
         @OptionGroup var selection: Selection
 
@@ -195,7 +197,7 @@ struct ServiceCommand: AsyncParsableCommand {
 
     struct Weight: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Override an instance's load-balancing weight.",
+            commandName: "weight", abstract: "Override an instance's load-balancing weight.",
             discussion: "The weight also caps the registered weight for the warning state.")
 
         @OptionGroup var target: Target

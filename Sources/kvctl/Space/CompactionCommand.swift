@@ -1,4 +1,5 @@
 import ArgumentParser
+import EtcdWire
 import KVClient
 import MartletJSONCoding
 
@@ -18,14 +19,20 @@ struct CompactionCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try globals.makeClient()
-        let response = try await writing(check: "kvctl get x --rev \(max(revision, 2) - 1)") {
-            () throws(KVClientError) in
-            try await client.compact(revision, physical: physical)
+        let header = try await writing(check: "kvctl get x --rev \(max(revision, 2) - 1)") {
+            () throws(KVClientError) -> Etcd.ResponseHeader in
+            do throws(KVClientError) {
+                return try await client.compact(revision, physical: physical).header
+            } catch {
+                // The members replace their files in this case too, as after a second purge.
+                guard physical, error.matches(.compacted) else { throw error }
+                return try await client.range(.keys(.key([0]))).header
+            }
         }
         switch globals.writeOut {
         case .simple, .table: Output.write("compacted revision \(revision)\n")
         case .json:
-            let json = JSON.object([("header", Printer.json(response.header))])
+            let json = JSON.object([("header", Printer.json(header))])
             Output.write(globals.printer.jsonLine(json))
         }
     }

@@ -126,6 +126,7 @@ struct TLSCommand: AsyncParsableCommand {
 
     struct Member: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "member",
             abstract: "Create a member's certificate, for its clients and peers.",
             discussion: """
                 Writes member.pem, member.key and a copy of ca.pem to members/NAME in --dir, and \
@@ -198,6 +199,7 @@ struct TLSCommand: AsyncParsableCommand {
 
     struct Client: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "client",
             abstract: "Create a user's client certificate and connection profile.",
             discussion: """
                 Writes client.pem, client.key, a copy of ca.pem and the connection profile \

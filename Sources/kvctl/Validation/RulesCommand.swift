@@ -45,6 +45,7 @@ struct RulesCommand: AsyncParsableCommand {
 
     struct Set: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "set",
             abstract: "Set the validation rule for a prefix and list existing violations.",
             discussion:
                 "Existing invalid values are kept, but the next write to each key must be valid.")
@@ -212,7 +213,7 @@ struct RulesCommand: AsyncParsableCommand {
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "List the validation rules and the secret keys.")
+            commandName: "list", abstract: "List the validation rules and the secret keys.")
 
         @OptionGroup var globals: GlobalOptions
 
@@ -246,7 +247,7 @@ struct RulesCommand: AsyncParsableCommand {
 
     struct Test: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Validate a value without writing it.",
+            commandName: "test", abstract: "Validate a value without writing it.",
             discussion:
                 "Exits with 1 if validation fails. Without a value, validates the stored values.")
 

@@ -33,12 +33,12 @@ struct WriteWait {
 
     /// Call this before the write: it fails if a permission is missing. Nil without `--wait`.
     init?(
-        for values: WrittenValues, _ options: WriteWaitOptions, _ loop: WaitLoop,
+        for values: @autoclosure () -> WrittenValues, _ options: WriteWaitOptions, _ loop: WaitLoop,
         _ globals: GlobalOptions
     ) async throws {
         guard options.wait else { return nil }
         readers = ReaderSearch(
-            values: values, named: options.apps, client: try globals.makeClient())
+            values: values(), named: options.apps, client: try globals.makeClient())
         self.loop = loop
         self.globals = globals
         waits = try await loop.retrying(readers.checkPermissions)

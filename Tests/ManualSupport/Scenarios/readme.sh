@@ -15,8 +15,9 @@ normalized() {
 replay() {
     local code=0 question
     block transcript | awk -v step="$1" '/^\$ / { count++ } count == step' >step
-    command script -qec "$(sed -n '1s/^\$ //p' step) >logs/replay 2>logs/replay-errors" \
-        /dev/null <<<y >/dev/null || code=$?
+    NO_COLOR=1 command script -qec "$(sed -n '1s/^\$ //p' step) 2>logs/replay-errors" \
+        /dev/null <<<y >logs/replay || code=$?
+    sed -i 's/\r$//; /^y$/d' logs/replay
     question=$(sed -n 's/ y$//p' step)
     [ "$question" = "$(grep -o '^.* \[y/N\]' logs/replay-errors)" ] &&
         diff <(sed '1d; / y$/d' step | normalized expected) <(normalized actual <logs/replay) && [ "$code" = "$2" ]

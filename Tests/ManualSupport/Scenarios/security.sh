@@ -185,13 +185,15 @@ require_certificates() {
 
 revoke_certificate() {
     prints "still admits" kvctl user passwd alice-2
+    cp -r tls/clients/shop-1 lost-profile
     example revocation s/alice/shop-1/
     for n in 1 2 3; do
         cp tls/crl.pem /etc/martlet/tls$n
         echo "client-crl-file: /etc/martlet/tls$n/crl.pem" >>n$n.yaml
     done
     restart_members
-    fails kvctl --profile tls/clients/shop-1/default.conf get /shop/greeting
+    fails kvctl --profile lost-profile/default.conf get /shop/greeting
+    kvctl --profile tls/clients/shop-1/default.conf get /shop/greeting
 }
 
 # In a new cluster: certificates with http:// URLs, then https:// only.

@@ -19,7 +19,8 @@ struct ChangeHistoryTests {
         let blame = try harness.kvctl("blame", "config").output
         #expect(blame.contains("more room") && blame.contains("an application"))
 
-        let shown = try harness.kvctl("rollback", "config", "--to", "\(revision)", "--dry-run")
+        let shown = try harness.kvctl(
+            "rollback", "config", "--to", "\(revision)", "--dry-run", "--diff")
         #expect(
             shown.output.hasPrefix(
                 "~ config/a\n    - limit: 1000000\n    + limit: 10\n- config/b\n"))
@@ -243,7 +244,7 @@ struct ChangeHistoryTests {
         #expect(
             try run("etcdctl", deletion, environment: ["ETCDCTL_API": "3"]).output == "1\n")
         _ = try harness.kvctl("compaction", "\(try await harness.client.put("z", ""))")
-        let back = try harness.kvctl("rollback", "app", "--to", "\(moment)", "--dry-run")
+        let back = try harness.kvctl("rollback", "app", "--to", "\(moment)", "--dry-run", "--diff")
         #expect(back.output == "~ app/b\n    - last\n    + first\n", "\(back.output)")
         #expect(back.errors.contains("keys that an application has deleted since are missing"))
         #expect(try harness.kvctl("put", "app/b", "--from-rev", "\(moment)").code == 0)

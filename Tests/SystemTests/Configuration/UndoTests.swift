@@ -30,7 +30,7 @@ struct UndoTests {
         let revision = try await harness.client.put("app/program", "retained")
         _ = try harness.kvctl("compaction", "\(revision)")
 
-        let shown = try harness.kvctl("undo", "app", "--dry-run")
+        let shown = try harness.kvctl("undo", "app", "--dry-run", "--diff")
         #expect(shown.output == "~ app/a\n    - 2\n    + 1\n+ app/b\n    + 1\n- app/c\n    - 2\n")
         #expect(try value("app/a", harness) == "2")
         let undone = try harness.kvctl("undo", "app")

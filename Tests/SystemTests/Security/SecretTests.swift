@@ -6,7 +6,8 @@ struct SecretTests {
     @Test(
         "a secret shows only on request, and leaves the members' files with a purge",
         arguments: [
-            "planted_value", "marks", "previews", "modes", "purge", "logins", "check_reports",
+            "planted_value", "marks", "lasting_marks", "previews", "modes", "purge", "logins",
+            "check_reports",
         ])
     func scenario(name: String) throws {
         try PythonScript.check("commands/secret_values.py", [name, PythonScript.programs])

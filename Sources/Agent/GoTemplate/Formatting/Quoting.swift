@@ -4,19 +4,7 @@ import MartletTextDecoding
 package enum Quoting {
     /// Quotes bytes as a Go string literal. With `isASCII`, all non-ASCII characters are escaped.
     package static func quote(_ text: [UInt8], isASCII: Bool = false) -> [UInt8] {
-        let mark = UInt8(ascii: "\"")
-        var out = [mark]
-        var characters = Characters(text)
-        while true {
-            let offset = characters.offset
-            guard let character = characters.next() else { break }
-            if character.isInvalid {
-                out += "\\x\(String(text[offset], radix: 16, digits: 2))".utf8
-            } else {
-                append(character.scalar, mark: mark, isASCII: isASCII, to: &out)
-            }
-        }
-        return out + [mark]
+        GoQuoting.quoted(text, isASCII: isASCII)
     }
 
     /// Quotes a string for a message.
@@ -26,41 +14,13 @@ package enum Quoting {
 
     /// Quotes a character as a Go rune literal.
     static func quote(_ scalar: UnicodeScalar, isASCII: Bool) -> [UInt8] {
-        let mark = UInt8(ascii: "'")
-        var out = [mark]
-        append(scalar, mark: mark, isASCII: isASCII, to: &out)
-        return out + [mark]
+        GoQuoting.quoted(Array(String(scalar).utf8), mark: UInt8(ascii: "'"), isASCII: isASCII)
     }
 
     /// Describes a character for a message, as in `U+002D '-'`.
     static func name(_ scalar: UnicodeScalar) -> String {
         let number = "U+\(String(scalar.value, radix: 16, digits: 4, uppercase: true))"
         return scalar.isPrintable ? "\(number) '\(scalar)'" : number
-    }
-
-    private static func append(
-        _ scalar: UnicodeScalar, mark: UInt8, isASCII: Bool, to out: inout [UInt8]
-    ) {
-        switch scalar {
-        case UnicodeScalar(mark), "\\": out += [UInt8(ascii: "\\"), UInt8(scalar.value)]
-        case "\u{07}": out += "\\a".utf8
-        case "\u{08}": out += "\\b".utf8
-        case "\u{0c}": out += "\\f".utf8
-        case "\n": out += "\\n".utf8
-        case "\r": out += "\\r".utf8
-        case "\t": out += "\\t".utf8
-        case "\u{0b}": out += "\\v".utf8
-        default:
-            if scalar.isPrintable, scalar.isASCII || !isASCII {
-                out += Array(String(scalar).utf8)
-            } else if scalar.value < 0x20 || scalar.value == 0x7f {
-                out += "\\x\(String(scalar.value, radix: 16, digits: 2))".utf8
-            } else if scalar.value < 0x10000 {
-                out += "\\u\(String(scalar.value, radix: 16, digits: 4))".utf8
-            } else {
-                out += "\\U\(String(scalar.value, radix: 16, digits: 8))".utf8
-            }
-        }
     }
 
     /// The value of a double-quoted or backquoted literal; nil if it is invalid.

@@ -21,7 +21,7 @@ enum YAMLReader {
     private static func failure(_ error: YAMLError) -> Failure {
         switch error.kind {
         case .tooDeep: Meter.tooDeep
-        case .excessiveAliasing:
+        case .tooManyNodes, .excessiveAliasing:
             Failure("the YAML's \(public: error.summary); use fewer", isLimit: true)
         case .undefinedAlias(let name):
             Failure("the YAML alias *\(name) has no preceding anchor")

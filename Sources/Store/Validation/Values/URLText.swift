@@ -2,6 +2,11 @@ import MartletIPAddresses
 
 /// Validation of URLs and URIs according to RFC 3986.
 enum URLText {
+    private static let authorityEnds: [UInt8] = Array("/?#".utf8)
+    private static let brackets: [UInt8] = Array("[]".utf8)
+    /// What needs no percent-encoding, besides letters.
+    private static let otherCharacters: [UInt8] = Array("0123456789-._~:/?@!$&'()*+,;=".utf8)
+
     /// Returns the error in a URL, which needs a host or a path after `//`, or nil if it is valid.
     static func validationError(inURL text: [UInt8]) -> ValidationError? {
         guard let colon = schemeEnd(text), text[colon...].starts(with: "://".utf8) else {
@@ -39,7 +44,7 @@ enum URLText {
                 return ValidationError(
                     "expected an IPv6 address between [ and ]", at: host.startIndex)
             }
-        } else if let bracket = host.firstIndex(where: { "[]".utf8.contains($0) }) {
+        } else if let bracket = host.firstIndex(where: { brackets.contains($0) }) {
             return ValidationError(
                 "brackets in a host are allowed only around an IPv6 address", at: bracket)
         }
@@ -72,7 +77,7 @@ enum URLText {
     }
 
     /// Returns whether this byte ends the authority, the part with the host and port.
-    private static func isEnd(_ byte: UInt8) -> Bool { "/?#".utf8.contains(byte) }
+    private static func isEnd(_ byte: UInt8) -> Bool { authorityEnds.contains(byte) }
 
     private static func isLetter(_ byte: UInt8) -> Bool { 0x61...0x7a ~= byte | 0x20 }
 
@@ -109,7 +114,7 @@ enum URLText {
                     return ValidationError(
                         "brackets outside the host must be encoded as %5B and %5D", at: index)
                 }
-            case _ where isLetter(byte) || "0123456789-._~:/?@!$&'()*+,;=".utf8.contains(byte):
+            case _ where isLetter(byte) || otherCharacters.contains(byte):
                 break
             case 0x20: return ValidationError("a space must be encoded as %20", at: index)
             case 0x80...:

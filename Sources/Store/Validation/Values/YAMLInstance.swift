@@ -18,18 +18,9 @@ struct YAMLInstance {
         var instance = YAMLInstance()
         var roots: [JSONNode] = []
         do throws(DocumentError) {
-            if let line = YAMLSize.line(
-                exceeding: ValidationLimits.nodes, in: try DocumentText.decode(value),
-                maxDepth: DocumentReader.maxDepth)
+            for document in try DocumentReader.yamlDocuments(
+                value, maxNodes: ValidationLimits.nodes)
             {
-                throw DocumentError(
-                    line: line,
-                    """
-                    the value has more than \(ValidationLimits.nodes) nodes once its aliases expand; \
-                    use fewer aliases, or split it over several keys
-                    """)
-            }
-            for document in try DocumentReader.yamlDocuments(value) {
                 roots.append(try instance.convert(document, at: document))
             }
         } catch {
@@ -76,9 +67,12 @@ struct YAMLInstance {
         // If merged entries have the same name, the last one takes precedence.
         let names = try entries.map { (entry) throws(DocumentError) in Array(try entry.name().utf8)
         }
-        let lastIndex = Dictionary(zip(names, names.indices), uniquingKeysWith: { $1 })
+        let lastIndex: [[UInt8]: Int]? =
+            entries.contains { $0.isMerged || $0.key.isMergeKey }
+            ? Dictionary(zip(names, names.indices), uniquingKeysWith: { $1 }) : nil
         var object = JSONNode.Object()
-        for (index, entry) in entries.enumerated() where lastIndex[names[index]] == index {
+        for (index, entry) in entries.enumerated() where lastIndex?[names[index]] ?? index == index
+        {
             offset += names[index].count
             // A block collection begins on the line after its key.
             let place = entry.value.text == nil ? entry.key : entry.value
@@ -111,6 +105,10 @@ struct YAMLInstance {
 
     /// Returns the JSON literal for a YAML number, or nil if the text is not a number.
     private static func number(_ text: String, line: Int) throws(DocumentError) -> String? {
+        // The signs, the point and the digits are all in this range.
+        guard let first = text.utf8.first, UInt8(ascii: "+")...UInt8(ascii: "9") ~= first else {
+            return nil
+        }
         let outOfRange = DocumentError(
             line: line, "JSON Schema cannot represent this number; quote it")
         for (prefix, radix) in [("0x", 16), ("0o", 8)] where text.hasPrefix(prefix) {
@@ -135,7 +133,9 @@ struct YAMLInstance {
         }
         let sign = take(oneOf: "+-") && text.hasPrefix("-") ? "-" : ""
         let specials = [".inf", ".Inf", ".INF", ".nan", ".NaN", ".NAN"]
-        guard !specials.contains(where: { rest.elementsEqual($0.utf8) }) else { throw outOfRange }
+        if rest.first == UInt8(ascii: "."), specials.contains(String(Substring(rest))) {
+            throw outOfRange
+        }
         let whole = digits()
         let fraction: String? = take(oneOf: ".") ? digits() : nil
         guard !whole.isEmpty || fraction?.isEmpty == false else { return nil }

@@ -22,13 +22,9 @@ enum YAMLText {
 
     /// The programs that read the value refuse these too. Finding one needs the document's tree.
     private static func noBreakSpace(in text: [UInt8]) -> DocumentError? {
-        guard text.contains(0xa0), text.contains("\u{a0}".utf8),
-            YAMLSize.line(
-                exceeding: ValidationLimits.nodes, in: text, maxDepth: DocumentReader.maxDepth)
-                == nil
-        else { return nil }
+        guard text.contains(0xa0), text.contains("\u{a0}".utf8) else { return nil }
         do {
-            _ = try DocumentReader.yamlDocuments(text)
+            _ = try DocumentReader.yamlDocuments(text, maxNodes: ValidationLimits.nodes)
             return nil
         } catch {
             return error == .noBreakSpace(line: error.line) ? error : nil
@@ -45,7 +41,8 @@ enum YAMLText {
             "the alias *\(name) has no anchor; define &\(name) before it"
         case .duplicateKey(let key):
             "duplicate key \(MessageText.quoted(key.utf8)) in this mapping; remove one of them"
-        case .tooDeep, .aliasNotAllowed, .excessiveAliasing, .secondDocument: error.summary
+        case .tooDeep, .aliasNotAllowed, .tooManyNodes, .excessiveAliasing, .secondDocument:
+            error.summary
         }
     }
 

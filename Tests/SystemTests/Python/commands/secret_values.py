@@ -140,6 +140,27 @@ def marks(martlet):
         assert reveals(kvctl(martlet, f"--user=alice:p history /shop/{key}")) != is_secret, key
 
 
+def lasting_marks(martlet):
+    """Neither a rollback nor the loss of the store reveals a value."""
+    martlet.start_store()
+    kvctl(martlet, "put /shop/pin 1")
+    kvctl(martlet, "rules set /shop/ --dir secret")
+    kvctl(martlet, f"put /shop/pin {PLANTED}")
+    kvctl(martlet, "snapshot save backup.snap")
+    kvctl(martlet, "rollback --all --to 2")
+    assert not reveals(kvctl(martlet, "history /shop/pin"))
+
+    kvctl(martlet, "rules del /shop/ --secret")
+    for source in "--prefix /shop/", "--from-prefix /shop/ --prefix /copy/", "--all":
+        line = f"import --from-backup backup.snap {source} --dry-run --diff"
+        assert not reveals(kvctl(martlet, line)) and reveals(kvctl(martlet, f"{line} --show-values")), line
+    kvctl(martlet, "import --from-backup backup.snap --all")
+    assert not reveals(kvctl(martlet, "history /shop/pin"))
+
+    # The parser finds -h in this password.
+    assert "write -- before it" in kvctl(martlet, "put /shop/pin -Xk3h9_q", code=2)
+
+
 def previews(martlet):
     """Without any mark, a job's log gets only keys."""
     martlet.start_store()
@@ -197,7 +218,7 @@ def purge(single):
         # Another compaction has come first.
         kvctl(martlet, compaction.removesuffix("--physical"))
         assert wait_for(lambda: not files_with(PLANTED, "a", "b"))
-        kvctl(martlet, compaction, code=1)
+        kvctl(martlet, compaction)
         martlet.start_member("c")
         assert wait_for(lambda: not files_with(PLANTED, "c"))
         for name in "abc":
@@ -245,4 +266,4 @@ def check_reports(martlet):
     api.put("/v1/agent/check/fail/service:api?token=made-up-token")
 
 
-run_scenario(planted_value, marks, previews, modes, purge, logins, check_reports, starts_store=False)
+run_scenario(planted_value, marks, lasting_marks, previews, modes, purge, logins, check_reports, starts_store=False)

@@ -49,11 +49,13 @@ def round_trip(martlet):
     newest = backups()[-1]
     assert VALUE.encode() not in newest.read_bytes() and newest.stat().st_mode & 0o77 == 0
     subprocess.run(["age", "-d", "-i", "two.key", "-o", "plain.snap", newest], check=True)
-    assert kvctl(martlet, "snapshot status plain.snap") == kvctl(martlet, f"snapshot status {newest} --identity one.key")
+    summary = kvctl(martlet, "snapshot status plain.snap")
+    assert summary == kvctl(martlet, f"snapshot status {newest} --identity one.key")
 
     stream = subprocess.run([martlet.programs / "kvctl", "--endpoints", martlet.endpoint, *save.split(), "-"],
                             check=True, capture_output=True).stdout
-    subprocess.run([martlet.programs / "kvctl", "snapshot", "status", "-", "--identity=one.key"], input=stream, check=True)
+    subprocess.run([martlet.programs / "kvctl", "snapshot", "status", "-", "--identity=one.key"], input=stream,
+                   check=True)
 
     kvctl(martlet, "del /shop/password")
     kvctl(martlet, f"import --from-backup {newest} --identity one.key --prefix /shop/")

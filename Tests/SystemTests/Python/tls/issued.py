@@ -111,7 +111,7 @@ def renew_profile(martlet):
     profile.write_text("# Production\n" + profile.read_text())
     settings, issued = profile.read_text(), certificate.read_text()
     renew = "client", "bob", "--overwrite"
-    assert "logs in with the password" in tls(martlet, *renew, MARTLET_ENDPOINTS="https://other:2379")
+    assert "over the old ones" in tls(martlet, *renew, MARTLET_ENDPOINTS="https://other:2379")
     assert profile.read_text() == settings and certificate.read_text() != issued
     for flag, old, new in ("--endpoints", "https://old:2379", "https://new:2379"), ("--password", "first", "second"):
         tls(martlet, *renew, flag, new)

@@ -1,6 +1,8 @@
 #ifndef MARTLET_CGUARD_H
 #define MARTLET_CGUARD_H
 
+// For `mallopt`, which Swift's Glibc module lacks.
+#include <malloc.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
