@@ -87,8 +87,8 @@ def files(kvctl: list[str]) -> Iterator[Row]:
         process("cp", "-r", "old", "copy{}"))
     yield Row(
         f"`import --dry-run --diff`, {FILES:,} files",
-        process(*kvctl, "import", "new", "--prefix", "files0/", "--dry-run", "--diff"), "`diff -ru`",
-        process("diff", "-ru", "old", "new", code=1))
+        process(*kvctl, "import", "new", "--prefix", "files0/", "--dry-run", "--diff", "--no-atomic"),
+        "`diff -ru`", process("diff", "-ru", "old", "new", code=1))
     for version in range(VERSIONS):
         lines = (f"host{line:05}.example.com: {version if line % 4_000 == 7 else 0:05}\n" for line in range(LINES))
         Path(f"version{version}").write_text("".join(lines))
