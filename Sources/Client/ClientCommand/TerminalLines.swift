@@ -23,7 +23,8 @@ package enum TerminalLines {
 
     /// The lines of a text whose newlines are its own layout.
     package static func split(_ text: String) -> [String] {
-        text.unicodeScalars.split(separator: "\n", omittingEmptySubsequences: false)
+        guard text.withRawBytes({ $0.contains(UInt8(ascii: "\n")) }) else { return [text] }
+        return text.unicodeScalars.split(separator: "\n", omittingEmptySubsequences: false)
             .map { String($0) }
     }
 }

@@ -38,11 +38,16 @@ package struct SecretMarks: Equatable, Sendable {
 
     /// A rollout's staged value is as secret as its target key.
     package func cover(_ key: some Collection<UInt8>) -> Bool {
-        guard !isEmpty else { return false }
-        let skipped: Int =
-            key.starts(with: ReservedKeys.newValues) ? ReservedKeys.newValues.count : 0
-        let target: [UInt8] = Array(key.dropFirst(skipped))
-        return marks.entries(for: target).contains { !$0.value.isExact || $0.prefix == target }
+        !isEmpty && cover(array: Array(key))
+    }
+
+    private func cover(array key: [UInt8]) -> Bool {
+        let target: [UInt8] =
+            key.starts(with: ReservedKeys.newValues)
+            ? Array(key[ReservedKeys.newValues.count...]) : key
+        guard let longest = marks.entry(for: target) else { return false }
+        return !longest.value.isExact
+            || marks.entries(for: target).contains { !$0.value.isExact || $0.prefix == target }
     }
 
     package static func == (left: SecretMarks, right: SecretMarks) -> Bool { left.all == right.all }

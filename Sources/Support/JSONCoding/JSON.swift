@@ -53,7 +53,10 @@ package enum JSON: Equatable {
         case .number(let value): out.append(contentsOf: String(value).utf8)
         case .string(let value): Self.appendQuoted(value.utf8, to: &out)
         case .array(let elements): Self.appendArray(elements, to: &out) { $0.append(to: &$1) }
-        case .encoded(let bytes): out += bytes
+        case .encoded(let bytes):
+            // What follows is short, and must not cause another copy.
+            out.reserveCapacity(out.count + bytes.count + 1_024)
+            out += bytes
         case .object(let members):
             out.append(UInt8(ascii: "{"))
             for (index, member) in members.enumerated() {

@@ -30,7 +30,7 @@ struct FailedChange {
         let effects: [Etcd.ChangeRecord] =
             (try? await WholeChange(containing: revision, client).effects) ?? []
         let others: [Etcd.ChangeRecord] = effects.filter { !isRead($0.kv.key) }
-        keys = Set(writes.map(\.pair.key)).sorted { $0.lexicographicallyPrecedes($1) }
+        keys = Set(writes.map(\.pair.key)).sorted { $0.precedes($1) }
         authors = Self.authors(of: writes, globals.printer)
         let scope: String = WholeChange.scope(
             of: keys + effects.map(\.kv.key), preferring: prefixes)

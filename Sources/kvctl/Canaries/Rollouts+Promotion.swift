@@ -172,7 +172,7 @@ extension Rollouts {
         }
         guard changed.isEmpty else {
             let prefix = String(rawBytes: entry.rollout.prefix).shellQuoted
-            let names = changed.sorted { $0.lexicographicallyPrecedes($1) }.prefix(5)
+            let names = changed.sorted { $0.precedes($1) }.prefix(5)
                 .map { String(rawBytes: [UInt8]($0)) }
             throw CommandFailure(
                 "\(names.joined(separator: ", ")) changed since the rollout began, and promoting it would "

@@ -7,8 +7,8 @@ import MartletSettings
 enum StagedOverrides {
     /// Warns if a rollout has staged one of these keys, which the caller has written.
     static func warn(of keys: [Data], _ client: KVClient) async {
-        guard let first = keys.min(by: { $0.lexicographicallyPrecedes($1) }),
-            let last = keys.max(by: { $0.lexicographicallyPrecedes($1) })
+        guard let first = keys.min(by: { $0.precedes($1) }),
+            let last = keys.max(by: { $0.precedes($1) })
         else { return }
         await warn(
             in: .range([UInt8](first), [UInt8](last) + [0]), client, where: Set(keys).contains)

@@ -41,7 +41,7 @@ struct UnconfirmedChanges: Sendable {
     func checkNone(_ globals: GlobalOptions, where matters: (Data, Change) -> Bool)
         throws(CommandFailure)
     {
-        let first = byKey.filter(matters).min { $0.key.lexicographicallyPrecedes($1.key) }
+        let first = byKey.filter(matters).min { $0.key.precedes($1.key) }
         guard let (key, change) = first else { return }
         let commands: [String] = ["", " --revert"].map {
             globals.connection.suggestion("kvctl confirm \(LeaseText.hex(change.lease))\($0)")

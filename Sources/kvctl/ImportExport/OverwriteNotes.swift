@@ -22,7 +22,7 @@ enum OverwriteNotes {
         let ranges: [KeyRange] =
             (plan.prefix.directoryKey.map { [.key($0)] } ?? []) + [.prefix(plan.prefix.bytes)]
         var log = ChangeLog(client, ranges: ranges, keysOnly: true)
-        var origins: [Data: Origin] = [:]
+        var origins: [Data: Origin] = Dictionary(minimumCapacity: plan.changes.count)
         for change in plan.changes {
             origins[Data(change.key)] = Origin(revision: change.storedRevision)
         }
@@ -37,7 +37,7 @@ enum OverwriteNotes {
         let importer: String? = author ?? (try? client.userName())
         return plan.changes.compactMap { change in
             let key = Data(change.key)
-            let start: String = "kvctl: note: \(printer.cell(key)) was last changed by"
+            var start: String { "kvctl: note: \(printer.cell(key)) was last changed by" }
             if let record = origins[key]?.record {
                 guard !record.note.user.isEmpty, record.note.user != importer else { return nil }
                 return

@@ -46,7 +46,7 @@ struct LockQueue {
             }
         }
         var entries: [Entry] = []
-        for (lock, queue) in queues.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
+        for (lock, queue) in queues.sorted(by: { $0.key.precedes($1.key) }) {
             entries += queue.sorted { $0.createRevision < $1.createRevision }.map {
                 ($0, $0.createRevision == oldest[lock])
             }
@@ -59,7 +59,7 @@ struct LockQueue {
             }
         }
         let named: [Data] = name.last == slash ? [] : [request.key]
-        let locks: [Data] = Set(queues.keys + named).sorted { $0.lexicographicallyPrecedes($1) }
+        let locks: [Data] = Set(queues.keys + named).sorted { $0.precedes($1) }
         return LockQueue(
             entries: entries,
             blockers: locks.compactMap { lock in oldestData[lock].map { (lock.dropLast(), $0.key) }

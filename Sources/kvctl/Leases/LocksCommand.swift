@@ -134,7 +134,7 @@ struct ConsulLock {
         locks += try await client.state(of: .prefix(ConsulKeys.delays + prefix)).pairs.map {
             ConsulLock(key: Data($0.key.dropFirst(ConsulKeys.delays.count)), state: .delayed)
         }
-        return locks.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+        return locks.sorted { $0.key.precedes($1.key) }
     }
 
     private static func get(

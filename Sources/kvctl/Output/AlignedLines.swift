@@ -1,23 +1,22 @@
-import MartletClientCommand
-
 /// Rows with aligned columns and no borders.
 struct AlignedLines {
-    private var rows: [[String]] = []
+    private var rows: [[PaddedText]] = []
 
     /// Appends a row. All rows must have the same number of cells.
-    mutating func add(_ row: [String]) { rows.append(row.map(TerminalLines.escaped)) }
+    mutating func add(_ row: [String]) { rows.append(row.map(PaddedText.init)) }
 
     var text: String {
         let widths = (rows.first ?? []).indices.map { column in
-            rows.map { $0[column].count }.max() ?? 0
+            rows.lazy.map { $0[column].width }.max() ?? 0
         }
-        return rows.map { row in
-            var line = ""
-            for (column, cell) in row.enumerated() {
-                line += cell + String(repeating: " ", count: widths[column] - cell.count + 2)
+        var bytes: [UInt8] = []
+        for row in rows {
+            for (cell, width) in zip(row, widths) {
+                cell.append(left: 0, right: width - cell.width + 2, to: &bytes)
             }
-            while line.last == " " { line.removeLast() }
-            return line + "\n"
-        }.joined()
+            while bytes.last == UInt8(ascii: " ") { bytes.removeLast() }
+            bytes.append(UInt8(ascii: "\n"))
+        }
+        return String(decoding: bytes, as: UTF8.self)
     }
 }

@@ -2,6 +2,7 @@ import FoundationEssentials
 import KVClient
 import MartletClientCommand
 import MartletJSONCoding
+import MartletLineDiff
 import MartletTextDecoding
 
 /// Formats responses in the selected output format. Commands write the result.
@@ -55,11 +56,13 @@ struct Printer {
     /// A cell of a table, which may have several lines.
     func block(_ data: Data) -> String {
         guard data.withUnsafeBytes(showsAsText) else { return cell(data) }
-        var lines = data.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
-        // Drop the trailing newline, and the CR of Windows line endings.
-        if lines.count > 1, lines.last?.isEmpty == true { lines.removeLast() }
-        return lines.map { cell($0.last == UInt8(ascii: "\r") ? $0.dropLast() : $0) }
-            .joined(separator: "\n")
+        let lines = TextLines(data.withUnsafeBytes { Array($0) })
+        return (0..<lines.count).map { index in
+            // Drop the CR of Windows line endings.
+            let line: ArraySlice<UInt8> = lines[index]
+            return line.dropLast(line.last == UInt8(ascii: "\r") ? 1 : 0)
+                .withUnsafeBytes(cell(buffer:))
+        }.joined(separator: "\n")
     }
 
     static func hexByte(_ byte: UInt8) -> String {

@@ -2,56 +2,54 @@ import MartletClientCommand
 
 /// A table with borders, as etcdctl draws it. A cell may have several lines.
 struct Table {
-    private let header: [String]
-    /// Indexed by row, column and line.
-    private var rows: [[[String]]] = []
+    private let header: [PaddedText]
+    /// Indexed by line and column.
+    private var lines: [[PaddedText]] = []
 
     init(_ header: [String]) {
-        self.header = header.map(TerminalLines.escaped)
+        self.header = header.map(PaddedText.init)
     }
 
     mutating func add(_ row: [String]) {
         precondition(row.count == header.count, "a row needs one cell per column")
-        rows.append(
-            row.map {
-                TerminalLines.split($0).map(TerminalLines.escaped)
-            })
+        let cells: [[String]] = row.map(TerminalLines.split)
+        for number in 0..<(cells.lazy.map(\.count).max() ?? 0) {
+            lines.append(cells.map { PaddedText(number < $0.count ? $0[number] : "") })
+        }
     }
 
     var text: String {
-        var widths = header.map(\.count)
-        for row in rows {
-            for (column, lines) in row.enumerated() {
-                widths[column] = max(widths[column], lines.map(\.count).max() ?? 0)
-            }
+        var widths = header.map(\.width)
+        for line in lines {
+            for column in line.indices { widths[column] = max(widths[column], line[column].width) }
         }
-        let border = "+" + widths.map { String(repeating: "-", count: $0 + 2) + "+" }.joined()
-        var lines = [border, Self.line(header, widths, isCentred: true), border]
-        for row in rows {
-            for number in 0..<(row.map(\.count).max() ?? 0) {
-                let cells = row.map { number < $0.count ? $0[number] : "" }
-                lines.append(Self.line(cells, widths, isCentred: false))
-            }
-        }
-        lines.append(border)
-        return lines.joined(separator: "\n") + "\n"
+        let border: String =
+            "+" + widths.map { String(repeating: "-", count: $0 + 2) + "+" }.joined() + "\n"
+        var bytes: [UInt8] = Array(border.utf8)
+        Self.append(header, widths, isCentred: true, to: &bytes)
+        bytes += border.utf8
+        for line in lines { Self.append(line, widths, isCentred: false, to: &bytes) }
+        bytes += border.utf8
+        return String(decoding: bytes, as: UTF8.self)
     }
 
-    private static func line(_ cells: [String], _ widths: [Int], isCentred: Bool) -> String {
-        var line = "|"
+    private static func append(
+        _ cells: [PaddedText], _ widths: [Int], isCentred: Bool, to out: inout [UInt8]
+    ) {
+        out.append(UInt8(ascii: "|"))
         for (cell, width) in zip(cells, widths) {
-            let space = width - cell.count
+            let space = width - cell.width
             let left =
                 if isCentred {
                     space / 2
-                } else if Double(cell) != nil && !cell.isEmpty {
+                } else if space > 0, !cell.text.isEmpty, Double(cell.text) != nil {
                     space
                 } else {
                     0
                 }
-            line += " " + String(repeating: " ", count: left) + cell
-            line += String(repeating: " ", count: space - left) + " |"
+            cell.append(left: left + 1, right: space - left + 1, to: &out)
+            out.append(UInt8(ascii: "|"))
         }
-        return line
+        out.append(UInt8(ascii: "\n"))
     }
 }

@@ -44,7 +44,7 @@ struct ValueComparison {
             guard error.kind == .refused(.permissionDenied) else { throw error }
             answer = Difference(doubt: "you may not read its keys")
         }
-        answer.keys.sort { $0.lexicographicallyPrecedes($1) }
+        answer.keys.sort { $0.precedes($1) }
         answers[question] = answer
         return answer
     }

@@ -86,7 +86,7 @@ struct ChangeReader {
         }
         for record in change.records { counts[record.kv.key] = nil }
         return counts.filter { $0.value >= RetainedVersions.allowed.lowerBound }.keys
-            .sorted { $0.lexicographicallyPrecedes($1) }
+            .sorted { $0.precedes($1) }
     }
 
     // MARK: - The change history
@@ -170,7 +170,7 @@ struct ChangeReader {
                 "the change history lacks all or part of revision \(revision), and you may not read "
                     + "the whole prefix, so nothing was reverted; name a prefix that you may read")
         }
-        return events.sorted { $0.kv.key.lexicographicallyPrecedes($1.kv.key) }.map { event in
+        return events.sorted { $0.kv.key.precedes($1.kv.key) }.map { event in
             var record = Etcd.ChangeRecord()
             record.kv = event.kv
             if event.hasPrevKv { record.prevKv = event.prevKv }

@@ -25,7 +25,7 @@ struct StoredChange: Equatable {
 
     /// One record for each key, from its value before the change to that after it.
     var effects: [Etcd.ChangeRecord] {
-        var byKey: [Data: Etcd.ChangeRecord] = [:]
+        var byKey: [Data: Etcd.ChangeRecord] = Dictionary(minimumCapacity: records.count)
         for var record in records {
             let isCreation: Bool = record.kv.version == 1
             if let newer = byKey[record.kv.key] { record.kv = newer.kv }
@@ -33,7 +33,7 @@ struct StoredChange: Equatable {
             if isCreation { record.kv.version = 1 }
             byKey[record.kv.key] = isTransient ? nil : record
         }
-        return byKey.values.sorted { $0.kv.key.lexicographicallyPrecedes($1.kv.key) }
+        return byKey.sorted { $0.key.precedes($1.key) }.map(\.value)
     }
 
     func summary(_ printer: Printer) -> String {

@@ -81,7 +81,7 @@ enum WrittenValues {
                 let stored: [Data: Etcd.KeyValue] = try await client.pairs(of: batch.map(\.key))
                 keys += batch.filter { stored[$0.key]?.value != $0.value }.map(\.key)
             }
-            return keys.sorted { $0.lexicographicallyPrecedes($1) }
+            return keys.sorted { $0.precedes($1) }
         case .deleted(let range):
             var request: Etcd.RangeRequest = .keys(range)
             request.keysOnly = true

@@ -35,7 +35,7 @@ struct KeyTracker {
             events.append(event)
         }
         events.sort { $0.kv.modRevision < $1.kv.modRevision }
-        for key in vanished.keys.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
+        for key in vanished.keys.sorted(by: { $0.precedes($1) }) {
             fingerprints[key] = nil
             var event = Etcd.Event()
             event.type = .delete
