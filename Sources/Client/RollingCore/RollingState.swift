@@ -33,7 +33,7 @@ package struct RollingState<Values: ProgramValues> {
         /// Nil if the outcome is unknown.
         case written(isCommitted: Bool?)
         case registered(Bool)
-        /// How many instances the program's service can do without, if that is a further limit.
+        /// The other instances that its service has in service, if that limits the turns.
         case spare(Int?)
     }
 
@@ -404,8 +404,9 @@ package struct RollingState<Values: ProgramValues> {
         application.skip > program.target.version.changedAt
     }
 
-    private func turnLimit(_ program: Program) -> Int {
-        skips(program) ? maxUnavailable : min(maxUnavailable, spare ?? .max)
+    /// Whether so many turns and its own would leave its service without an instance.
+    private func emptiesService(_ program: Program, besides turns: Int) -> Bool {
+        !skips(program) && turns >= spare ?? .max
     }
 
     /// The unready and missing instances that count against the limit (rules 1 and 6).
@@ -423,11 +424,11 @@ package struct RollingState<Values: ProgramValues> {
 
     private func mayClaim(_ program: Program) -> Bool {
         guard let place = placeInQueue(program), !awaitsFirstInstance(program) else { return false }
-        let unavailable: Int =
-            application.turnCount(before: (place, id))
-            + unreadyCount(program, isLastAvailable: !othersServe)
+        let turns: Int = application.turnCount(before: (place, id))
+        let unavailable: Int = turns + unreadyCount(program, isLastAvailable: !othersServe)
+        if program.isReady, emptiesService(program, besides: turns) { return false }
         // A holder that is stuck with the older change takes nothing out of service (rule 7).
-        return !program.isReady || unavailable < turnLimit(program)
+        return !program.isReady || unavailable < maxUnavailable
     }
 
     // MARK: - The registration
@@ -504,15 +505,15 @@ package struct RollingState<Values: ProgramValues> {
                 : "no instance is healthy, and one was lost with the new values"
         }
         // An instance that has a turn is about to be available again.
+        if case .waiting = turn, emptiesService(program, besides: 0),
+            !others.contains(where: { $0.hasTurn && $0.waitingSince == nil })
+        {
+            return "an operator has taken the other instances out of service"
+        }
         let staysLast: Bool = others.allSatisfy(\.isUnready)
         guard case .waiting = turn,
-            unreadyCount(program, isLastAvailable: staysLast) >= turnLimit(program)
+            unreadyCount(program, isLastAvailable: staysLast) >= maxUnavailable
         else { return nil }
-        if turnLimit(program) < maxUnavailable, !others.contains(where: \.isUnready) {
-            // An instance that is back from its turn may not be in service yet.
-            return others.contains { $0.hasTurn && $0.waitingSince == nil }
-                ? nil : "an operator has taken the other instances out of service"
-        }
         if others.contains(where: \.isUnready) { return "waiting for unready instances" }
         return vacancies.includesTurn(at: program.now)
             ? "waiting for an instance that left during its turn"

@@ -134,8 +134,8 @@ actor ServiceDrain: ProgramRegistration {
         drainedAt = .now
     }
 
-    /// The other instances that are in service, or only out for their turns. Nil unless an operator
-    /// has taken one out, whose program the application still counts as available.
+    /// The other instances that are in service. Nil unless an operator has taken one out, whose
+    /// program the application still counts as available.
     func spareCount() async throws -> Int? {
         guard let (service, ids) = try await lookUp() else { return nil }
         let (own, others) = (
@@ -145,10 +145,7 @@ actor ServiceDrain: ProgramRegistration {
         guard own.contains(where: \.status.isInService),
             others.contains(where: Self.isInMaintenance)
         else { return nil }
-        let spare: [ServiceInstance] = others.filter {
-            !Self.isInMaintenance($0) && ($0.status.isInService || $0.override.drainReason != nil)
-        }
-        return Set(spare.map(\.id)).count
+        return Set(others.filter(\.status.isInService).map(\.id)).count
     }
 
     private static func isInMaintenance(_ instance: ServiceInstance) -> Bool {

@@ -38,6 +38,19 @@ extension ImportSource {
                 })
         }
 
+        /// Only an import of all keys copies the marks.
+        func noteLostMarks(of source: ImportSource, _ client: KVClient) async {
+            guard !prefix.bytes.isEmpty, let own = try? await client.secretMarks(),
+                let entry = source.entries.first(where: {
+                    marks.cover(prefix.bytes + $0.key.dropFirst(source.destination.bytes.count))
+                        && !own.cover($0.key)
+                })
+            else { return }
+            Output.note(
+                "kvctl: warning: \(String(rawBytes: entry.key).shellQuoted) is secret in the backup, "
+                    + "but not in this store; to mark it, see kvctl help rules set")
+        }
+
         private static func pairs(in range: KeyRange, of view: StoreView) throws -> [Etcd.KeyValue]
         {
             let selection: Etcd.RangeRequest = .keys(range)

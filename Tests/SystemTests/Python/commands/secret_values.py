@@ -154,6 +154,7 @@ def lasting_marks(martlet):
     for source in "--prefix /shop/", "--from-prefix /shop/ --prefix /copy/", "--all":
         line = f"import --from-backup backup.snap {source} --dry-run --diff"
         assert not reveals(kvctl(martlet, line)) and reveals(kvctl(martlet, f"{line} --show-values")), line
+        assert ("is secret in the backup" in kvctl(martlet, line)) == (source != "--all"), line
     kvctl(martlet, "import --from-backup backup.snap --all")
     assert not reveals(kvctl(martlet, "history /shop/pin"))
 
