@@ -150,7 +150,8 @@ extension RolloutCommand {
             if plan.unchangedCount == 0 { await SlashHint.note(for: rollout.prefix, client) }
             // Only the file with a directory's own value has a key outside the prefix.
             if let other = plan.changes.first(where: { !$0.key.starts(with: rollout.prefix) }),
-                case .file(_, let path)? = other.content
+                case .file(_, let path)? = source.entries.first(where: { $0.key == other.key })?
+                    .content
             {
                 let key = String(rawBytes: other.key)
                 throw CommandFailure(

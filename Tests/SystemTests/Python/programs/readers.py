@@ -213,12 +213,16 @@ def drains(martlet: Martlet) -> None:
     assert status() == "passing"
     kvctl(martlet, "service resume web other")
     assert result_of(martlet, "wait")[0] == 0
-    kvctl(martlet, """put /services/web/other '{"address": "127.0.0.1", "port": 2, "status": "maintenance"}'""")
+    kvctl(martlet, "del /services/web/other")
+    define(martlet, "node/services/other.json",
+           {"service": {"name": "web", "id": "other", "port": 2, "maintenance": True}})
+    assert wait_for(lambda: "maintenance" in kvctl(martlet, "service show web"))
     background(martlet, "wait", f"put /shop/v 7 {WAIT}")
     assert wait_for(lambda: "STALLED: an operator has taken" in kvctl(martlet, "rollout status --app web"))
     kvctl(martlet, "rollout retry --app web --skip-unready")
     assert result_of(martlet, "wait")[0] == 0
-    kvctl(martlet, "del /services/web/other")
+    Path("node/services/other.json").unlink()
+    assert wait_for(lambda: "other" not in kvctl(martlet, "service show web"))
 
     Path("5.slow").touch()
     kvctl(martlet, "put /shop/v 5")
