@@ -265,7 +265,7 @@ let package = Package(
                 "MartletConfigDocuments", "MartletConsulRecords", "MartletFileAccess",
                 "MartletFilePlanning", "MartletGoTemplate", "MartletHTTP1Client", "MartletHTTP2",
                 "MartletIPAddresses", "MartletJSONCoding", "MartletProbing",
-                "MartletSecureTransport", "MartletServiceProcess", "MartletSettings",
+                "MartletServiceProcess", "MartletSettings",
                 "MartletSocketTransport", "MartletTemplateFunctions", "MartletTextDecoding",
                 "MartletYAMLParsing", "NIOCore", "NIOHTTP1", "NIOPosix", "Subprocess",
                 "SystemPackage",

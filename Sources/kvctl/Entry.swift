@@ -57,6 +57,10 @@ enum Entry {
             Output.write(Examples.text)
             return ExitStatus.success
         }
+        if arguments == HelpLayout.globalOptionsRequest {
+            Output.write(HelpLayout.globalOptions + "\n")
+            return ExitStatus.success
+        }
         if arguments[0] == CompletionScript.request {
             return await NameCompletion.run(Array(arguments.dropFirst()))
         }
@@ -93,8 +97,9 @@ enum Entry {
                 Output.printError(lines: failure.lines, as: .error)
                 return failure.status
             }
-            Output.write(
-                (CompletionScript.addingNames(to: text) ?? HelpLayout.ownOptionsFirst(text)) + "\n")
+            let help: String =
+                arguments.contains("-h") ? HelpLayout.brief(text) : HelpLayout.full(text)
+            Output.write((CompletionScript.addingNames(to: text) ?? help) + "\n")
             return ExitStatus.success
         case .validationFailure:
             let failure: CommandFailure = .usage(error, of: KVCtl.self, arguments: arguments)

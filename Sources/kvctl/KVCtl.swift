@@ -7,8 +7,10 @@ struct KVCtl: AsyncParsableCommand {
         commandName: "kvctl",
         abstract: "Command-line client for Martlet and other etcd v3 servers.",
         discussion: """
-            Flags and output follow etcdctl, but a write that looks like a mistake is refused. Run `kvctl` for examples and `kvctl help COMMAND` for \
-            details. Select servers with --endpoints, MARTLET_ENDPOINTS or ETCDCTL_ENDPOINTS.
+            Flags and output follow etcdctl, but a write that looks like a mistake is refused. Run \
+            `kvctl COMMAND -h` for examples, `kvctl help COMMAND` for details, and `kvctl help \
+            options` for the options of every command. Select servers with --endpoints, \
+            MARTLET_ENDPOINTS or ETCDCTL_ENDPOINTS.
 
             With -w json, every command prints one JSON document on stdout, or one per line if it \
             streams. Notes and errors go to stderr. A command that kvctl runs keeps its own output. \
@@ -82,7 +84,7 @@ enum Examples {
           kvctl doctor                                    diagnose problems and suggest fixes
           kvctl top                                       show which clients cause the load
 
-        kvctl --help lists all commands, flags and exit codes.
+        kvctl --help lists all commands and exit codes, and kvctl help options the global flags.
 
         """
 }

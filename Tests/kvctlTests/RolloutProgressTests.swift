@@ -33,6 +33,20 @@ struct RolloutProgressTests {
         #expect(progress(["web/c/": status]).isComplete == isComplete)
     }
 
+    @Test("a subscriber is pending while any of its processes is")
+    func copies() {
+        let done = #"{"revision":10,"inRollout":true,"rollouts":[11],"reader":"#
+        let first = ["a/c/ (#1)": done + ##""#1"}"##]
+        var waiting = progress(
+            first.merging(["a/c/ (#2)": ##"{"revision":9,"reader":"#2"}"##]) { $1 })
+        #expect(!waiting.isComplete && waiting.applied.isEmpty && waiting.selectedCount == 1)
+        // A restart gives the process another ID.
+        let earlier = exchange(
+            &waiting, with: progress(first.merging(["a/c/ (#3)": done + ##""#3"}"##]) { $1 }))
+        waiting.keepPending(of: earlier)
+        #expect(waiting.isComplete)
+    }
+
     @Test("unread values keep a canary pending, and so does a status without rollouts")
     func unread() {
         let done: String = #"{"revision":10,"inRollout":true,"rollouts":[11]}"#

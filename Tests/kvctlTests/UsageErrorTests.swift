@@ -54,18 +54,6 @@ struct UsageErrorTests {
         #expect(try failure(line).lines[0].hasSuffix(advice))
     }
 
-    @Test("the help lists a command's own options first, and the others under headings")
-    func headings() {
-        let original = KVCtl.helpMessage(for: RunCommand.self)
-        let help = HelpLayout.ownOptionsFirst(original)
-        let headings = help.split(separator: "\n").filter { $0.hasSuffix("OPTIONS:") }
-        let groups = [
-            "", "ROLLING CHANGE ", "DELIVERY ", "REGISTRATION ", "OUTPUT ", "CONNECTION ",
-        ]
-        #expect(headings.map(String.init) == groups.map { $0 + "OPTIONS:" })
-        #expect(help.count == original.count)
-    }
-
     @Test("a parser error starts in lower case and has no usage summary")
     func parserError() throws {
         let lines = try failure("lease grant soon").lines

@@ -85,8 +85,10 @@ def is_change_stopped(view: View) -> bool:
 
 
 def _report(keys: Keys, subscriber: str, prefix: str) -> Key | None:
-    key = f"martlet/instances/{subscriber}/{prefix}"
-    return keys.get(key) or keys.get(f"{key} (templates)")
+    """The latest one, because the status of a killed process stays until its lease expires."""
+    reports = _under(keys, f"martlet/instances/{subscriber}/{prefix} (")
+    own = [key for reader, key in reports.items() if not reader.startswith("Consul")]
+    return max(own, key=lambda key: key.modified, default=None)
 
 
 def _reports_newest(keys: Keys, subscriber: str, prefix: str) -> bool:

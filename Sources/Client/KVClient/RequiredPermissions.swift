@@ -72,12 +72,10 @@ enum RequiredPermissions {
         }
     }
 
-    /// A subscriber's status, `martlet/instances/NAME/RANGE`, is a statement about its range.
+    /// A subscriber's status is a statement about its range.
     private static func needs(ofStatus key: Data) -> [String] {
-        guard key.starts(with: ReservedKeys.instances) else { return [] }
-        let path: Data = key.dropFirst(ReservedKeys.instances.count)
-        let range: Data = path.drop { $0 != UInt8(ascii: "/") }.dropFirst()
-        return ["read permission on \(quoted(range))"]
+        guard let status = StatusKey(ArraySlice(key)) else { return [] }
+        return ["read permission on \(quoted(Data(status.labelWithoutReader)))"]
     }
 
     private static func describe(_ access: String, _ key: Data, _ end: Data) -> String {

@@ -27,7 +27,7 @@ actor CrashLoopGuard {
     /// Call this before the program gets the values.
     func recordStart(with staged: StagedKeys) async throws(KVClientError) {
         guard !staged.changed.isEmpty else { return }
-        let prefix: [UInt8] = await reports.key + " (starts with \(staged.rollouts))/".utf8
+        let prefix: [UInt8] = await reports.keyPrefix + " (starts with \(staged.rollouts))/".utf8
         let crashes: Int64 = min(try await client.delete(.prefix(prefix)), Self.crashLimit)
         let lease: Int64 = try await client.leaseGrant(ttlSeconds: Self.ttlSeconds).id
         start = (staged.rollouts, lease, crashes)

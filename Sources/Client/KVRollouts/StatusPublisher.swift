@@ -9,8 +9,6 @@ package final class StatusPublisher: Sendable {
         /// Nil without a status.
         var running: (keys: KeyReconciler, task: Task<Void, Never>)?
         var statuses: Set<[UInt8]> = []
-        /// Those of them that report a failure.
-        var failures: Set<[UInt8]> = []
         /// The lease that has lost a status by a deletion.
         var thinnedLease: Int64 = 0
     }
@@ -29,7 +27,7 @@ package final class StatusPublisher: Sendable {
     /// Creates a publisher for any number of the subscriber's statuses.
     package init(_ client: KVClient, of subscriber: Subscriber) {
         self.client = client
-        range = .prefix(ReservedKeys.instances + Array("\(subscriber.name)/".utf8))
+        range = .prefix(StatusKey.bytes(name: subscriber.name, label: ""))
     }
 
     deinit { state.withLock { $0.running?.task.cancel() } }
@@ -39,8 +37,6 @@ package final class StatusPublisher: Sendable {
         state.withLock { state in
             if state.running == nil { state.running = start(watching: range ?? .key(status.key)) }
             state.statuses.insert(status.key)
-            state.failures.remove(status.key)
-            if !status.failureReason.isEmpty { state.failures.insert(status.key) }
             state.running?.keys.declare([
                 (status.key, KeyDeclaration(status.stored, isAuxiliary: true))
             ])
@@ -62,7 +58,6 @@ package final class StatusPublisher: Sendable {
     /// Removes a status. The last one takes the lease with it.
     func remove(_ key: [UInt8]) async {
         let removal = state.withLock { state -> (KeyReconciler, Task<Void, Never>)? in
-            state.failures.remove(key)
             guard let (keys, task) = state.running, state.statuses.remove(key) != nil else {
                 return nil
             }
@@ -98,25 +93,16 @@ package final class StatusPublisher: Sendable {
     private func start(watching range: KeyRange) -> (KeyReconciler, Task<Void, Never>) {
         let keys = KeyReconciler(
             client, ttlSeconds: SubscriberStatusReporter.ttlSeconds, isManaged: nil)
-        let hasFailed: @Sendable ([UInt8]) -> Bool = { [weak self] key in
-            self?.state.withLock { $0.failures.contains(key) } ?? false
-        }
         let task = Task { [client] in
-            async let _ = Self.repair(range, keys, client, hasFailed)
+            async let _ = Self.repair(range, keys, client)
             await keys.run()
         }
         return (keys, task)
     }
 
-    /// Two copies of a subscriber share a key, which ends with the lease of its last writer. The
-    /// other copy then writes it again, as it does if a success has replaced its failure. Read
-    /// permission is optional, so a denial is not retried.
-    private static func repair(
-        _ range: KeyRange, _ keys: KeyReconciler, _ client: KVClient,
-        _ hasFailed: @Sendable ([UInt8]) -> Bool
-    )
-        async
-    {
+    /// Writes a status again if another client deletes it. Read permission is optional, so a denial
+    /// is not retried.
+    private static func repair(_ range: KeyRange, _ keys: KeyReconciler, _ client: KVClient) async {
         guard await keys.firstStatus(where: { $0.writeCount > 0 }) != nil else { return }
         var updates = client.follow(range).makeAsyncIterator()
         while let update = try? await updates.next() {
@@ -127,18 +113,7 @@ package final class StatusPublisher: Sendable {
                     keys.observe(update)
                 }
             case .changes(let events, let revision):
-                let losses: [Etcd.Event] = events.compactMap { event in
-                    guard event.type == .put else { return event }
-                    guard event.kv.lease != keys.status.lease, hasFailed(Array(event.kv.key)),
-                        SubscriberStatus(event.kv)?.failureReason.isEmpty == true
-                    else { return nil }
-                    return .with {
-                        $0.type = .delete
-                        $0.kv.key = event.kv.key
-                        $0.kv.modRevision = event.kv.modRevision
-                    }
-                }
-                keys.observe(.changes(losses, revision: revision))
+                keys.observe(.changes(events.filter { $0.type == .delete }, revision: revision))
             case .interrupted, .resumed: break
             }
         }

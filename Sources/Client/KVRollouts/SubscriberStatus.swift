@@ -24,6 +24,9 @@ public struct SubscriberStatus: Equatable, Sendable {
     /// Distinguishes readers of one range under one name, such as an agent's templates and its
     /// Consul clients. Usually empty.
     package var reader: String = ""
+    /// Distinguishes the processes that share a name, so that one's success cannot hide another's
+    /// failure. It is empty for an agent, and in 0.10.0.
+    var process: String = ""
     /// Whether `range` is known to be one key.
     package var isKey: Bool = false
     /// The record revisions of the rollouts that it has applied.
@@ -46,10 +49,11 @@ public struct SubscriberStatus: Equatable, Sendable {
     /// Whether it has neither applied nor rejected any values yet.
     package var isStarting: Bool { revision == 0 && !isInRollout && failureReason.isEmpty }
 
-    /// The range, followed by the reader if there is one.
-    package var label: String { range + readerSuffix }
+    /// The range, followed by the reader if there is one. It is the same in every process.
+    package var label: String { range + StatusKey.suffix(reader: reader) }
 
-    private var readerSuffix: String { reader.isEmpty ? "" : " (\(reader))" }
+    /// The reader and the process are stored as one, which is all that 0.10.0 removes from a label.
+    private var storedReader: String { process.isEmpty ? reader : "\(reader)#\(process)" }
 
     /// Whether the subscriber reads a key.
     package func reads(_ key: some Collection<UInt8>) -> Bool {
@@ -76,7 +80,8 @@ public struct SubscriberStatus: Equatable, Sendable {
 
     /// The key that stores the status.
     var key: [UInt8] {
-        ReservedKeys.instances + Array("\(subscriber.name)/\(label)".utf8)
+        StatusKey.bytes(
+            name: subscriber.name, label: range + StatusKey.suffix(reader: storedReader))
     }
 
     var stored: [UInt8] {
@@ -98,7 +103,7 @@ public struct SubscriberStatus: Equatable, Sendable {
         if isIdle { members.append(("idle", .bool(true))) }
         if isInApplication { members.append(("inApp", .bool(true))) }
         if isKey { members.append(("isKey", .bool(true))) }
-        if !reader.isEmpty { members.append(("reader", .string(reader))) }
+        if !storedReader.isEmpty { members.append(("reader", .string(storedReader))) }
         if !failureReason.isEmpty { members.append(("refusal", .string(failureReason))) }
         if !obstacle.isEmpty { members.append(("obstacle", .string(obstacle))) }
         if triedRevision > 0 { members.append(("tried", .integer(triedRevision))) }
@@ -119,12 +124,10 @@ public struct SubscriberStatus: Equatable, Sendable {
     /// `JSONDecoder` would hash the names before `String(untrusted:)` sees them, so one subscriber
     /// could stall every reader.
     public init?(_ pair: Etcd.KeyValue) {
-        guard pair.key.starts(with: ReservedKeys.instances) else { return nil }
-        let name = String(untrusted: pair.key.dropFirst(ReservedKeys.instances.count))
-        guard let slash = name.firstIndex(of: "/") else { return nil }
+        guard let key = StatusKey(ArraySlice(pair.key)) else { return nil }
         self.init(
-            subscriber: Subscriber(name: String(name[..<slash])),
-            range: String(name[name.index(after: slash)...]))
+            subscriber: Subscriber(name: String(untrusted: key.name)),
+            range: String(untrusted: key.label))
         var report = self
         var reader = JSONReader([UInt8](pair.value), maxDepth: 8)
         do throws(JSONReader.ParseError) {
@@ -139,7 +142,9 @@ public struct SubscriberStatus: Equatable, Sendable {
                 case "inRollout": report.isInRollout = try reader.readBool()
                 case "isKey": report.isKey = try reader.readBool()
                 case "reader":
-                    report.reader = String(untrusted: try reader.readString())
+                    let text = String(untrusted: try reader.readString())
+                    report.reader = String(text.prefix { $0 != "#" })
+                    report.process = String(text.dropFirst(report.reader.count + 1))
                 case "rollouts": report.appliedRollouts = try Self.readRevisions(&reader)
                 case "unaffectedBy": report.unaffectedBy = try Self.readRevisions(&reader)
                 case "unread": report.unreadRollouts = try Self.readRevisions(&reader)
@@ -166,7 +171,8 @@ public struct SubscriberStatus: Equatable, Sendable {
         self = report
         // 0.10.0 does not say which revision has failed. It is at most that of the report.
         if triedRevision == 0, !failureReason.isEmpty { triedRevision = pair.modRevision }
-        if range.hasSuffix(readerSuffix) { range.removeLast(readerSuffix.count) }
+        let suffix: String = StatusKey.suffix(reader: storedReader)
+        if range.hasSuffix(suffix) { range.removeLast(suffix.count) }
     }
 
     private static func readRevisions(_ reader: inout JSONReader) throws(JSONReader.ParseError)

@@ -1,3 +1,4 @@
+import EtcdWire
 import KVClient
 import Synchronization
 
@@ -56,10 +57,13 @@ public actor SubscriberStatusReporter {
     public init(_ client: KVClient, of subscriber: Subscriber, range: String) {
         self.client = client
         publisher = StatusPublisher(client)
-        report = SubscriberStatus(subscriber: subscriber, range: range)
+        var status = SubscriberStatus(subscriber: subscriber, range: range)
+        status.process = String(UInt32.random(in: 0x1000_0000...UInt32.max), radix: 16)
+        report = status
     }
 
-    /// Creates a reporter for one of several ranges or readers under the subscriber's name.
+    /// Creates a reporter for one of an agent's ranges and readers. A node's name identifies its
+    /// agent, so the status of a restarted agent replaces its predecessor's.
     package init(
         _ client: KVClient, of subscriber: Subscriber, range: String, isKey: Bool = false,
         reader: String = "", publisher: StatusPublisher
@@ -90,8 +94,10 @@ public actor SubscriberStatusReporter {
         refresh()
     }
 
-    /// The key of the status.
-    package var key: [UInt8] { report.key }
+    /// The start of the status's key, which is the same in every process.
+    package var keyPrefix: [UInt8] {
+        StatusKey.bytes(name: report.subscriber.name, label: report.label)
+    }
 
     /// The next report or `refresh` publishes the result.
     package nonisolated func describeProgram(_ update: @Sendable (inout Program) -> Void) {

@@ -5,44 +5,79 @@ package struct Application: Sendable {
     package typealias Prefix = Data
 
     /// An instance's status, on its lease. An unreadable one has no optional fields.
+    ///
+    /// This is a stored format, which instances of the previous release and the web UI also read. The
+    /// property names are its JSON names, so none can be renamed, and a new one must be optional.
+    /// An optional flag is true or absent.
     package struct Instance: Codable, Equatable, Sendable {
-        /// An instance is `updating` while it has a turn.
+        /// Where an instance stands with respect to the newest values.
         package enum State: String, Codable, Sendable {
-            case starting, ready, unready, waiting, updating, stopped
+            /// Its program runs the newest values, but has not stayed ready for long enough, or its
+            /// registration has yet to return to service.
+            case starting
+            /// Its program runs the newest values, and serves. A change is finished when all
+            /// instances are in this state.
+            case ready
+            /// Its program does not serve, for another reason than a turn. It counts against
+            /// `--max-unavailable`, and can therefore stall a change.
+            case unready
+            /// Its program runs older values, and the instance waits for a turn.
+            case waiting
+            /// It has a turn, from the claim until the new values have a verdict. If its lease ends
+            /// meanwhile, the turn is lost, which may count against the values.
+            case updating
+            /// The newest values have failed here or on another instance, so its program keeps the
+            /// previous ones. Users see this state as "held".
+            case stopped
         }
 
+        /// The name of `--as`, or the host and process ID. Instances can share a name; the random ID
+        /// in the key identifies one.
         package var name: String
         package var state: State
-        /// Whether it is ready and registered.
+        /// Whether it is ready and registered, so that clients reach it. This is independent of the
+        /// values: a `waiting` or `stopped` instance usually serves.
         package var available: Bool = false
-        /// The revision at which the running values last changed.
+        /// The revision at which the running values last changed. Instances that run equal values
+        /// can have different revisions.
         package var revision: Int64 = 0
-        /// The revision of the probe that this status answers.
+        /// The `barrier` that this status answers, or 0 until the instance has read its values at
+        /// that revision. A wait ignores earlier statuses, which may not know of its write.
         package var probe: Int64 = 0
-        /// The failure that applies to its newest values.
+        /// The failure that applies to its newest values, which is its own or the application's. The
+        /// stored `Failure` is over once its readers no longer report it here.
         package var reason: String?
+        /// The prefixes that it reads. Without them, the others assume that it reads every key.
         package var prefixes: [Prefix]?
-        /// The revision at which it last read them.
+        /// The revision at which it last read them. If the instance is `ready`, its values are
+        /// current as of this revision, which may be far above `revision`.
         package var seen: Int64?
-        /// Its place in the queue for a turn.
+        /// Its place in the queue for a turn. A lower one goes first, and the ID breaks a tie.
         var waitingSince: Int64?
-        /// True while it is starting or sick.
+        /// True while its program is starting or fails its check. Such an instance is already out of
+        /// service, so its restart does not count as a turn.
         var unhealthy: Bool?
-        /// True while it keeps its values because of a `SuspectedOutage`.
+        /// True while it keeps its values because of a `SuspectedOutage`. Instances in this state
+        /// take the previous values in the order of their IDs.
         var failing: Bool?
-        /// As in `Vacancies`. The instances that wait may be too new to have seen those losses.
+        /// If it has seen turns being lost again and again, the revision of the last loss; see
+        /// `Vacancies`. The instances that wait may be too new to have seen those losses.
         var repeatedLoss: Int64?
-        /// True while it is alone, and waits for an instance that has left; see `Vacancies`.
+        /// True while it is alone, and waits for an instance that has left. A newcomer then knows
+        /// that it replaces the one that has left, and not this one; see `Vacancies`.
         var awaitsReplacement: Bool?
-        /// True while the newest values cannot be read.
+        /// True while the newest values are invalid, so that no program has been started with them.
         package var invalid: Bool?
-        /// As in `Failure`, if the newest values have failed here.
+        /// If the newest values have failed here, the keys that it does not read. The advice to undo
+        /// does not blame those.
         package var ignored: [Data]?
-        /// What its change waits for, if that is not just another instance's turn.
+        /// What its change waits for, if that is not just another instance's turn. The status and the
+        /// alerts show such a change as stalled.
         package var stall: String?
-        /// Its program's last failure, until it has proven a later change.
+        /// Its program's last failure, until it has proven a later change. It is only displayed.
         package var lastFailure: String?
-        /// The `stagedRevisions` of the values that it runs.
+        /// The `stagedRevisions` of the values that it runs. Once the instance is `ready`, a new one
+        /// may start with those staged values.
         var staged: [Int64]?
 
         package init(name: String, state: State, prefixes: [Prefix]? = nil) {
@@ -129,8 +164,9 @@ package struct Application: Sendable {
     package var proven: [Prefix: (record: Proven, written: Int64)] = [:]
     package var failure: Failure?
     package var failureWritten: Int64 = 0
-    /// Writing the probe makes every instance read its values again, and confirm that.
-    package var probe: Int64 = 0
+    /// The revision of a wait's barrier key. Writing that key makes every instance read its values
+    /// again, and confirm that.
+    package var barrier: Int64 = 0
     package var retry: Int64 = 0
     /// Changes before this revision do not wait for unready instances.
     package var skip: Int64 = 0
@@ -264,10 +300,10 @@ package struct Application: Sendable {
         instances.values.contains { $0.status.stall != nil && $0.status.waitingSince != nil }
     }
 
-    /// The outcome of the changes before a probe; nil while it is open.
-    package func outcome(ofProbe written: Int64) -> Outcome? {
-        // A restore from a backup has removed the probe, and perhaps the change.
-        guard probe >= written else { return .aborted }
+    /// The outcome of the changes before a barrier; nil while it is open.
+    package func outcome(ofBarrier written: Int64) -> Outcome? {
+        // A restore from a backup has removed the barrier, and perhaps the change.
+        guard barrier >= written else { return .aborted }
         let answers: [Instance] = statuses.filter { $0.probe >= written }
         let held: [Instance] = answers.filter { $0.reason != nil }
         if held.contains(where: { $0.state == .stopped || $0.name == failure?.instance }) {

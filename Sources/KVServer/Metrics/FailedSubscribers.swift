@@ -19,8 +19,10 @@ enum FailedSubscribers {
         for status in read(root, root.dropLast() + [slash + 1], maxStatuses) {
             bytes += status.byteCount
             guard bytes <= maxBytes else { break }
-            guard reportsFailure(status.value) else { continue }
-            names.insert(status.key.dropFirst(root.count).prefix { $0 != slash })
+            guard reportsFailure(status.value), let key = StatusKey(status.key[...]) else {
+                continue
+            }
+            names.insert(key.name)
         }
         return UInt64(names.count)
     }

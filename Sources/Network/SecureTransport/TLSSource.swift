@@ -1,4 +1,5 @@
 import MartletCertificates
+import MartletFileAccess
 import NIOSSL
 
 /// Supplies each new connection with the current version of a side's TLS files.

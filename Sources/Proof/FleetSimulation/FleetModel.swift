@@ -34,8 +34,8 @@ final class FleetModel {
     var lostTurns: Set<String> = []
     private(set) var now: Int = 0
     private var log: [(time: Int, text: () -> String)] = []
-    /// The probe of a waiting pipeline, and the number of writes before it.
-    private var watched: (probe: Int64, writes: Int)?
+    /// The barrier of a waiting pipeline, and the number of writes before it.
+    private var watched: (barrier: Int64, writes: Int)?
     /// The earliest action is the last.
     private var scheduled: [(time: Int, action: () -> Void)] = []
 
@@ -166,24 +166,25 @@ final class FleetModel {
 
     /// Starts `rollout status --wait`. A success without the change is a violation.
     func watchOutcome() {
-        commit { $0.probe = $0.revision }
-        watched = (store.keys.probe, store.writes.count)
+        commit { $0.barrier = $0.revision }
+        watched = (store.keys.barrier, store.writes.count)
         reread()
     }
 
     func outcome(seconds: Int = 300) -> Application.Outcome? {
         watchOutcome()
         run(milliseconds: seconds * 1_000) { self.watched == nil }
-        return store.keys.outcome(ofProbe: store.keys.probe)
+        return store.keys.outcome(ofBarrier: store.keys.barrier)
     }
 
     private func judgeOutcome() {
-        guard let (probe, count) = watched, let outcome = store.keys.outcome(ofProbe: probe) else {
+        guard let (barrier, count) = watched, let outcome = store.keys.outcome(ofBarrier: barrier)
+        else {
             return
         }
         watched = nil
         guard outcome == .applied else { return }
-        let revisions: [Int64] = [probe] + store.writes.dropFirst(count).map(\.revision)
+        let revisions: [Int64] = [barrier] + store.writes.dropFirst(count).map(\.revision)
         for instance in living where store.keys.instances[instance.id] != nil {
             let accepted: [FleetValues] = revisions.map {
                 store.version(for: instance.machine, at: $0).values

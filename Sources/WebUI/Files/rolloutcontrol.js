@@ -42,7 +42,7 @@ function evidenceOf(rollout, reports) {
   return {
     isTested: pending.length === 0 && untested.length < keys.length && rollout.refusals.length === 0,
     doubts: [
-      pending.length > 0 && `Not ready with the staged values: ${nameList(pending.map(({ name }) => name), namesShown)}.`,
+      pending.length > 0 && `Not ready with the staged values: ${nameList([...new Set(pending.map(({ name }) => name))], namesShown)}.`,
       untested.length > 0 && `No effect on any canary so far: ${nameList(untested.map((key) => keyText(key)), namesShown)}.`,
     ].filter(Boolean),
   };

@@ -59,7 +59,7 @@ export class RolloutList {
     if (hasRejections && !this.#hadRejections) this.#subscribers.open = true;
     this.#hadRejections = hasRejections;
     this.#subscribers.hidden = reports.length === 0;
-    show(this.#summary, `Status of ${plural(reports.length, 'subscriber')}`);
+    show(this.#summary, `Status of ${plural(new Set(reports.map(({ name }) => name)).size, 'subscriber')}`);
     redraw(this.#statuses, reports.map(statusLine), (line) => el('li', {}, line));
   }
 

@@ -7,11 +7,12 @@ import { readBelow, readRecord } from './rollouts.js';
 import { prefixSpan } from './spans.js';
 
 /**
- * A subscriber has one for each key or prefix that it reads.
+ * Each process of a subscriber has one for each key or prefix that it reads.
  * @typedef {object} Report
  * @property {string} name
  * @property {string} title The name with the range.
  * @property {Uint8Array} range
+ * @property {string} reader Which part of an agent reads it; otherwise empty.
  * @property {number} revision The one that it has applied, or 0.
  * @property {boolean} [isKey]
  * @property {boolean} [inRollout]
@@ -39,7 +40,8 @@ export async function readReports(signal = null) {
     const record = readRecord(value);
     if (label === undefined || !Number.isInteger(record.revision)) return [];
     const range = record.reader ? label.slice(0, -` (${record.reader})`.length) : label;
-    return { ...record, name, title: keyText(path), range: utf8(range) };
+    const reader = String(record.reader ?? '').split('#')[0];
+    return { ...record, name, reader, title: keyText(utf8(`${name}/${range}${reader && ` (${reader})`}`)), range: utf8(range) };
   });
 }
 

@@ -148,7 +148,7 @@ struct ApplicationKeys: ExpressibleByArgument, Equatable, Sendable {
             // A revision from before the cluster was rebuilt would also stop every fix.
             let failedRevision: Int64 = state.failure?.revision ?? 0
             if failedRevision > written { state.failure?.revision = written }
-        case barrier: state.probe = written
+        case barrier: state.barrier = written
         case retry: state.retry = written
         case skip: state.skip = written
         default: break

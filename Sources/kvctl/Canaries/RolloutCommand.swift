@@ -79,6 +79,9 @@ struct RolloutCommand: AsyncParsableCommand {
                 With --app, shows the instances of kvctl run --app instead. --wait then \
                 exits with 0 once all run the current values, and with 1 if the change has stopped \
                 or was reverted for lack of confirmation.
+
+                  kvctl rollout status /shop/
+                  kvctl rollout status --app shop --wait --timeout 5m
                 """)
 
         @Argument(help: "The key or key prefix (default: all keys).")

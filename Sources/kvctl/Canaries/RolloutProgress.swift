@@ -6,7 +6,7 @@ import MartletSettings
 /// Which of the subscribers that a rollout selects have applied its staged values, and whether that
 /// has tested them.
 struct RolloutProgress: Equatable {
-    /// One status report. A subscriber has one for each range that it reads.
+    /// A subscriber has one for each range that it reads. Processes that share a name count as one.
     struct Reader: Hashable {
         let name: String
         let label: String
@@ -53,6 +53,7 @@ struct RolloutProgress: Equatable {
                 pending.insert(reader)
             }
         }
+        applied.subtract(pending)
         if untested.count < staged.count { exposed = [] }
         if selectedCount > 0 { untestedKeys = untested }
         firstCount = applied.count + pending.count

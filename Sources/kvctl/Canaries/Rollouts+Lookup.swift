@@ -1,11 +1,12 @@
 import FoundationEssentials
 import KVClient
 import MartletClientCommand
+import MartletRollingCore
 import MartletSettings
 
 extension Rollouts {
     /// Reads all rollouts, and finds the one that a command's argument names. Without one, the user
-    /// may mean a rolling change, so the error names the applications that the argument fits.
+    /// may mean a rolling change, so the error describes the applications that the argument fits.
     func find(_ argument: String, isWaiting: Bool = false, _ globals: GlobalOptions) async throws
         -> (state: State, entry: Entry)
     {
@@ -18,7 +19,17 @@ extension Rollouts {
         } catch let error as KVClientError where error.kind == .refused(.permissionDenied) {
             failure = error
         }
-        for name in await applications(matching: argument).map(\.shellQuoted) {
+        let changes: [RollingChange] = await applications(matching: argument)
+        if failure is CommandFailure,
+            let stopped = changes.first(where: { $0.state.stopReason != nil })
+        {
+            let summary: [UInt8] = await stopped.explained(client, globals).summary(globals.printer)
+            throw CommandFailure(
+                lines: [
+                    "\(argument) has no canary rollout, but the rolling change of \(stopped.name) has stopped:"
+                ] + String(rawBytes: summary).split(separator: "\n").map(String.init))
+        }
+        for name in changes.map(\.name.shellQuoted) {
             let command: String = globals.connection.suggestion(
                 "kvctl rollout status --app \(name)" + (isWaiting ? " --wait" : ""))
             Output.note("kvctl: for the rolling change of \(name), run: \(command)")
@@ -27,14 +38,15 @@ extension Rollouts {
     }
 
     /// Those that have this name, or read this key or prefix.
-    private func applications(matching argument: String) async -> [String] {
+    private func applications(matching argument: String) async -> [RollingChange] {
         let prefix: [UInt8] = DirectoryPrefix(argument.rawBytes).bytes
         guard let applications = try? await ApplicationKeys.readAll(client) else { return [] }
         return applications.compactMap { name, application in
             let isReader: Bool = application.statuses.flatMap { $0.prefixes ?? [] }.contains {
                 $0.starts(with: prefix) || prefix.starts(with: $0)
             }
-            return isReader || name == argument ? name : nil
+            return isReader || name == argument
+                ? RollingChange(name: name, state: application) : nil
         }
     }
 }

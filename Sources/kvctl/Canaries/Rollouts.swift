@@ -48,7 +48,7 @@ struct Rollouts {
     struct State {
         var entries: [Entry] = []
         var reports: [SubscriberStatus] = []
-        var leases: [RolloutProgress.Reader: Int64] = [:]
+        var leases: [Int64: [RolloutProgress.Reader]] = [:]
 
         /// The rollouts and statuses that overlap a prefix.
         func overlapping(_ prefix: [UInt8]) -> State {
@@ -98,7 +98,8 @@ struct Rollouts {
         for pair in try await client.state(of: .prefix(ReservedKeys.instances)).pairs {
             guard let report = SubscriberStatus(pair) else { continue }
             state.reports.append(report)
-            state.leases[.init(name: report.subscriber.name, label: report.label)] = pair.lease
+            state.leases[pair.lease, default: []].append(
+                .init(name: report.subscriber.name, label: report.label))
         }
         return state
     }

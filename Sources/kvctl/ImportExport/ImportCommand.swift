@@ -29,7 +29,8 @@ struct ImportCommand: AsyncParsableCommand {
             Keys attached to a lease are not copied. Nothing is written if the prefixes overlap, \
             or if the source is empty or only partly readable.
 
-              kvctl import --from-prefix staging/ --prefix prod/ --exclude db/ --dry-run --diff
+              kvctl import --from-prefix staging/ --prefix prod/ --exclude db/ \\
+                --dry-run --diff
 
             With --from-backup, the source is a snapshot of Martlet or etcd, or a stopped member's \
             data directory. It is verified first. The keys that it has under --prefix return, or \

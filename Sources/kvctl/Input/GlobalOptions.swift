@@ -21,8 +21,11 @@ struct GlobalOptions: ParsableArguments {
         var hex: Bool = false
     }
 
-    @OptionGroup(title: "Output options") private var output: OutputOptions
-    @OptionGroup(title: "Connection options") var connection: ConnectionOptions
+    /// The headings of these flags in the help.
+    static let titles: [String] = ["Output options", "Connection options"]
+
+    @OptionGroup(title: titles[0]) private var output: OutputOptions
+    @OptionGroup(title: titles[1]) var connection: ConnectionOptions
 
     var hex: Bool { output.hex }
 

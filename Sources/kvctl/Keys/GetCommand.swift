@@ -11,8 +11,11 @@ struct GetCommand: AsyncParsableCommand {
         discussion: """
             Exits with 1 if a single key is not found. An empty range is not an error.
 
-            As in etcdctl, a newline follows each value. To copy a value exactly:
+            As in etcdctl, a newline follows each value. --raw prints a value exactly.
 
+              kvctl get KEY --print-value-only
+              kvctl get config/ --prefix --keys-only
+              kvctl get KEY --rev 1234
               kvctl get KEY --raw | kvctl put OTHER -
             """)
 

@@ -16,6 +16,7 @@ struct PutCommand: AsyncParsableCommand {
             error; write an empty value as "".
 
               kvctl put KEY VALUE
+              kvctl put KEY VALUE -m "more traffic" --wait
               kvctl put KEY --file photo.png
               tar c dir | kvctl put KEY -
               kvctl put KEY VALUE --ttl 10m   # deleted after ten minutes

@@ -32,7 +32,7 @@ struct RunCommand: AsyncParsableCommand {
               kvctl run /shop/ --expand --config-profile prod --cache shop.cache -- ./shop
               kvctl run /nginx/ --dir conf.d --signal HUP -- nginx -g 'daemon off;'
               kvctl run /shop/ --once -- ./migrate
-              kvctl run /shop/ --app shop -- ./shop
+              kvctl run /shop/ --app shop --ready http://localhost:8080/ -- ./shop
             """)
 
     /// The value of `--stop-signal`.

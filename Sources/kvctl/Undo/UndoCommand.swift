@@ -29,7 +29,7 @@ struct UndoCommand: AsyncParsableCommand {
             it is safe to repeat, and also reverts the writes of other clients.
 
               kvctl undo config --dry-run
-              kvctl undo --revision 1234
+              kvctl undo --revision 1234 --yes --wait
 
             \(WriteWaitOptions.discussion)
             """)

@@ -20,7 +20,7 @@ struct ApplicationWait {
     init(_ app: ApplicationKeys, _ state: Application) {
         self.app = app
         self.state = state
-        previousBarrier = state.probe
+        previousBarrier = state.barrier
         observeDepartures()
     }
 
@@ -46,7 +46,7 @@ struct ApplicationWait {
 
     /// Nil while the change is open.
     var outcome: RolloutOutcome? {
-        switch barrier.flatMap(state.outcome(ofProbe:)) {
+        switch barrier.flatMap(state.outcome(ofBarrier:)) {
         case nil: nil
         case .applied: departures.isAwaitingReturn ? nil : .applied
         case .failed: .failed

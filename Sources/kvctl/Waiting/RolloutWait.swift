@@ -83,11 +83,11 @@ struct RolloutWait {
     }
 
     private mutating func findCrashes(among readers: Set<RolloutProgress.Reader>) async throws {
-        let leases = state.leases.filter { readers.contains($0.key) }
-        let expired: Set<Int64> = try await LeaseRenewals.expired(
-            among: Set(leases.values), rollouts.client)
-        for (reader, lease) in leases where expired.contains(lease) {
-            progress.recordCrash(of: reader)
+        let leases = state.leases.filter { !readers.isDisjoint(with: $0.value) }
+        for lease in try await LeaseRenewals.expired(among: Set(leases.keys), rollouts.client) {
+            for reader in readers.intersection(leases[lease] ?? []) {
+                progress.recordCrash(of: reader)
+            }
         }
     }
 

@@ -34,7 +34,8 @@ struct WatchCommand: AsyncParsableCommand {
 
               kvctl watch config/ --prefix
               kvctl watch config/ --prefix --debounce 200ms -- systemctl reload web
-              kvctl watch config/ --prefix --env /run/web.env --debounce 3s -- systemctl restart web
+              kvctl watch config/ --prefix --env /run/web.env --debounce 3s \\
+                -- systemctl restart web
               kvctl watch config/ --prefix --dir ./live --as web-1,region=eu -- ./reload.sh
               kvctl watch flag -- sh -c 'echo "flag is $ETCD_WATCH_VALUE"'
             """)

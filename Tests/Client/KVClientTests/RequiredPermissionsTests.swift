@@ -35,7 +35,7 @@ struct RequiredPermissionsTests {
 
     @Test("a subscriber's status also needs read permission on its range")
     func status() {
-        let put = KVTransaction(then: [.put("martlet/instances/shop-1//shared/", "")])
+        let put = KVTransaction(then: [.put("martlet/instances/shop-1//shared/ (#1)", "")])
         let needs = RequiredPermissions.describe(.txn, put.request)
         #expect(needs?.hasSuffix(#", read permission on "/shared/""#) == true)
     }

@@ -60,17 +60,22 @@ struct LibraryServiceTests {
         }
     }
 
-    @Test("a subscriber's status returns after another copy has ended")
+    @Test("each copy of a subscriber has its own status")
     func overlappingSubscribers() async throws {
         let store = try await LibraryCluster()
         let copies = try (1...2).map { _ in
             SubscriberStatusReporter(try store.app(), of: Subscriber(name: "a"), range: "/app/")
         }
-        for copy in copies { try await copy.reportApplied(revision: 1) }
-        await copies[1].end()
-        try await eventually("the status") {
-            try await store.root.range(.keys(.prefix("martlet/instances/"))).count == 1
+        func failures() async throws -> [String] {
+            try await store.root.range(.keys(.prefix("martlet/instances/"))).kvs
+                .compactMap(SubscriberStatus.init).filter { $0.range == "/app/" }
+                .map(\.failureReason).sorted()
         }
+        try await copies[0].reportFailure("no")
+        try await copies[1].reportApplied(revision: 1)
+        #expect(try await failures() == ["", "no"])
+        await copies[1].end()
+        #expect(try await failures() == ["no"])
         await copies[0].end()
     }
 

@@ -35,7 +35,8 @@ struct AcceptedValuesTests {
     }
 
     private func status() async throws -> SubscriberStatus? {
-        try await client.get("martlet/instances/a//app/").flatMap { SubscriberStatus($0) }
+        try await client.range(.keys(.prefix("martlet/instances/a//app/ (#"))).kvs
+            .max { $0.modRevision < $1.modRevision }.flatMap { SubscriberStatus($0) }
     }
 
     private func waitForFailure() async throws {

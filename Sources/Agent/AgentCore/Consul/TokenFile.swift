@@ -1,6 +1,5 @@
 import Logging
 import MartletFileAccess
-import MartletSecureTransport
 import MartletTextDecoding
 import Synchronization
 

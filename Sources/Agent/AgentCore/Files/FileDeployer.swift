@@ -1,7 +1,6 @@
 import Logging
 import MartletFileAccess
 import MartletFilePlanning
-import MartletSecureTransport
 import MartletTemplateFunctions
 
 /// Executes the steps of a `FilePlanner`, and tells it what other programs have done to the files.

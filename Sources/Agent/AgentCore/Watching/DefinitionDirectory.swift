@@ -1,5 +1,5 @@
 import FoundationEssentials
-import MartletSecureTransport
+import MartletFileAccess
 
 /// A directory of definition files.
 package struct DefinitionDirectory: Hashable, Sendable {

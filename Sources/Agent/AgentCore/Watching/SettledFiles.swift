@@ -1,6 +1,5 @@
 import Glibc
 import MartletFileAccess
-import MartletSecureTransport
 import Synchronization
 
 /// What a definition or a template needs from the local file system.

@@ -1,6 +1,6 @@
 import EtcdWire
 
-/// The additional permission for a subscriber's status, `martlet/instances/NAME/RANGE`. A status
+/// The additional permission for a subscriber's status; see `StatusKey`. A status
 /// passes or fails the canaries of its range, so its writer must be allowed to read that range.
 ///
 /// A member checks this before it proposes, because stored entries without the permission must
@@ -15,12 +15,9 @@ extension Store {
             return
         }
         try Self.transaction(kind, body)?.forEachWrite { write throws(EtcdError) in
-            guard case .put(let put) = write, put.key.starts(with: ReservedKeys.instances) else {
-                return
-            }
-            guard
-                Self.ranges(ofStatus: put.key).contains(where: { permissions.allow(.read, key: $0) }
-                )
+            guard case .put(let put) = write, let status = StatusKey(put.key) else { return }
+            let ranges: [ArraySlice<UInt8>] = [status.label, status.labelWithoutReader]
+            guard ranges.contains(where: { permissions.allow(.read, key: $0.isEmpty ? [0] : $0) })
             else { throw .permissionDenied }
         }
     }
@@ -36,13 +33,5 @@ extension Store {
             .historyExpiry, .purge:
             nil
         }
-    }
-
-    /// The first key of the range in a status's key, with and without a trailing ` (READER)`.
-    private static func ranges(ofStatus key: ArraySlice<UInt8>) -> [ArraySlice<UInt8>] {
-        let path: ArraySlice<UInt8> = key.dropFirst(ReservedKeys.instances.count)
-        let label: ArraySlice<UInt8> = path.drop { $0 != UInt8(ascii: "/") }.dropFirst()
-        let reader: Int? = label.indices.last { label[$0...].starts(with: " (".utf8) }
-        return [label, label[..<(reader ?? label.endIndex)]].map { $0.isEmpty ? [0] : $0 }
     }
 }

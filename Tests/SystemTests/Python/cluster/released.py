@@ -83,6 +83,8 @@ def missing_options(directory, record):
         command, options = line.split(":")
         program, *words = command.split()
         text = subprocess.check_output([f"{directory}/{program}", *words, "--help"], text=True)
+        if "kvctl help options" in text:
+            text += subprocess.check_output([f"{directory}/{program}", "help", "options"], text=True)
         offered = set(re.findall(r"[\w-]+", text))
         yield from (f"{command} {option}" for option in options.split() if option not in offered | REMOVED)
 

@@ -16,7 +16,7 @@ def right_view():
     for number, name in enumerate("ab", 1):
         keys[f"/services/greeter/{name}"] = Key(f'{{"Addr": "host:{number}"}}', number)
         keys[f"greeter/election/{name}"] = Key(name, number, created=number)
-        keys[f"martlet/instances/{name}//greeter/"] = Key('{"revision": 5}', number)
+        keys[f"martlet/instances/{name}//greeter/ (#1)"] = Key('{"revision": 5}', number)
     replies = ["a says new", "b says new"]
     return View(keys, {}, {}, [], {}, [], {"a": GreeterView(replies * 2, 1), "b": GreeterView(replies * 2, None)})
 
@@ -30,7 +30,7 @@ def subjects(view):
 DAMAGE = {
     "registrations of greeter": lambda view: view.keys.pop("/services/greeter/a"),
     "leases lost to routine events": lambda view: view.keys.pop("/services/greeter/a"),
-    "report of a": lambda view: view.keys.pop("martlet/instances/a//greeter/"),
+    "report of a": lambda view: view.keys.pop("martlet/instances/a//greeter/ (#1)"),
     "a, balanced calls": lambda view: view.greeters["a"].replies.append("a says old"),
     "b, balanced calls": lambda view: view.greeters["b"].replies.insert(2, "guest-1 says welcome"),
     "greeters' candidates": lambda view: view.keys.pop("greeter/election/b"),

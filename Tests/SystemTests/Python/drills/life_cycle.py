@@ -21,7 +21,8 @@ def right_view():
         "/services/web/w": json.dumps({"Addr": "host:1", "status": "passing", "node": "a"}),
         "/services/.node:a": "{}", "/services/shop/s": "host:2", "/services/worker/1": WORKER_ADDRESS,
         "martlet/apps/shop/instances/1": json.dumps({"name": "s", "state": "ready", "available": True}),
-        **{f"martlet/instances/{name}": '{"revision": 5}' for name in ("a/site/", "s//shop/", "files//files/")},
+        **{f"martlet/instances/{name}": '{"revision": 5}'
+           for name in ("a/site/ (templates)", "s//shop/ (#1)", "files//files/ (#2)")},
     }
     keys = {name: Key(value, modified=5) for name, value in VALUES.items()}
     keys |= {name: Key(value, lease=1) for name, value in leased.items()}

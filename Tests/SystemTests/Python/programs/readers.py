@@ -88,6 +88,8 @@ def commands(martlet: Martlet) -> None:
 
     kvctl(martlet, "rollout start /shop/v web-crash --to name=files")
     assert "web: the change has stopped" in kvctl(martlet, f"rollout promote /shop/v {WAIT}", 1)
+    advice = kvctl(martlet, "rollout abort /shop/", 1)
+    assert "to undo: kvctl undo --revision" in advice and "rollout start" not in advice, advice
     for line in "del /shop/v", "undo", "rollback /shop/ --to 1":
         kvctl(martlet, f"{line} --dry-run --wait", 2)
 
@@ -98,22 +100,25 @@ def shared_names(martlet: Martlet) -> None:
     start_agent(martlet)
     background(martlet, "namesake", "run /shop/ --app web --as proxy --min-uptime 0 -- sleep 1200")
     kvctl(martlet, "put /jobs/v 1")
-    for name, check in ("strict", "test $V != 2"), ("lax", "test ! -e slow || exec cat slow"):
+    for name, check in ("strict", "test ! -e slow || cat slow; test $V != 2"), ("lax", "true"):
         background(martlet, name, f"run /jobs/ --as worker --min-uptime 0 --check '{check}' "
                                   f"-- sh -c 'echo $V >{name}.value; exec sleep 1200'")
     assert wait_for(lambda: kvctl(martlet, "rollout status /shop/").count("up to date") == 2)
-    assert wait_for(lambda: runs("strict") == runs("lax") == "1")
 
-    # The success of one copy comes after the failure of the other, and must not hide it.
-    def status() -> dict:
-        return json.loads(kvctl(martlet, "get martlet/instances/worker//jobs/ -w json"))["kvs"][0]
+    def revisions() -> list[int]:
+        statuses = json.loads(kvctl(martlet, "rollout status /jobs/ -w json"))["instances"]
+        return sorted(status["revision"] for status in statuses)
 
+    # The success of one copy must not pass for that of a slower one, or hide its failure.
+    assert wait_for(lambda: len(revisions()) == 2 and min(revisions()) > 0)
     os.mkfifo("slow")
-    assert "have failed on worker" in kvctl(martlet, f"put /jobs/v 2 {WAIT}", 1)
-    version = status()["version"]
+    written = json.loads(kvctl(martlet, "put /jobs/v 2 -w json"))["header"]["revision"]
+    assert wait_for(lambda: max(revisions()) >= written)
+    assert view(martlet, "/jobs/") == {"worker": ["pending", "/jobs/v"]}
     Path("slow").write_text("")
-    assert wait_for(lambda: status()["version"] >= version + 2)
-    assert view(martlet, "/jobs/") == {"worker": ["rejected", "/jobs/v"]}
+    Path("slow").unlink()
+    assert wait_for(lambda: view(martlet, "/jobs/") == {"worker": ["rejected", "/jobs/v"]})
+    assert "have failed on worker" in kvctl(martlet, f"put /jobs/v 2 {WAIT}", 1)
 
 
 def lease_of(martlet: Martlet, name: str) -> str:
