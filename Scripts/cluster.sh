@@ -153,7 +153,7 @@ make_authority() {
     [ ! -e "$dir/tls/ca.pem" ] || return 0
     local n
     for n in $(seq 1 "$max_nodes"); do
-        [ ! -e "$dir/n$n" ] || die "the members in $dir were created without TLS; to migrate them, see docs/guides/maintenance.md"
+        [ ! -e "$dir/n$n" ] || die "the members in $dir were created without TLS; to migrate them, see docs/guides/rotation.md"
     done
     "$(bin)/kvctl" tls ca --dir "$dir/tls" >/dev/null
 }

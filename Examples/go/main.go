@@ -1,5 +1,5 @@
 // Hello is an HTTP service that takes its settings from Martlet, registers, and lists its peers.
-// See docs/guides/languages.md.
+// See docs/guides/etcd-clients.md.
 package main
 
 import (

@@ -1,6 +1,6 @@
 """An HTTP service that takes its settings from Martlet, registers, and lists its peers.
 
-See docs/guides/languages.md.
+See docs/guides/etcd-clients.md.
 """
 
 import argparse

@@ -379,7 +379,7 @@ async def user_rotated(system: Production, random: Random) -> None:
 
 
 async def _rotate(system: Production, replaces_authority: bool) -> None:
-    """The steps of docs/guides/maintenance.md. Established connections would hide a client that missed them."""
+    """The steps of docs/guides/rotation.md. Established connections would hide a client that missed them."""
     certificates = system.store.certificates
     async with system.locks["members"]:
         for step in [certificates.add_authority] * replaces_authority + [certificates.renew, certificates.retire]:

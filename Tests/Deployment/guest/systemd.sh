@@ -57,7 +57,7 @@ has_backups() { (($(find /var/backups/martlet -name '*.snap' | wc -l) >= $1)); }
 backups() {
     edit /etc/default/martlet-backup '#MARTLET_ENDPOINTS' MARTLET_ENDPOINTS
     unit martlet-backup.timer.d/punctual.conf <<<$'[Timer]\nRandomizedDelaySec=0\nAccuracySec=1s'
-    guide recovery timer
+    guide backups timer
     has_backups 1
     date --set "$(date +%H):59:55"
     eventually has_backups 2
@@ -88,7 +88,7 @@ agent() {
 
 hot_reload() {
     install /dev/stdin /usr/local/bin/shop <<<$'#!/bin/sh\necho "started with $THEME"\nexec sleep infinity'
-    example ../reference/programs systemd | unit shop.service
+    example ../reference/run systemd | unit shop.service
     kvctl put /shop/theme light
     systemctl enable --now shop
     eventually logged shop 'started with light'
@@ -102,7 +102,7 @@ hot_reload() {
 
 # The guide's unit as NAME.service with Type=notify, other ARGUMENTS for `kvctl run`, and one more SETTING.
 notifying_unit() {
-    example ../reference/programs systemd | sed "s,run /shop/.*,run $2\nType=notify\n${3-}," | unit "$1.service"
+    example ../reference/run systemd | sed "s,run /shop/.*,run $2\nType=notify\n${3-}," | unit "$1.service"
 }
 
 # The program starts and drains for longer than its watchdog's interval.
@@ -163,7 +163,7 @@ END
 # More changes than systemd allows starts.
 watch_restart() {
     unit burst.service <<<$'[Service]\nEnvironmentFile=/run/shop.env\nExecStart=shop\nRestart=always'
-    systemd-run -u watcher -E MARTLET_ENDPOINTS sh -c "$(example ../reference/programs reload/watch | sed 's/shop$/burst/')"
+    systemd-run -u watcher -E MARTLET_ENDPOINTS sh -c "$(example ../reference/run reload/watch | sed 's/shop$/burst/')"
     eventually logged burst 'started with dark'
     for theme in {1..8}; do kvctl put /shop/theme "$theme"; done
     eventually logged burst 'started with 8'

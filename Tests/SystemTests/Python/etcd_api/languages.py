@@ -67,7 +67,7 @@ class Fleet(Martlet):
         return self.kvctl(*self.client_flags, *shlex.split(line), check=check)
 
     def run_block(self, name: str) -> None:
-        for line in block("languages.md", name).splitlines():
+        for line in block("etcd-clients.md", name).splitlines():
             self.control(line.removeprefix("kvctl "))
 
     def start_members(self, *names: str) -> None:

@@ -96,7 +96,8 @@ def check(recipe: str, martlet: Martlet) -> None:
 
 def check_store(martlet: Martlet) -> None:
     for name in "first", "second":
-        martlet.start(name, ["env", f"TMPDIR={martlet.directory}", "sh", "-c", "exec " + block(GUIDE, "store")])
+        command = "exec " + block("etcd-clients.md", "store")
+        martlet.start(name, ["env", f"TMPDIR={martlet.directory}", "sh", "-c", command])
     for name in "first", "second":
         url = wait_for(lambda name=name: re.search(r"serving.* clients=(\S+)", martlet.log(name)))[1]
         shell(f"kvctl --endpoints {url} put name {name}")
