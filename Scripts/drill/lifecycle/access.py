@@ -10,7 +10,7 @@ Permissions = dict[str, str]
 READ, WRITE, BOTH = "READ", "WRITE", "READWRITE"
 # docs/reference/access.md
 SUBSCRIBER = {"martlet/rollouts/": READ, "martlet/rollouts/refusals/": WRITE, "martlet/instances/": WRITE}
-# docs/guides/hot-reload.md and leases.md
+# docs/guides/hot-reload.md, leases.md and locks.md
 KVCTL_ROLES: dict[str, Permissions] = {
     "shop": {"/shop/": READ, "martlet/apps/shop/": BOTH, "/services/shop/": BOTH} | SUBSCRIBER,
     "files": {FILES: READ} | SUBSCRIBER,
