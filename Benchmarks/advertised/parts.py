@@ -12,6 +12,8 @@ from .verdict import Margin, Run
 from .workspace import ROOT, Workspace
 
 DRILLS: str = "Scripts/drill/README.md"
+#: How many times better than etcd 3.5.1 Martlet is in each workload.
+LEADS: str = "Benchmarks/advertised/leads.json"
 METHODS: str = "Benchmarks/README.md"
 PERFORMANCE: str = "docs/reference/performance.md"
 #: The drills and crowd.sh exit with 1 if they miss a goal of their own. Their results are still complete.
@@ -90,7 +92,7 @@ def measure_expiry(workspace: Workspace) -> Run:
 
 @dataclass(frozen=True)
 class Comparison:
-    #: The manual's row.
+    #: The row of the manual and of LEADS.
     row: str
     #: The names that compare.sh gives to the workload and to its figure.
     work: str
@@ -119,11 +121,11 @@ COMPARISONS: list[Comparison] = [
 
 def advertised_leads() -> dict[str, float]:
     # A lead over one version of etcd says nothing about the lead over another.
-    leads = manual(METHODS, "Lead over etcd 3.5.1")
+    leads = json.loads((ROOT / LEADS).read_bytes())
     try:
         return {each.row: leads[each.row] for each in COMPARISONS}
     except KeyError as row:
-        raise CannotRun(f"{METHODS} has no row {row}; update Benchmarks/advertised/parts.py") from None
+        raise CannotRun(f"{LEADS} has no row {row}; update Benchmarks/advertised/parts.py") from None
 
 
 def measure_leads(workspace: Workspace) -> Run:
