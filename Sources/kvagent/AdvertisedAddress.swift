@@ -83,6 +83,13 @@ struct AdvertisedAddress {
         return .unknown
     }
 
+    /// With loopback endpoints no route selects an address, so the first of these applies:
+    ///
+    /// 1. The machine's first address, if its interface has the default route, and the saved
+    ///    address is IPv6 or on an interface without that route.
+    /// 2. The saved address, if the machine still has it.
+    /// 3. A new address of the same interface.
+    /// 4. The machine's first address. If one was saved, it first waits `networkWait` for 2 or 3.
     private func choose(from own: [MachineNetwork.Address], _ route: MachineNetwork.Route)
         -> String?
     {

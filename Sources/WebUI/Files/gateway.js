@@ -1,4 +1,4 @@
-// Calls of the JSON gateway (docs/reference/etcd.md). Everything that the page knows comes from here.
+// Calls of the JSON gateway (docs/reference/gateway.md). Everything that the page knows comes from here.
 
 import { logIn, token } from './login.js';
 

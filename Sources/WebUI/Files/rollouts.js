@@ -1,4 +1,4 @@
-// Rollouts: new values that some instances get first (docs/guides/configuration.md). They are ordinary keys, so
+// Rollouts: new values that some instances get first (docs/guides/canaries.md). They are ordinary keys, so
 // each step is a transaction that writes nothing if somebody else was faster.
 
 import {

@@ -158,7 +158,7 @@ struct UserCommand: AsyncParsableCommand {
             guard admitsCertificates else { return }
             Output.note(
                 "kvctl: warning: a client certificate for \(name.text.shellQuoted) still admits that user "
-                    + "without any password; to end that, see docs/guides/maintenance.md#a-lost-profile"
+                    + "without any password; to end that, see docs/guides/rotation.md#a-lost-profile"
             )
         }
     }

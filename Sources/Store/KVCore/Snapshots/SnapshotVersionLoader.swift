@@ -164,7 +164,7 @@ struct VersionLoader {
 ///
 /// A million versions do not fit into the CPU cache, so each later access would be a cache miss.
 /// Everything needed for sorting is therefore copied, and the version retained, right after it is
-/// created. With 1 M keys and 1.5 M further changes, this step used to take 30 % of a start.
+/// created. Without that, this step takes 30 % of a start with 1 M keys and 1.5 M further changes.
 private final class LoadedChanges {
     private struct Change {
         /// The version, with one retain that this object owns.
