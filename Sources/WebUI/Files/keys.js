@@ -2,7 +2,7 @@
 
 import { isEqual, keyText, prefixRange, startsWith, textOf, utf8 } from './bytes.js';
 import { keepCurrent } from './current.js';
-import { ask, button, el, emptyHint, failure, number, plural, say, show } from './dom.js';
+import { ask, attempt, button, el, emptyHint, failure, number, plural, say, show } from './dom.js';
 import { isFocusIdle } from './focus.js';
 import { call } from './gateway.js';
 import { KeyPane } from './keypane.js';
@@ -38,6 +38,7 @@ class KeysView {
     this.missing = el('div', { class: 'quiet', 'aria-live': 'polite' });
     this.outdated = el('div', { class: 'quiet' });
     this.path = el('nav', { class: 'path', 'aria-label': 'Key prefix' });
+    this.problem = el('div', { class: 'problem' });
     this.list = el('ul', { class: 'entries' });
     this.foot = el('div', { class: 'foot', 'aria-live': 'polite' });
     this.pane = new KeyPane(page, {
@@ -47,7 +48,7 @@ class KeysView {
     place.append(el('h1', { class: 'unseen' }, 'Keys'),
       el('section', { class: 'browser', 'aria-label': 'Keys' },
         el('div', { class: 'tools' }, this.search, this.newKey),
-        this.scope, this.path, this.outdated, this.list, this.missing, this.foot),
+        this.scope, this.path, this.problem, this.outdated, this.list, this.missing, this.foot),
       this.pane.node);
     this.update(address);
   }
@@ -99,6 +100,7 @@ class KeysView {
   // MARK: The list
 
   showPath(folder) {
+    show(this.problem);
     const step = (prefix, name) =>
       el('a', { href: this.page.address('keys', { in: prefix }) }, name);
     const folders = foldersOf(folder);
@@ -268,7 +270,7 @@ class KeysView {
   }
 
   async deleteFolder(folder) {
-    try {
+    await attempt(this.problem, async () => {
       const { keys, count, revision } = await firstKeys(folder, 10);
       const rest = count - keys.length;
       const names = el('ul', { class: 'names' }, keys.map((kv) => el('li', {}, keyText(kv.key))),
@@ -289,9 +291,7 @@ class KeysView {
       const { deleted } = answer.responses[0].response_delete_range;
       say(`Deleted ${plural(deleted ?? 0, 'key')}.`);
       this.page.go('keys', { in: parentOf(folder) });
-    } catch (error) {
-      this.foot.replaceChildren(failure(error));
-    }
+    });
   }
 
   // MARK: Keyboard

@@ -490,7 +490,9 @@ def deletes_what_it_names(page):
     # What comes while somebody reads that isn't deleted unseen.
     put("/gone/new", "x")
     page.click("Delete 2 keys")
-    page.shows(".foot", "Nothing was deleted")
+    # The error outlasts the refresh of the list.
+    page.shows(".entries", "new")
+    page.shows(".browser", "Nothing was deleted")
     assert get("/gone/b") == b"x"
     page.click("Delete all …")
     page.click("Delete 3 keys")
