@@ -139,6 +139,7 @@ extension RolloutCommand {
             guard source.failureCount == 0, plan.failures.isEmpty else {
                 throw CommandFailure("some files could not be read, so the rollout was not started")
             }
+            try await plan.checkMarks(of: origin, client, globals)
             if case .prefix = origin { await noteOmittedDeletions(source, client) }
             guard !plan.changes.isEmpty else {
                 throw CommandFailure(

@@ -135,7 +135,7 @@ struct ImportCommand: AsyncParsableCommand {
             for: .imported(source, prunes: prune), waiting, loop, globals)
         let preview: Printer = try await previewPrinter(for: origin, client)
         let (plan, difference) = try await plan(source, client, preview)
-        if case .backup(let backup) = origin { await backup.noteLostMarks(of: source, client) }
+        try await plan.checkMarks(of: origin, isDryRun: dryRun, client, globals)
         try await StoredRules.check(
             plan.changes.lazy.compactMap { change in
                 (try? plan.write(for: change).value).map { (change.key, [UInt8]($0)) }

@@ -10,7 +10,7 @@ extension ImportSource {
     /// The keys that a backup has under a prefix.
     struct Backup {
         fileprivate let name: String
-        fileprivate let prefix: DirectoryPrefix
+        let prefix: DirectoryPrefix
         fileprivate let pairs: [Etcd.KeyValue]
         let marks: SecretMarks
 
@@ -36,19 +36,6 @@ extension ImportSource {
                 try Self.pairs(in: .prefix(ReservedKeys.secrets), of: view).map {
                     .init(prefix: $0.key.dropFirst(ReservedKeys.secrets.count), text: $0.value)
                 })
-        }
-
-        /// Only an import of all keys copies the marks.
-        func noteLostMarks(of source: ImportSource, _ client: KVClient) async {
-            guard !prefix.bytes.isEmpty, let own = try? await client.secretMarks(),
-                let entry = source.entries.first(where: {
-                    marks.cover(prefix.bytes + $0.key.dropFirst(source.destination.bytes.count))
-                        && !own.cover($0.key)
-                })
-            else { return }
-            Output.note(
-                "kvctl: warning: \(String(rawBytes: entry.key).shellQuoted) is secret in the backup, "
-                    + "but not in this store; to mark it, see kvctl help rules set")
         }
 
         private static func pairs(in range: KeyRange, of view: StoreView) throws -> [Etcd.KeyValue]

@@ -154,9 +154,18 @@ def lasting_marks(martlet):
     for source in "--prefix /shop/", "--from-prefix /shop/ --prefix /copy/", "--all":
         line = f"import --from-backup backup.snap {source} --dry-run --diff"
         assert not reveals(kvctl(martlet, line)) and reveals(kvctl(martlet, f"{line} --show-values")), line
-        assert ("is secret in the backup" in kvctl(martlet, line)) == (source != "--all"), line
+        assert ("no mark covers" in kvctl(martlet, line)) == (source != "--all"), line
     kvctl(martlet, "import --from-backup backup.snap --all")
     assert not reveals(kvctl(martlet, "history /shop/pin"))
+
+    # Nor does a copy.
+    kvctl(martlet, "put /shop/port 80")
+    assert "no mark covers" in kvctl(martlet, "rollout start /copy/ --from-prefix /shop/ --to 100%", code=1)
+    refusal = kvctl(martlet, "import --from-prefix /shop/ --prefix /copy/ --exclude port", code=1)
+    assert not reveals(refusal) and not reveals(kvctl(martlet, "get /copy/ --prefix"))
+    kvctl(martlet, re.search(r"rules set \S+ --exact secret", refusal)[0])
+    kvctl(martlet, "import --from-prefix /shop/ --prefix /copy/ --exclude port")
+    assert reveals(kvctl(martlet, "get /copy/pin")) and not reveals(kvctl(martlet, "history /copy/pin"))
 
     # The parser finds -h in this password.
     assert "write -- before it" in kvctl(martlet, "put /shop/pin -Xk3h9_q", code=2)
@@ -182,7 +191,8 @@ def modes(martlet):
 
     def put(key, value):
         kvctl(martlet, f"put /shop/{key} {value}")
-        assert wait_for(lambda: Path(f"new/live/{key}").read_text() == value == json.loads(Path("j").read_text())[key])
+        assert wait_for(lambda: json.loads(Path("j").read_text()).get(key) == value)
+        assert wait_for(lambda: Path(f"new/live/{key}").read_text() == value)
 
     martlet.start_store()
     os.umask(0o022)
