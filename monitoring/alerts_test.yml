@@ -96,13 +96,14 @@ tests:
           - exp_labels: {job: martlet, severity: warning}
             exp_annotations: {summary: "martlet: 15 leader changes in 15 minutes."}
 
+  # The summaries print unrounded rates. With these inputs, neither Prometheus 2 nor 3 has a rounding error.
   - name: calls that fail, slow ones, and writes without an outcome
     interval: 1m
     input_series:
       - series: grpc_server_handled_total{job="martlet", instance="a", grpc_service="s", grpc_method="Put", grpc_code="OK"}
-        values: 0+90x40
+        values: 0+420x40
       - series: grpc_server_handled_total{job="martlet", instance="a", grpc_service="s", grpc_method="Put", grpc_code="Unavailable"}
-        values: 0+10x40
+        values: 0+60x40
       - series: grpc_server_handled_total{job="martlet", instance="a", grpc_service="s", grpc_method="Lock", grpc_code="DeadlineExceeded"}
         values: 0+10x40
       - series: grpc_server_handled_total{job="martlet", instance="a", grpc_service="s", grpc_method="Campaign", grpc_code="DeadlineExceeded"}
@@ -122,18 +123,18 @@ tests:
       - series: grpc_server_handling_seconds_bucket{job="martlet", instance="a", grpc_type="unary", grpc_service="s", grpc_method="Lock", le="+Inf"}
         values: 0+100x40
       - series: etcd_server_proposals_failed_total{job="martlet", instance="a"}
-        values: 0+600x40
+        values: 0+540x40
     alert_rule_test:
       - eval_time: 20m
         alertname: MartletCallsFail
         exp_alerts:
           - exp_labels: {job: martlet, instance: a, grpc_service: s, grpc_method: Put, severity: warning}
-            exp_annotations: {summary: "martlet: 10 % of Put requests fail on a."}
+            exp_annotations: {summary: "martlet: 12.5 % of Put requests fail on a."}
       - eval_time: 20m
         alertname: MartletManyCallsFail
         exp_alerts:
           - exp_labels: {job: martlet, instance: a, grpc_service: s, grpc_method: Put, severity: critical}
-            exp_annotations: {summary: "martlet: 10 % of Put requests fail on a."}
+            exp_annotations: {summary: "martlet: 12.5 % of Put requests fail on a."}
       - eval_time: 20m
         alertname: MartletCallsSlow
         exp_alerts:
@@ -143,7 +144,7 @@ tests:
         alertname: MartletWritesFail
         exp_alerts:
           - exp_labels: {job: martlet, instance: a, severity: warning}
-            exp_annotations: {summary: "martlet: 10 proposals per second fail on a."}
+            exp_annotations: {summary: "martlet: 9 proposals per second fail on a."}
 
   - name: a member that falls behind
     interval: 1m
