@@ -5,7 +5,8 @@
 #   Scripts/package.sh [--bin DIR] [--out DIR]
 # --bin DIR   package the programs in DIR, such as those of Scripts/build-release.sh
 # --out DIR   write the files to DIR (default: .build-release)
-# Without --bin, it reuses the build of cluster.sh, whose symbols have function names but no line numbers.
+# Without --bin, it runs `Scripts/build.sh --optimized`, whose symbols have function names but no line numbers.
+# It writes no package unless every program starts.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -46,6 +47,17 @@ else
     echo "package.sh: $bin has no static kvctl, so martlet-static is left out; for the image, omit --bin" >&2
 fi
 
+# A wrong link can succeed, so each program must start as it is packed, and print what is expected of it.
+start() {
+    local program=$1 option=$2 expected=$3 output status=0
+    output=$(timeout 60 "$program" "$option" 2>&1 </dev/null) || status=$?
+    [[ $status == 0 && $output == *"$expected"* ]] && return
+    echo "package.sh: no package was written, because /${program#"$work"/*/} does not work: $option should print" \
+        "\"$expected\", but exited with status $status and printed: ${output:-nothing}" >&2
+    exit 1
+}
+version=$("$bin/kvserver" --version | cut -d ' ' -f 2)
+
 # Debuggers find a program's symbols by its build ID or, without one, by its path.
 symbols=$work/symbols
 mkdir -p "$symbols/DEBIAN"
@@ -59,7 +71,10 @@ for program in "$root"/usr/bin/* "$static_kvctl"; do
     objcopy --strip-all --add-gnu-debuglink="$file" "$program"
     chmod 644 "$file"
     chmod 755 "$program"
+    start "$program" --version "$version"
 done
+start "$root/usr/lib/martlet/swift-backtrace" --help "usage: swift-backtrace"
+
 put Packaging/martlet.service usr/lib/systemd/system/martlet.service
 put Packaging/martlet.yaml etc/martlet/martlet.yaml
 for unit in martlet-backup.{service,timer}; do put "Packaging/$unit" "usr/lib/systemd/system/$unit"; done
@@ -82,7 +97,6 @@ printf 'Source: martlet\n\nPackage: martlet\nArchitecture: any\n' >"$work/debian
 libraries=$(cd "$work" && dpkg-shlibdeps -O root/usr/bin/* root/usr/lib/martlet/* 2>"$work/warnings") ||
     { cat "$work/warnings" >&2; exit 1; }
 
-version=$("$bin/kvserver" --version | cut -d ' ' -f 2)
 architecture=$(dpkg --print-architecture)
 
 # The dependencies of the build that made the programs, or else those of this checkout.
