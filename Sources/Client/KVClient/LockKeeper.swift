@@ -89,7 +89,8 @@ final class LockKeeper: Sendable {
 
     /// The time until the work must be cancelled.
     private var remaining: Duration {
-        state.withLock { $0.expiry } - .now - .seconds(graceSeconds) - Self.stopDelay
+        let untilExpiry: Duration = ContinuousClock.now.duration(to: state.withLock { $0.expiry })
+        return untilExpiry - .seconds(graceSeconds) - Self.stopDelay
     }
 
     private var overdue: LockLostError {

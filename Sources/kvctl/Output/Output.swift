@@ -136,6 +136,6 @@ enum Style {
 
     private static func paint(_ text: String, _ code: String, _ descriptor: Int32) -> [UInt8] {
         guard isPainted.contains(where: { $0 == (descriptor, true) }) else { return plain(text) }
-        return Array("\u{1b}[\(code)m".utf8) + plain(text) + "\u{1b}[0m".utf8
+        return [UInt8]("\u{1b}[\(code)m".utf8) + plain(text) + [UInt8]("\u{1b}[0m".utf8)
     }
 }
