@@ -84,12 +84,22 @@ put Packaging/kvagent.default etc/default/kvagent
 for folder in services templates ports; do install -d "$root/etc/kvagent/$folder"; done
 put Packaging/copyright usr/share/doc/martlet/copyright
 # The manual keeps its layout, so that its relative links work.
-for page in README.md CONTRIBUTING.md {Benchmarks,Scripts/drill,Tests/Mutants,docs}/README.md docs/*/*; do
+for page in README.md CHANGELOG.md CONTRIBUTING.md {Benchmarks,Scripts/drill,Tests/Mutants,docs}/README.md docs/*/*; do
     put "$page" "usr/share/doc/martlet/$page"
 done
 for file in alerts.yml grafana-dashboard.json; do
     put "monitoring/$file" "usr/share/doc/martlet/monitoring/$file"
 done
+
+# Debian's tools expect this name and format. The manual links to CHANGELOG.md, which therefore stays as it is.
+gzip -9n >"$root/usr/share/doc/martlet/changelog.gz" <<TEXT
+martlet ($version) unstable; urgency=medium
+
+  * The changes and upgrade steps of every release are in the package martlet:
+    /usr/share/doc/martlet/CHANGELOG.md
+
+ -- Martlet <>  $(date --utc --rfc-email --reference CHANGELOG.md)
+TEXT
 
 # dpkg-shlibdeps knows which packages hold the libraries, and asks for a source package's control file.
 mkdir -p "$work/debian"
@@ -124,6 +134,7 @@ for script in Packaging/maintainer/*; do install -m 755 "$script" "$root/DEBIAN"
 (cd "$root" && find . -type f ! -path './DEBIAN/*' -printf '%P\0' | sort -z | xargs -0 md5sum) >"$root/DEBIAN/md5sums"
 
 install -D Packaging/martlet-symbolize.sh "$symbols/usr/bin/martlet-symbolize"
+install -D -m 644 -t "$symbols/usr/share/doc/martlet-dbgsym" "$root"/usr/share/doc/martlet/{changelog.gz,copyright}
 cat >"$symbols/DEBIAN/control" <<TEXT
 Package: martlet-dbgsym
 Source: martlet
@@ -140,7 +151,8 @@ TEXT
 dpkg-deb --root-owner-group -Zzstd --build "$symbols" "$out/martlet-dbgsym_${version}_$architecture.deb" >/dev/null
 
 if [ -e "$static_kvctl" ]; then
-    install -D -m 644 -t "$static/usr/share/doc/martlet-static" "$root"/usr/share/doc/martlet/{copyright,martlet.cdx.json}
+    install -D -m 644 -t "$static/usr/share/doc/martlet-static" \
+        "$root"/usr/share/doc/martlet/{changelog.gz,copyright,martlet.cdx.json}
     cat >"$static/DEBIAN/control" <<TEXT
 Package: martlet-static
 Source: martlet

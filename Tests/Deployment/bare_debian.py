@@ -1,4 +1,4 @@
-"""Installs the packages into a Debian root without Swift: put, watch, lease and a crash report.
+"""Installs the packages into a Debian root without Swift: the changelog, put, watch, lease and a crash report.
 
     bare_debian.py ROOT PACKAGES
 """
@@ -55,6 +55,22 @@ def install() -> int:
     return size
 
 
+def check_changelog() -> None:
+    manual = root / "usr/share/doc/martlet"
+    version = shell("dpkg-query -W -f '${Version}' martlet")
+    for name in "martlet", "martlet-dbgsym", "martlet-static":
+        run("dpkg-deb", "-x", *packages.glob(f"{name}_*.deb"), name)
+        parsed = run("dpkg-parsechangelog", "--file", f"{name}/usr/share/doc/{name}/changelog.gz")
+        assert parsed.startswith(f"Source: martlet\nVersion: {version}\n"), parsed
+        assert "Timestamp: " in parsed and "/usr/share/doc/martlet/CHANGELOG.md" in parsed, parsed
+    targets = {
+        (page.parent / link).resolve()
+        for page in manual.glob("**/*.md") for link in re.findall(r"\]\(([./]*CHANGELOG\.md)", page.read_text())
+    }
+    assert targets == {manual / "CHANGELOG.md"}, targets
+    assert f"\n## {version}\n" in (manual / "CHANGELOG.md").read_text()
+
+
 def use() -> None:
     shell(f"kvctl endpoint health --wait {HANG_SECONDS}s && kvctl put /app/greeting hello")
     with running([*INSIDE, "kvctl", "watch", "/app/", "--prefix", "--rev", "1"], "watch.log"):
@@ -82,6 +98,7 @@ def resolve(report: str) -> None:
 
 with scratch_directory():
     installed_bytes = install()
+    check_changelog()
     settings = root / "etc/martlet/martlet.yaml"
     for default, port in (2379, client), (2380, peer):
         settings.write_text(settings.read_text().replace(f"localhost:{default}", f"127.0.0.1:{port}"))
@@ -93,4 +110,4 @@ with scratch_directory():
     resolve(Path("kvserver.log").read_text())
     assert "the data stays in /var/lib/martlet" in shell("apt-get purge -y martlet")
     assert list(root.glob("var/lib/martlet/*")) and not (root / "usr/bin/kvserver").exists()
-print(f"bare Debian: {installed_bytes / 1e6:.0f} MB installed; put, watch, lease and crash report passed")
+print(f"bare Debian: {installed_bytes / 1e6:.0f} MB installed; changelog, put, watch, lease and crash report passed")
