@@ -30,6 +30,7 @@ mkdir "$work/small"
 status=0
 Tests/Deployment/fresh-machine.sh || status=1
 .build/test-cyclonedx-venv/bin/python Tests/Deployment/sbom.py "$packages" || status=1
+python3 Tests/Deployment/broken_program.py "$packages" || status=1
 isolated --net python3 Tests/Deployment/static_kvctl.py "$work/debian" "$work/small" "$packages" || status=1
 isolated python3 Tests/Deployment/bare_debian.py "$work/debian" "$packages" || status=1
 Tests/Deployment/guest/run.sh "$packages" || status=1
