@@ -15,8 +15,12 @@ import sys
 import tempfile
 from pathlib import Path
 
-#: The options of swiftpm.sh that select the shared runtime, and SwiftPM's search path for shared libraries.
-DROPPED: re.Pattern[str] = re.compile(r"\n(-resource-dir\n|-driver-use-frontend-path\n|-Xlinker\n-rpath=).*")
+#: The compiler wrapper of swiftpm.sh, and SwiftPM's search path for shared libraries.
+DROPPED: re.Pattern[str] = re.compile(r"\n(-driver-use-frontend-path\n|-Xlinker\n-rpath=).*")
+#: The directory of the shared runtime. That of the static one is beside it.
+RUNTIME: re.Pattern[str] = re.compile(r"\n-resource-dir\n.*/swift(?=\n|$)")
+#: The options that select the system to link for.
+PLATFORM: re.Pattern[str] = re.compile(r"(?<=\n)(?:-target\n|--sysroot=).*")
 #: Objects that were compiled for the shared FoundationEssentials do not name the archives that it contains.
 FOUNDATION: list[str] = ["-l_FoundationCollections", "-l_FoundationCShims"]
 
@@ -41,25 +45,37 @@ def link_command(program: Path) -> list[str]:
     )
 
 
-def static_options(scratch: Path) -> list[str]:
-    """Compiles static.c into the directory, and returns the options for a static executable."""
+def static_options(scratch: Path, platform: list[str]) -> list[str]:
+    """Compiles static.c into the directory, and returns the options that must precede all other inputs."""
     source = Path(__file__).with_name("static.c")
     toolchain = subprocess.check_output([source.parent.parent / "toolchain.sh"], text=True).strip()
+    clang = [f"{toolchain}/bin/clang", *platform]
     compiled = str(scratch / "static.o")
-    subprocess.run([f"{toolchain}/bin/clang", "-O2", "-c", source, "-o", compiled], check=True)
-    return ["-static-executable", compiled, "-Xlinker", "--wrap=__libc_dlopen_mode"]
+    subprocess.run([*clang, "-O2", "-c", source, "-o", compiled], check=True)
+    # On arm64, Debian 12's libc.a and libm.a reach only the first 4,096 entries of the global offset table, and
+    # lld silently truncates a larger offset. It orders the entries by the first mention of their symbols, so these
+    # archives come first. swiftc moves -l options behind the objects, except those of an autolink file.
+    libraries = scratch / "first.autolink"
+    libraries.write_text("-lc\n-lm\n")
+    options = ["-static-executable", str(libraries), compiled, "-Xlinker", "--wrap=__libc_dlopen_mode"]
+    # The liblz4.a of newer Debian releases needs this archive. clang prints an absolute path only if it exists.
+    if subprocess.check_output([*clang, "-print-file-name=libxxhash.a"], text=True).startswith("/"):
+        options.append("-lxxhash")
+    return options
 
 
 def main(program: str, output: str, static: bool) -> int:
-    command = DROPPED.sub("", "\n".join(link_command(Path(program).resolve()))).split("\n")
+    original = "\n".join(link_command(Path(program).resolve()))
+    command = RUNTIME.sub(r"\g<0>_static", DROPPED.sub("", original)).split("\n")
+    platform = [word for option in PLATFORM.findall(original) for word in option.split("\n")]
     command[command.index("-o") + 1] = output
     for line in Path(__file__).with_name("linker-options.txt").read_text().splitlines():
         if line.startswith("-"):
             command += ["-Xlinker", line]
     command = [word for word in command if word != "-static-stdlib"]
     with tempfile.TemporaryDirectory() as scratch:
-        options = static_options(Path(scratch)) if static else ["-static-stdlib"]
-        return subprocess.call(command + options + FOUNDATION)
+        options = static_options(Path(scratch), platform) if static else ["-static-stdlib"]
+        return subprocess.call([command[0], *options, *command[1:], *FOUNDATION])
 
 
 if __name__ == "__main__":
