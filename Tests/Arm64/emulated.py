@@ -30,6 +30,7 @@ TESTS: list[str] = [
 OMITTED: str = "DurableLogTests.SnapshotFileTests/largeContent()"
 CHECKS: list[checks.Check] = [
     checks.Check("mixed cluster", f"PYTHONPATH=Tests/SystemTests/Python python3 -B Tests/Arm64/mixed.py {X86} {ARM64}"),
+    checks.Check("static kvctl", f"PYTHONPATH=Tests/SystemTests/Python python3 -B Tests/Arm64/static_kvctl.py {ARM64}"),
     checks.Check("simulator hashes", f"Tests/Arm64/compare-seeds.sh {X86} {ARM64}"),
 ]
 

@@ -10,12 +10,24 @@ root=$(realpath -m "$1")
 
 fail() { echo "root.sh: $*" >&2; exit 1; }
 
-# bootstrap DIRECTORY OPTION...
+# bootstrap SUITE DIRECTORY OPTION...
 bootstrap() {
     # shellcheck disable=SC2016  # apt expands the format.
-    unshare --mount mmdebstrap "${@:2}" --aptopt="$root.apt.conf" --dpkgopt=force-unsafe-io \
-        sid "$1" "$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)" \
+    unshare --mount mmdebstrap "${@:3}" --aptopt="$root.apt.conf" --dpkgopt=force-unsafe-io \
+        "$1" "$2" "$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)" \
         </dev/null >>"$root.log" 2>&1 || fail "mmdebstrap failed; see $root.log"
+}
+
+# Releases are built on Debian 12, whose static C library restricts the order of a link: see relink.py.
+# That of Debian unstable does not, and would hide a mistake. Only the static kvctl uses these archives.
+use_released_libc() {
+    local libraries=usr/lib/aarch64-linux-gnu tools=/usr/libexec/swift/bin
+    bootstrap bookworm "$1/bookworm" --variant=extract --arch=arm64 --include=libc6-dev
+    mv "$1/bookworm/$libraries"/lib{c,m}.a "$1/sysroot/$libraries"
+    rm -r "$1/bookworm"
+    chroot "$1" $tools/clang -target aarch64-linux-gnu -O2 -c -x c - -o /tmp/newer-glibc.o \
+        <"$(dirname "${BASH_SOURCE[0]}")/newer-glibc.c"
+    chroot "$1" $tools/llvm-ar r "/sysroot/$libraries/libc.a" /tmp/newer-glibc.o
 }
 
 root_make() {
@@ -26,15 +38,17 @@ root_make() {
     mkdir -p "$new"
     apt-config dump Acquire::http Acquire::https Acquire::Check-Date Acquire::Check-Valid-Until >"$root.apt.conf"
     # swiftlang has the modules of the standard library. Its dependencies would add a second compiler.
-    bootstrap "$new" --variant=apt --include="$tools,$libraries" --customize-hook="
+    bootstrap sid "$new" --variant=apt --include="$tools,$libraries" --customize-hook="
         chroot \"\$1\" sh -ec 'dpkg --add-architecture arm64; apt-get update; apt-get download swiftlang:arm64'"
-    bootstrap "$new/sysroot" --variant=extract --arch=arm64 \
+    bootstrap sid "$new/sysroot" --variant=extract --arch=arm64 \
         --include="base-files,libswiftlang,libc6-dev,libstdc++-15-dev,libgcc-15-dev,$libraries"
     dpkg-deb --fsys-tarfile "$new"/swiftlang_*_arm64.deb |
         tar --extract --keep-directory-symlink --exclude=bin --directory "$new/sysroot"
     rm "$new"/swiftlang_*_arm64.deb
     # Debian omits this library. Tests that import Foundation link it, but ours use nothing of it.
     echo '!<arch>' >"$new/sysroot/usr/libexec/swift/lib/swift/linux/lib_Testing_Foundation.a"
+    ln -s ../libexec/swift/lib/swift_static "$new/sysroot/usr/lib"
+    use_released_libc "$new"
     # With these, arm64 programs need no environment variable to find their libraries.
     ln -s /sysroot/usr/lib/{ld-linux-aarch64.so.1,aarch64-linux-gnu} "$new/usr/lib"
     echo '127.0.0.1 localhost' >"$new/etc/hosts"
