@@ -5,7 +5,8 @@
 #   Scripts/package.sh [--bin DIR] [--out DIR]
 # --bin DIR   package the programs in DIR, such as those of Scripts/build-release.sh
 # --out DIR   write the files to DIR (default: .build-release)
-# Without --bin, it reuses the build of cluster.sh, whose symbols have function names but no line numbers.
+# Without --bin, it runs `Scripts/build.sh --optimized`, whose symbols have function names but no line numbers.
+# It writes no package unless every program starts.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -46,6 +47,17 @@ else
     echo "package.sh: $bin has no static kvctl, so martlet-static is left out; for the image, omit --bin" >&2
 fi
 
+# A wrong link can succeed, so each program must start as it is packed, and print what is expected of it.
+start() {
+    local program=$1 option=$2 expected=$3 output status=0
+    output=$(timeout 60 "$program" "$option" 2>&1 </dev/null) || status=$?
+    [[ $status == 0 && $output == *"$expected"* ]] && return
+    echo "package.sh: no package was written, because /${program#"$work"/*/} does not work: $option should print" \
+        "\"$expected\", but exited with status $status and printed: ${output:-nothing}" >&2
+    exit 1
+}
+version=$("$bin/kvserver" --version | cut -d ' ' -f 2)
+
 # Debuggers find a program's symbols by its build ID or, without one, by its path.
 symbols=$work/symbols
 mkdir -p "$symbols/DEBIAN"
@@ -59,7 +71,10 @@ for program in "$root"/usr/bin/* "$static_kvctl"; do
     objcopy --strip-all --add-gnu-debuglink="$file" "$program"
     chmod 644 "$file"
     chmod 755 "$program"
+    start "$program" --version "$version"
 done
+start "$root/usr/lib/martlet/swift-backtrace" --help "usage: swift-backtrace"
+
 put Packaging/martlet.service usr/lib/systemd/system/martlet.service
 put Packaging/martlet.yaml etc/martlet/martlet.yaml
 for unit in martlet-backup.{service,timer}; do put "Packaging/$unit" "usr/lib/systemd/system/$unit"; done
@@ -69,12 +84,22 @@ put Packaging/kvagent.default etc/default/kvagent
 for folder in services templates ports; do install -d "$root/etc/kvagent/$folder"; done
 put Packaging/copyright usr/share/doc/martlet/copyright
 # The manual keeps its layout, so that its relative links work.
-for page in README.md CONTRIBUTING.md {Benchmarks,Scripts/drill,Tests/Mutants,docs}/README.md docs/*/*; do
+for page in README.md CHANGELOG.md CONTRIBUTING.md {Benchmarks,Scripts/drill,Tests/Mutants,docs}/README.md docs/*/*; do
     put "$page" "usr/share/doc/martlet/$page"
 done
 for file in alerts.yml grafana-dashboard.json; do
     put "monitoring/$file" "usr/share/doc/martlet/monitoring/$file"
 done
+
+# Debian's tools expect this name and format. The manual links to CHANGELOG.md, which therefore stays as it is.
+gzip -9n >"$root/usr/share/doc/martlet/changelog.gz" <<TEXT
+martlet ($version) unstable; urgency=medium
+
+  * The changes and upgrade steps of every release are in the package martlet:
+    /usr/share/doc/martlet/CHANGELOG.md
+
+ -- Martlet <>  $(date --utc --rfc-email --reference CHANGELOG.md)
+TEXT
 
 # dpkg-shlibdeps knows which packages hold the libraries, and asks for a source package's control file.
 mkdir -p "$work/debian"
@@ -82,7 +107,6 @@ printf 'Source: martlet\n\nPackage: martlet\nArchitecture: any\n' >"$work/debian
 libraries=$(cd "$work" && dpkg-shlibdeps -O root/usr/bin/* root/usr/lib/martlet/* 2>"$work/warnings") ||
     { cat "$work/warnings" >&2; exit 1; }
 
-version=$("$bin/kvserver" --version | cut -d ' ' -f 2)
 architecture=$(dpkg --print-architecture)
 
 # The dependencies of the build that made the programs, or else those of this checkout.
@@ -110,6 +134,7 @@ for script in Packaging/maintainer/*; do install -m 755 "$script" "$root/DEBIAN"
 (cd "$root" && find . -type f ! -path './DEBIAN/*' -printf '%P\0' | sort -z | xargs -0 md5sum) >"$root/DEBIAN/md5sums"
 
 install -D Packaging/martlet-symbolize.sh "$symbols/usr/bin/martlet-symbolize"
+install -D -m 644 -t "$symbols/usr/share/doc/martlet-dbgsym" "$root"/usr/share/doc/martlet/{changelog.gz,copyright}
 cat >"$symbols/DEBIAN/control" <<TEXT
 Package: martlet-dbgsym
 Source: martlet
@@ -126,7 +151,8 @@ TEXT
 dpkg-deb --root-owner-group -Zzstd --build "$symbols" "$out/martlet-dbgsym_${version}_$architecture.deb" >/dev/null
 
 if [ -e "$static_kvctl" ]; then
-    install -D -m 644 -t "$static/usr/share/doc/martlet-static" "$root"/usr/share/doc/martlet/{copyright,martlet.cdx.json}
+    install -D -m 644 -t "$static/usr/share/doc/martlet-static" \
+        "$root"/usr/share/doc/martlet/{changelog.gz,copyright,martlet.cdx.json}
     cat >"$static/DEBIAN/control" <<TEXT
 Package: martlet-static
 Source: martlet
