@@ -217,7 +217,7 @@ public final class ServiceBalancer: Service {
 
     private func begin(key: String, without tried: Set<ExactText>) -> Attempt? {
         pool.withLock { pool in
-            guard let instance = pool.take(key: key, wasTried: tried.contains) else { return nil }
+            guard let instance = pool.take(key: key, excluding: tried) else { return nil }
             return Attempt(instance: instance, choice: pool.choices)
         }
     }

@@ -28,7 +28,11 @@ public struct ServicePool: Sendable {
     private struct Member {
         var instance: ServiceInstance
         var connections = 0
-        var breaker: CircuitBreaker
+        var breaker: CircuitBreaker {
+            didSet { isBreakerClosed = if case .closed = breaker.state { true } else { false } }
+        }
+        /// Asking the breaker itself copies the member.
+        var isBreakerClosed: Bool = true
         /// The counter of smooth weighted round robin. It grows by the weight in each round, and
         /// shrinks when the member is selected.
         var credit = 0
@@ -36,8 +40,7 @@ public struct ServicePool: Sendable {
         var lastChoice = 0
         /// The sequence number of the pool's last selection before this member's last outcome.
         var lastOutcome: Int = 0
-
-        var weight: Int { instance.currentWeight }
+        var weight: Int = 0
     }
 
     /// The algorithm that selects an instance.
@@ -46,7 +49,10 @@ public struct ServicePool: Sendable {
     /// has an open breaker or was just tried. Nil treats all zones alike.
     public var zonePreference: ZonePreference?
     private let limits: CircuitBreaker.Limits
+    /// A selection visits every member, so it reads single properties: a copy of one costs far more.
     private var members: [Member] = []
+    /// The members' indices by ID.
+    private var positions: [ExactText: Int] = [:]
     /// The sequence number of the last selection.
     private(set) var choices: Int = 0
     private var random: SeededGenerator
@@ -64,15 +70,19 @@ public struct ServicePool: Sendable {
 
     /// Replaces the instances. Unchanged instances keep their connection count and circuit breaker.
     public mutating func update(_ instances: [ServiceInstance]) {
-        let before = Dictionary(
-            members.map { ($0.instance.id.exact, $0) }, uniquingKeysWith: { first, _ in first })
         members = instances.filter(\.status.isInService).map { instance in
-            guard var member = before[instance.id.exact],
-                member.instance.address == instance.address
-            else { return Member(instance: instance, breaker: CircuitBreaker(limits)) }
-            member.instance = instance
+            var member = Member(instance: instance, breaker: CircuitBreaker(limits))
+            if let index = positions[instance.id.exact],
+                members[index].instance.address == instance.address
+            {
+                member = members[index]
+                member.instance = instance
+            }
+            member.weight = instance.currentWeight
             return member
         }
+        positions = Dictionary(
+            members.indices.map { (members[$0].instance.id.exact, $0) }, uniquingKeysWith: min)
     }
 
     /// The instances in service, including those with an open circuit breaker.
@@ -80,9 +90,7 @@ public struct ServicePool: Sendable {
 
     /// An instance's connection count and circuit breaker state.
     public func condition(of id: String) -> (connections: Int, breaker: CircuitBreaker.State)? {
-        members.first { $0.instance.id.exact == id.exact }.map {
-            ($0.connections, $0.breaker.state)
-        }
+        positions[id.exact].map { (members[$0].connections, members[$0].breaker.state) }
     }
 
     // MARK: - Selection
@@ -100,23 +108,26 @@ public struct ServicePool: Sendable {
     public mutating func take(
         key: String = "", without tried: Set<String> = [], at now: ContinuousClock.Instant = .now
     ) -> ServiceInstance? {
-        take(key: key, at: now) { tried.contains($0.text) }
+        take(
+            key: key,
+            excluding: tried.isEmpty ? [] : Set(positions.keys.filter { tried.contains($0.text) }),
+            at: now)
     }
 
     /// Like `take(key:without:at:)`, whose set of strings cannot tell all IDs apart.
     package mutating func take(
-        key: String, at now: ContinuousClock.Instant = .now, wasTried: (ExactText) -> Bool
+        key: String, excluding tried: Set<ExactText>, at now: ContinuousClock.Instant = .now
     ) -> ServiceInstance? {
-        var candidates = members.indices.filter { !wasTried(members[$0].instance.id.exact) }
-        let preference: ZonePreference? = zonePreference
-        // The zone comes last: a working remote instance is better than a failing local one.
-        for isWanted in [
-            { $0.weight > 0 }, { $0.breaker.admits(at: now) },
-            { preference?.prefers($0.instance) ?? true },
-        ] as [(Member) -> Bool] {
-            let wanted = candidates.filter { isWanted(members[$0]) }
+        var candidates: [Int] = Array(members.indices)
+        if !tried.isEmpty { candidates.removeAll { tried.contains(members[$0].instance.id.exact) } }
+        func prefer(_ isWanted: (Int) -> Bool) {
+            let wanted: [Int] = candidates.filter(isWanted)
             if !wanted.isEmpty { candidates = wanted }
         }
+        prefer { members[$0].weight > 0 }
+        prefer { members[$0].isBreakerClosed || members[$0].breaker.admits(at: now) }
+        // The zone comes last: a working remote instance is better than a failing local one.
+        if let zonePreference { prefer { zonePreference.prefers(members[$0].instance) } }
         guard let index = choose(candidates, key) else { return nil }
         choices += 1
         members[index].lastChoice = choices
@@ -132,16 +143,18 @@ public struct ServicePool: Sendable {
         case .weighted: return chooseByCredit(candidates)
         case .leastConnections:
             return candidates.min { left, right in
-                let left = members[left]
-                let right = members[right]
                 // Compares connections / weight without dividing.
                 let load = (
-                    left.connections * max(right.weight, 1), right.connections * max(left.weight, 1)
+                    members[left].connections * max(members[right].weight, 1),
+                    members[right].connections * max(members[left].weight, 1)
                 )
-                return load.0 == load.1 ? left.lastChoice < right.lastChoice : load.0 < load.1
+                return load.0 == load.1
+                    ? members[left].lastChoice < members[right].lastChoice : load.0 < load.1
             }
         case .consistentHash:
-            return candidates.max { score(of: $0, on: key) < score(of: $1, on: key) }
+            return candidates.map { (index: $0, score: score(of: $0, on: key)) }.max {
+                $0.score < $1.score
+            }?.index
         }
     }
 
@@ -187,10 +200,7 @@ public struct ServicePool: Sendable {
     /// That is a failure only if the instance has had no other outcome during the request. One that
     /// responds to others is not hung, and requests that are cancelled together count once.
     mutating func abandon(_ id: String, choice: Int) {
-        let isSilent = members.contains {
-            $0.instance.id.exact == id.exact && $0.lastOutcome < choice
-        }
-        if isSilent { fail(id) }
+        if let index = positions[id.exact], members[index].lastOutcome < choice { fail(id) }
     }
 
     /// Records that the connection counted by `take` has closed.
@@ -199,9 +209,6 @@ public struct ServicePool: Sendable {
     }
 
     private mutating func change(_ id: String, _ change: (inout Member) -> Void) {
-        guard let index = members.firstIndex(where: { $0.instance.id.exact == id.exact }) else {
-            return
-        }
-        change(&members[index])
+        if let index = positions[id.exact] { change(&members[index]) }
     }
 }

@@ -110,7 +110,7 @@ package final class TCPProxy: Sendable {
     private func connect(
         _ client: any Channel, _ relay: RelayHandler, _ key: String, tried: Set<ExactText>
     ) {
-        guard let instance = state.withLock({ $0.pool.take(key: key, wasTried: tried.contains) })
+        guard let instance = state.withLock({ $0.pool.take(key: key, excluding: tried) })
         else {
             log.warning(
                 "closed a client connection, because no instance is reachable",
