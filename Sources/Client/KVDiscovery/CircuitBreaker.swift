@@ -43,12 +43,13 @@ public struct CircuitBreaker: Equatable, Sendable {
         }
     }
 
-    /// Records the start of a request.
+    /// Records the start of a request. One that the breaker has not admitted is no trial, so its
+    /// failure does not prolong the pause.
     public mutating func begin(at now: ContinuousClock.Instant) {
         switch state {
         case .closed: break
-        case .open(_, let pause), .halfOpen(_, let pause):
-            state = .halfOpen(until: now + pause, pause: pause)
+        case .open(let until, let pause), .halfOpen(let until, let pause):
+            if now >= until { state = .halfOpen(until: now + pause, pause: pause) }
         }
     }
 

@@ -257,8 +257,9 @@ public actor SubscriberStatusReporter {
         try await publisher.settle(report.key)
     }
 
-    /// Writes the status in the background, unless the subscriber is retired.
-    private func beginPublishing() {
+    /// Writes the status in the background, unless the subscriber is retired. Before the first
+    /// report, it tells a wait that the subscriber is starting.
+    package func beginPublishing() {
         guard !isRetired else { return }
         isPublished = true
         assessProgram()

@@ -26,7 +26,7 @@ extension Rollouts {
             let summary: [UInt8] = await stopped.explained(client, globals).summary(globals.printer)
             throw CommandFailure(
                 lines: [
-                    "\(argument) has no canary rollout, but the rolling change of \(stopped.name) has stopped:"
+                    "\(argument.shellQuoted) has no canary rollout, but the rolling change of \(stopped.name) has stopped:"
                 ] + String(rawBytes: summary).split(separator: "\n").map(String.init))
         }
         for name in changes.map(\.name.shellQuoted) {

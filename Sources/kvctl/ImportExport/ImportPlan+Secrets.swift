@@ -12,7 +12,7 @@ extension ImportPlan {
         _ globals: GlobalOptions
     ) async throws {
         let source: [UInt8]
-        var sourceMarks: SecretMarks?
+        var backupMarks: SecretMarks = SecretMarks()
         switch origin {
         case .directory: return
         case .prefix(let directory): source = directory.bytes
@@ -20,7 +20,7 @@ extension ImportPlan {
             // An import of all keys copies the marks too.
             guard !backup.prefix.bytes.isEmpty else { return }
             source = backup.prefix.bytes
-            sourceMarks = backup.marks
+            backupMarks = backup.marks
         }
         let marks: SecretMarks
         do throws(KVClientError) {
@@ -30,12 +30,14 @@ extension ImportPlan {
             guard error.kind == .refused(.permissionDenied) else { throw error }
             return
         }
-        func original(_ key: [UInt8]) -> [UInt8] {
-            key.count < prefix.bytes.count
-                ? source.dropLast() : source + key.dropFirst(prefix.bytes.count)
+        func isSecretInSource(_ key: [UInt8]) -> Bool {
+            let isOwnKey: Bool = key.count < prefix.bytes.count
+            let original: [UInt8] =
+                isOwnKey ? source.dropLast() : source + key.dropFirst(prefix.bytes.count)
+            return marks.cover(original) || backupMarks.cover(original)
         }
         let exposed: [String] = changes.filter {
-            !$0.isDeletion && (sourceMarks ?? marks).cover(original($0.key)) && !marks.cover($0.key)
+            !$0.isDeletion && isSecretInSource($0.key) && !marks.cover($0.key)
         }.map { String(rawBytes: $0.key).shellQuoted }
         guard let first = exposed.first else { return }
         let problem: String =

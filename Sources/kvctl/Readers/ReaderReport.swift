@@ -38,6 +38,8 @@ struct ReaderReport {
 
     let identity: Identity
     let range: KeyRange
+    /// The same in the reports that a subscriber's processes make on one range.
+    var label: String = ""
     var labels: [String: String] = [:]
     /// Nil if it is unknown.
     var running: Version?
@@ -129,6 +131,7 @@ extension ReaderReport {
         let rollouts: [Int64] = status.appliedRollouts ?? []
         identity = Identity(name: status.subscriber.name)
         range = status.isKey ? .key(bytes) : .prefix(bytes)
+        label = status.label
         labels = status.subscriber.labels
         running = Version(revision: status.revision, rollouts: rollouts)
         if !status.failureReason.isEmpty {

@@ -5,6 +5,7 @@ import MartletFileAccess
 /// neither delays a restart.
 struct OutcomeRecorder {
     enum Outcome: Sendable {
+        case starting
         case applied(revision: Int64)
         case failed(String, revision: Int64)
         case cache(ConfigurationState, started: ConfigurationState?)
@@ -63,6 +64,10 @@ struct OutcomeRecorder {
                 try source.save(state, started: started)
             } catch {
                 Output.printError("cannot update the cache file: \(error)")
+            }
+        case .starting:
+            for subscription in source.subscriptions {
+                await subscription.reports.beginPublishing()
             }
         case .readinessChanged:
             for subscription in source.subscriptions { await subscription.reports.refresh() }

@@ -83,7 +83,7 @@ struct ProgramRunner {
         do {
             var state: State = try await initialState()
             defer { last = state }
-            if options.once { jobs[.values]?.cancel() }
+            if options.once { jobs[.values]?.cancel() } else { recorder.record(.starting) }
             result = .success(try await drive(&state))
         } catch {
             result = .failure(error)

@@ -34,7 +34,7 @@ struct ApplicationWait {
     private mutating func observeDepartures() {
         let statuses: [Application.Instance] = state.statuses
         departures.observe(
-            present: Set(statuses.map(\.name)),
+            present: Departures.processCounts(statuses.map { ($0.name, "") }),
             pending: Set(statuses.filter { !isUpToDate($0) }.map(\.name)))
     }
 

@@ -1,10 +1,12 @@
 /// The readers that have left during a wait, before they were up to date.
 ///
-/// A status also vanishes if only its lease has expired, as after a pause of the store. Such a reader
-/// therefore gets some time to return.
+/// A status also vanishes if only its lease has expired, as after a pause of the store, or while its
+/// process restarts. Such a reader therefore gets some time to return. If several processes share a
+/// name, that name has left while it has fewer of them than at first.
 struct Departures {
     private static let returnLimit: Duration = .seconds(15)
 
+    private var firstCounts: [String: Int] = [:]
     private var pending: Set<String> = []
     private var deadlines: [String: ContinuousClock.Instant] = [:]
 
@@ -13,11 +15,23 @@ struct Departures {
 
     var isAwaitingReturn: Bool { deadlines.values.contains { .now < $0 } }
 
-    /// - Parameter pending: those of the present readers that are not up to date.
-    mutating func observe(present: Set<String>, pending: Set<String>) {
+    /// The number of processes with each name. A process has one status for each label.
+    static func processCounts(_ statuses: [(name: String, label: String)]) -> [String: Int] {
+        Dictionary(grouping: statuses, by: \.name).mapValues { own in
+            Dictionary(grouping: own, by: \.label).values.map(\.count).max() ?? 0
+        }
+    }
+
+    /// - Parameters:
+    ///   - present: the `processCounts` of the readers.
+    ///   - pending: those of them that are not up to date.
+    mutating func observe(present: [String: Int], pending: Set<String>) {
+        firstCounts.merge(present) { first, _ in first }
         for name in exchange(&self.pending, with: pending) {
             deadlines[name] = .now + Self.returnLimit
         }
-        deadlines = deadlines.filter { !present.contains($0.key) }
+        deadlines = deadlines.filter {
+            present[$0.key, default: 0] < firstCounts[$0.key, default: 1]
+        }
     }
 }

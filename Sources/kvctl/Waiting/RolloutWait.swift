@@ -21,6 +21,8 @@ struct RolloutWait {
     private(set) var progress: RolloutProgress
     /// The stalled rolling changes that keep pending subscribers from their turns.
     private var stalled: [RollingChange] = []
+    /// For the processes that share a name. `progress` awaits the other subscribers.
+    private var departures: Departures = Departures()
 
     /// Fails if the prefix has no rollout.
     init(_ rollouts: Rollouts, prefix: String, _ options: WaitOptions, _ globals: GlobalOptions)
@@ -33,6 +35,14 @@ struct RolloutWait {
             try await rollouts.find(prefix, isWaiting: options.wait, globals)
         }
         progress = await Self.progress(of: entry, state, rollouts)
+        observeDepartures()
+    }
+
+    private mutating func observeDepartures() {
+        let present: [String: Int] = Departures.processCounts(
+            state.reports.map { ($0.subscriber.name, $0.label) })
+        let shared: [String] = progress.pending.map(\.name).filter { present[$0, default: 0] > 1 }
+        departures.observe(present: present, pending: Set(shared))
     }
 
     private static func progress(
@@ -55,7 +65,8 @@ struct RolloutWait {
                 try await findCrashes(among: appliedEarlier)
                 ending = try await refresh()
             }
-            let success: RolloutOutcome? = progress.isComplete ? .applied : nil
+            let success: RolloutOutcome? =
+                progress.isComplete && !departures.isAwaitingReturn ? .applied : nil
             let outcome: RolloutOutcome? = entry.failures.isEmpty ? success : .failed
             stalled = await findStalls()
             return (ending ?? outcome, summary)
@@ -64,7 +75,10 @@ struct RolloutWait {
 
     private var summary: String {
         let stalls: [String] = stalled.map { "\($0.name) is stalled (\($0.stallWithNames ?? ""))" }
-        return ([progress.summary] + stalls).joined(separator: "; ")
+        let gone: [String] =
+            departures.isAwaitingReturn
+            ? ["gone: a process of \(Words.list(departures.names))"] : []
+        return ([progress.summary] + stalls + gone).joined(separator: "; ")
     }
 
     /// Empty if the caller may not read the applications.
@@ -107,6 +121,7 @@ struct RolloutWait {
         entry = current
         progress = await Self.progress(of: current, state, rollouts)
         progress.keepPending(of: earlier)
+        observeDepartures()
         return nil
     }
 

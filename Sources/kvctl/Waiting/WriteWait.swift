@@ -42,9 +42,13 @@ struct WriteWait {
         self.loop = loop
         self.globals = globals
         waits = try await loop.retrying(readers.checkPermissions)
-        let names: Set<String> = Set(
-            try await loop.retrying(readers.readSubscribers).map(\.identity.name))
-        departures.observe(present: names, pending: names)
+        let present: [String: Int] = Self.processCounts(
+            try await loop.retrying(readers.readSubscribers))
+        departures.observe(present: present, pending: Set(present.keys))
+    }
+
+    private static func processCounts(_ reports: [ReaderReport]) -> [String: Int] {
+        Departures.processCounts(reports.map { ($0.identity.name, $0.label) })
     }
 
     /// Whether the command's result belongs into the same JSON object as the outcome.
@@ -137,7 +141,7 @@ struct WriteWait {
     private mutating func refreshSubscribers() async throws {
         let reports: [ReaderReport] = try await readers.readSubscribers()
         subscribers = try await view?.readers(reports) ?? []
-        departures.observe(present: Set(subscribers.map(\.name)), pending: Set(pending))
+        departures.observe(present: Self.processCounts(reports), pending: Set(pending))
     }
 
     /// Adds the applications that are new. Fails if there is no reader, or if one of `--app` is missing.

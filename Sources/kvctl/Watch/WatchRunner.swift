@@ -63,7 +63,10 @@ struct WatchRunner {
         do throws(KVClientError) {
             try await feed.follow { batch, origin in
                 switch origin {
-                case .initialState: if runsInitially { await queue.enqueue(state: batch) }
+                case .initialState:
+                    guard runsInitially else { break }
+                    await subscriber?.reports.beginPublishing()
+                    await queue.enqueue(state: batch)
                 case .history: await queue.enqueue(batch.events)
                 case .difference: await queue.enqueue(state: batch)
                 }

@@ -103,6 +103,15 @@ import Testing
         #expect(pool.take(without: ["0", "1", "2"], at: start) == nil)
     }
 
+    @Test("attempts while all breakers are open do not prolong the pause")
+    func briefOutage() throws {
+        var pool = pool(.roundRobin)
+        for _ in 0..<30 { pool.fail(try #require(pool.take(at: start)).id, at: start) }
+        pool.succeed("0")
+        let later = (0..<3).compactMap { _ in pool.take(at: start + .seconds(1))?.id }
+        #expect(later.sorted() == ["0", "1", "2"])
+    }
+
     @Test("an update drops unavailable instances and keeps the others' connection counts")
     func update() {
         var pool = pool(.leastConnections)

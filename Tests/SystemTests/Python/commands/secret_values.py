@@ -144,6 +144,7 @@ def lasting_marks(martlet):
     """Neither a rollback nor the loss of the store reveals a value."""
     martlet.start_store()
     kvctl(martlet, "put /shop/pin 1")
+    kvctl(martlet, "snapshot save early.snap")
     kvctl(martlet, "rules set /shop/ --dir secret")
     kvctl(martlet, f"put /shop/pin {PLANTED}")
     kvctl(martlet, "snapshot save backup.snap")
@@ -160,6 +161,8 @@ def lasting_marks(martlet):
 
     # Nor does a copy.
     kvctl(martlet, "put /shop/port 80")
+    assert "no mark covers" in kvctl(martlet, "import --from-backup early.snap --from-prefix /shop/ --prefix /b/",
+                                     code=1)
     assert "no mark covers" in kvctl(martlet, "rollout start /copy/ --from-prefix /shop/ --to 100%", code=1)
     refusal = kvctl(martlet, "import --from-prefix /shop/ --prefix /copy/ --exclude port", code=1)
     assert not reveals(refusal) and not reveals(kvctl(martlet, "get /copy/ --prefix"))

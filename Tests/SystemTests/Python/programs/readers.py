@@ -120,6 +120,12 @@ def shared_names(martlet: Martlet) -> None:
     assert wait_for(lambda: view(martlet, "/jobs/") == {"worker": ["rejected", "/jobs/v"]})
     assert "have failed on worker" in kvctl(martlet, f"put /jobs/v 2 {WAIT}", 1)
 
+    # A subscriber is a reader before its first start has succeeded.
+    kvctl(martlet, "put /late/v 1")
+    background(martlet, "run", "run /late/ --as run --min-uptime 1h -- sleep 1200")
+    background(martlet, "watch", "watch /late/ --prefix --as watch -- sleep 1200")
+    assert wait_for(lambda: [state for state, *_ in view(martlet, "/late/").values()] == ["pending"] * 2)
+
 
 def lease_of(martlet: Martlet, name: str) -> str:
     pairs = json.loads(kvctl(martlet, "get --prefix martlet/apps/web/instances/ -w json"))["kvs"]
