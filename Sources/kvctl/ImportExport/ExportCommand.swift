@@ -98,7 +98,7 @@ struct ExportCommand: AsyncParsableCommand {
                     + Words.list(leased.map(globals.printer.cell)))
         }
         let skippedCount = skipped.count + leased.count
-        Output.note("kvctl: exported \(count) keys to \(folder)")
+        Output.note("kvctl: exported \(Words.count(count, "key")) to \(folder)")
         if count + failureCount + skippedCount == 0 {
             await SlashHint.note(for: prefix.rawBytes, client)
         }
