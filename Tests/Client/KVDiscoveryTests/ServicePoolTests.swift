@@ -106,7 +106,10 @@ import Testing
     @Test("attempts while all breakers are open do not prolong the pause")
     func briefOutage() throws {
         var pool = pool(.roundRobin)
-        for _ in 0..<30 { pool.fail(try #require(pool.take(at: start)).id, at: start) }
+        for _ in 0..<30 {
+            let instance = pool.take(at: start)
+            pool.fail(try #require(instance).id, at: start)
+        }
         pool.succeed("0")
         let later = (0..<3).compactMap { _ in pool.take(at: start + .seconds(1))?.id }
         #expect(later.sorted() == ["0", "1", "2"])
