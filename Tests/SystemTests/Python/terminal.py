@@ -29,12 +29,21 @@ INTERRUPTED = 128 + signal.SIGINT
 COUNTING = """
 n=0
 trap 'n=$((n+1))' INT
+trap 'echo forwarded' USR1
 echo ready
 while [ $n = 0 ]; do sleep 0.05; done
 for i in 1 2 3 4 5 6 7 8 9 10; do sleep 0.05; done
 echo interrupted $n
 exit 5
 """
+
+
+def await_start(terminal):
+    """Until kvctl knows that its command has started, it forwards a Ctrl-C too, so that none is lost."""
+    terminal.wait_for("ready")
+    os.kill(terminal.pid, signal.SIGUSR1)
+    terminal.wait_for("forwarded")
+
 
 # A watch that only shows.
 terminal = Terminal("watch", "app/", "--prefix")
@@ -46,7 +55,7 @@ assert terminal.end() == INTERRUPTED, terminal.seen
 
 # A watch with a command: the terminal interrupts the command once, and kvctl ends behind it.
 terminal = Terminal("watch", "app/", "--prefix", "--", "sh", "-c", COUNTING)
-terminal.wait_for("ready")
+await_start(terminal)
 terminal.type("\x03")
 assert terminal.end() == INTERRUPTED, terminal.seen
 assert "interrupted 1" in terminal.seen, terminal.seen
@@ -88,7 +97,7 @@ kvctl("lease", "revoke", lease)
 
 # A lease held for a command: the command decides how it ends, then the lease is revoked.
 terminal = Terminal("lease", "run", "--ttl", "600", "--put", "svc/a=1", "--", "sh", "-c", COUNTING)
-terminal.wait_for("ready")
+await_start(terminal)
 assert kvctl("get", "svc/a") == "svc/a\n1\n"
 terminal.type("\x03")
 assert terminal.end() == 5, terminal.seen
