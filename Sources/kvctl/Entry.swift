@@ -97,9 +97,10 @@ enum Entry {
                 Output.printError(lines: failure.lines, as: .error)
                 return failure.status
             }
-            let help: String =
-                arguments.contains("-h") ? HelpLayout.brief(text) : HelpLayout.full(text)
-            Output.write((CompletionScript.addingNames(to: text) ?? help) + "\n")
+            let output: String =
+                CompletionScript.addingNames(to: text)
+                ?? (arguments.contains("-h") ? HelpLayout.brief(text) : HelpLayout.full(text))
+            Output.write(output + "\n")
             return ExitStatus.success
         case .validationFailure:
             let failure: CommandFailure = .usage(error, of: KVCtl.self, arguments: arguments)
