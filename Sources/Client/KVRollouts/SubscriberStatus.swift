@@ -124,7 +124,10 @@ public struct SubscriberStatus: Equatable, Sendable {
     /// `JSONDecoder` would hash the names before `String(untrusted:)` sees them, so one subscriber
     /// could stall every reader.
     public init?(_ pair: Etcd.KeyValue) {
-        guard let key = StatusKey(ArraySlice(pair.key)) else { return nil }
+        // A slash must follow the name.
+        guard let key = StatusKey(ArraySlice(pair.key)), key.name.endIndex < pair.key.count else {
+            return nil
+        }
         self.init(
             subscriber: Subscriber(name: String(untrusted: key.name)),
             range: String(untrusted: key.label))
