@@ -265,6 +265,8 @@ struct RolloutCommand: AsyncParsableCommand {
                 guard outcome != .promoted else {
                     throw CommandFailure("another client has already promoted this rollout")
                 }
+            } else if requireApplied, wait.looksApplied {
+                try await wait.findCrashes(among: wait.progress.applied)
             }
             let entry: Rollouts.Entry = wait.entry
             let inherited = entry.rollout.reason

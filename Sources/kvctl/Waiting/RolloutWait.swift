@@ -61,7 +61,7 @@ struct RolloutWait {
         return try await loop.poll {
             let appliedEarlier: Set<RolloutProgress.Reader> = progress.applied
             var ending: RolloutOutcome? = try await refresh()
-            if ending == nil, entry.failures.isEmpty, progress.isComplete {
+            if ending == nil, looksApplied {
                 try await findCrashes(among: appliedEarlier)
                 ending = try await refresh()
             }
@@ -96,7 +96,11 @@ struct RolloutWait {
         }
     }
 
-    private mutating func findCrashes(among readers: Set<RolloutProgress.Reader>) async throws {
+    /// Whether the statuses report a success. That of a crashed subscriber still does.
+    var looksApplied: Bool { entry.failures.isEmpty && progress.isComplete }
+
+    /// Makes those of `readers` pending whose leases expire instead of being renewed.
+    mutating func findCrashes(among readers: Set<RolloutProgress.Reader>) async throws {
         let leases = state.leases.filter { !readers.isDisjoint(with: $0.value) }
         for lease in try await LeaseRenewals.expired(among: Set(leases.keys), rollouts.client) {
             for reader in readers.intersection(leases[lease] ?? []) {

@@ -8,7 +8,7 @@ scenario() {
     example connect
     kvctl put /app/state saved
     example backup
-    [ "$(cat keys/app/state)" = saved ]
+    [ "$(cat app/state)" = saved ]
     example dated
     kvctl snapshot status "$(sed -n 's/^Snapshot saved at //p' logs/dated)"
     example stream

@@ -124,7 +124,10 @@ def readiness(store):
     store.processes["web"].terminate()
     store.processes["web"].wait()
     store.kill("provider-canary")
+    # The canary's status outlives it. Both promotions start before that status expires.
+    store.start("promote", [store.programs / "kvctl", "--endpoints", store.endpoint, "rollout", "promote", KEY])
     assert store.kvctl("rollout", "promote", KEY, "--wait", "--timeout=1s", check=False).returncode == 4
+    assert store.processes["promote"].wait(HANG_SECONDS) == 1 and "cannot promote" in store.log("promote")
 
 
 def first_keys(store):
