@@ -20,6 +20,6 @@ esac
 
 Scripts/require-linux.sh
 Scripts/require-swift.sh || exit 2
-Scripts/install-packages.sh python3=python3
+Scripts/install-packages.sh python3=python3 script=bsdutils
 python3 -c 'import sys; sys.exit(sys.version_info < (3, 11) and "the tests need Python 3.11 or later")'
 PYTHONPATH=Scripts exec python3 -B -m testrun "$@"

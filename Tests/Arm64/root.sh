@@ -32,7 +32,8 @@ use_released_libc() {
 
 root_make() {
     local libraries=liblz4-dev,libjemalloc-dev,zlib1g-dev,libyaml-dev,libcrypt-dev new=$root.new
-    local tools=swiftlang,swiftlang-dev,git,pkgconf,lld,g++,qemu-user,python3,iproute2,procps,curl,openssl,xz-utils
+    local tools=swiftlang,swiftlang-dev,git,pkgconf,lld,g++,qemu-user
+    tools+=,python3,iproute2,procps,curl,openssl,xz-utils,bsdutils
     [ ! -e "$root" ] || fail "$root already exists"
     rm -rf --one-file-system "$new" "$root.log"
     mkdir -p "$new"
