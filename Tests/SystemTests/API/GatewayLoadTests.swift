@@ -36,7 +36,8 @@ struct GatewayLoadTests {
             try await Self.load(client, puts: puts)
             withoutWatchers = try cluster.residentBytes(0)
         }
-        let cluster = try await ProcessCluster.started(size: 1)
+        let cluster = try await ProcessCluster.started(
+            size: 1, extraArguments: [ProcessCluster.slowElections])
         let client = try await cluster.connect()
         var watchers: [GatewayClient] = []
         for _ in 0..<4 {
