@@ -166,6 +166,9 @@ static const unsigned char readers_js[] = {
 static const unsigned char redraw_js[] = {
 #embed "Files/redraw.js"
 };
+static const unsigned char renewals_js[] = {
+#embed "Files/renewals.js"
+};
 static const unsigned char reserved_js[] = {
 #embed "Files/reserved.js"
 };
@@ -296,6 +299,7 @@ static const martlet_web_asset assets[] = {
     ASSET(preview, js),
     ASSET(readers, js),
     ASSET(redraw, js),
+    ASSET(renewals, js),
     ASSET(reserved, js),
     ASSET(revert, js),
     ASSET(review, js),

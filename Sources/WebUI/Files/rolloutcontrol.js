@@ -2,8 +2,9 @@
 
 import { prose } from './bidi.js';
 import { keyText } from './bytes.js';
-import { ask, attempt, button, el, nameList, plural, say } from './dom.js';
+import { ask, attempt, button, el, nameList, plural, say, show } from './dom.js';
 import { effectsOf, effectsView } from './effects.js';
+import { expiredAmong } from './renewals.js';
 import { abort, mayEnd, mayWiden, promote, stepsToAll, widen, withAllValues } from './rollouts.js';
 import { hasApplied, readReports, reads, uses } from './subscribers.js';
 import { TargetField } from './targetfield.js';
@@ -22,6 +23,9 @@ export const rolloutName = ({ prefix }) => keyText(prefix) || 'all keys';
  */
 export const rolloutState = ({ revision, reportedAt, refusals, stagedCount, values }) =>
   [revision, reportedAt, refusals, stagedCount, values.map((staged) => staged.mod_revision)];
+
+/** @param {import('./subscribers.js').Report[]} reports */
+const namesOf = (reports) => nameList([...new Set(reports.map(({ name }) => name))], namesShown);
 
 /**
  * Whether the subscribers have tested a rollout, and what they may have missed, as in RolloutProgress.swift.
@@ -42,17 +46,34 @@ function evidenceOf(rollout, reports) {
   return {
     isTested: pending.length === 0 && untested.length < keys.length && rollout.refusals.length === 0,
     doubts: [
-      pending.length > 0 && `Not ready with the staged values: ${nameList([...new Set(pending.map(({ name }) => name))], namesShown)}.`,
+      pending.length > 0 && `Not ready with the staged values: ${namesOf(pending)}.`,
       untested.length > 0 && `No effect on any canary so far: ${nameList(untested.map((key) => keyText(key)), namesShown)}.`,
     ].filter(Boolean),
   };
+}
+
+/**
+ * Throws unless the canaries that have proven a rollout are alive, and still prove it.
+ * @param {Rollout & {revision: string, values: object[]}} rollout
+ * @param {import('./subscribers.js').Report[]} reports Those on which the user has decided.
+ */
+async function requireLiveCanaries(rollout, reports) {
+  const canaries = reports.filter((report) => hasApplied(report, rollout));
+  const expired = await expiredAmong(canaries.map(({ lease }) => lease));
+  const lost = canaries.filter(({ lease }) => expired.has(lease));
+  if (lost.length > 0) {
+    throw new Error(`Nothing was promoted, because ${namesOf(lost)} stopped running with the staged values. ` +
+      'If they are the cause, abort the rollout. Otherwise promote it again.');
+  }
+  const { isTested, doubts } = evidenceOf(rollout, await readReports());
+  if (!isTested) throw new Error(`Nothing was promoted. ${doubts.join(' ')} Check the canaries, and promote again.`);
 }
 
 export class RolloutControl {
   /** @param {(hasSucceeded: boolean) => void} changed Called after an action. */
   constructor(changed) {
     this.changed = changed;
-    /** The error of the last action. */
+    /** The progress or the error of the last action. */
     this.problem = el('div');
   }
 
@@ -96,7 +117,8 @@ export class RolloutControl {
     return this.decide('Promote', 'The rollout is promoted.', async () => {
       const whole = await withAllValues(rollout);
       const steps = await stepsToAll(whole);
-      const { isTested, doubts } = evidenceOf(whole, await readReports());
+      const reports = await readReports();
+      const { isTested, doubts } = evidenceOf(whole, reports);
       return {
         title: `Promote the rollout of ${rolloutName(rollout)}?`,
         content: [el('p', {}, 'The staged values become the stable values for all clients, and the rollout ends.'),
@@ -104,7 +126,13 @@ export class RolloutControl {
           !isTested && el('label', {}, el('input', { id: 'untested', type: 'checkbox', required: true }),
             'Promote these values although no canary has proven them'),
           effectsView(effectsOf(steps))],
-        act: (reason) => promote(rollout, steps, reason || String(rollout.record.reason ?? '')),
+        act: async (reason) => {
+          if (isTested) {
+            show(this.problem, el('p', { role: 'status' }, 'Checking that the canaries are still running …'));
+            await requireLiveCanaries(whole, reports).finally(() => show(this.problem));
+          }
+          await promote(rollout, steps, reason || String(rollout.record.reason ?? ''));
+        },
       };
     });
   }

@@ -14,6 +14,7 @@ import { prefixSpan } from './spans.js';
  * @property {Uint8Array} range
  * @property {string} reader Which part of an agent reads it; otherwise empty.
  * @property {number} revision The one that it has applied, or 0.
+ * @property {string} [lease] The ID of the status's lease.
  * @property {boolean} [isKey]
  * @property {boolean} [inRollout]
  * @property {number[]} [rollouts] The revisions of the records of those that it has applied.
@@ -34,14 +35,15 @@ export const mayReadReports = () => mayRead(prefixSpan(instancesPrefix));
  */
 export async function readReports(signal = null) {
   const { found } = await readBelow(instancesPrefix, signal);
-  return found.flatMap(({ key, value }) => {
+  return found.flatMap(({ key, value, lease }) => {
     const path = key.subarray(instancesPrefix.length);
     const [name, label] = (textOf(path) ?? '').split(/\/(.*)/s);
     const record = readRecord(value);
     if (label === undefined || !Number.isInteger(record.revision)) return [];
     const range = record.reader ? label.slice(0, -` (${record.reader})`.length) : label;
     const reader = String(record.reader ?? '').split('#')[0];
-    return { ...record, name, reader, title: keyText(utf8(`${name}/${range}${reader && ` (${reader})`}`)), range: utf8(range) };
+    const title = keyText(utf8(`${name}/${range}${reader && ` (${reader})`}`));
+    return { ...record, name, reader, title, range: utf8(range), lease };
   });
 }
 

@@ -211,9 +211,9 @@ def manages_a_rollout(page: Page) -> None:
     page.click("Promote …")
     page.shows("dialog .effects", "Creates 1 key")
     assert not page.all("dialog .warning, dialog #untested")
-    call("kv/deleterange", {"key": b64("martlet/instances/web-1//canary/")})
     page.click("Promote", within="dialog")
     page.shows(".current > .value", "50")
+    call("kv/deleterange", {"key": b64("martlet/instances/web-1//canary/")})
     page.shows(".last-change", "try it out")
     assert not page.text(".rollout") and get("/canary/new") == b"1"
 

@@ -3,8 +3,10 @@
 Usage: writing.py PORT [BEHAVIOUR...]
 """
 
+import contextlib
 import json
 import re
+import threading
 
 from selenium.webdriver.common.keys import Keys
 
@@ -137,6 +139,59 @@ def promotes_all_keys_or_none(page: Page) -> None:
         page.click("Promote …")
         page.accept_untested()
         assert_refused(page, error)
+
+
+@contextlib.contextmanager
+def running_canary(name: str, status: dict):
+    """Renews the lease of a status until the block ends, as if by a crash."""
+    lease = call("lease/grant", {"TTL": 8})["ID"]
+    put(f"martlet/instances/{name}//crash/", json.dumps(status), lease=lease)
+    crashed = threading.Event()
+
+    def renew() -> None:
+        while not crashed.wait(0.5):
+            call("lease/keepalive", {"ID": lease})
+
+    renewer = threading.Thread(target=renew)
+    renewer.start()
+    try:
+        yield lease
+    finally:
+        crashed.set()
+        renewer.join()
+
+
+def promotes_only_with_live_canaries(page: Page) -> None:
+    put("martlet/rollouts/values//crash/a", "staged")
+    staged = int(put("martlet/rollouts/to//crash/", json.dumps({"to": "100%"}))["header"]["revision"])
+    status = {"revision": staged, "inRollout": True, "rollouts": [staged]}
+
+    def open_dialog() -> None:
+        page.open("#/keys?key=/crash/a")
+        page.click("Promote …")
+        page.shows("dialog", "Creates 1 key")
+        assert not page.all("dialog #untested")
+
+    def assert_not_promoted(cause: str) -> None:
+        page.click("Promote", within="dialog")
+        page.shows(".failure", cause)
+        assert get("/crash/a") is None
+
+    with running_canary("web-1", status) as lease:
+        with running_canary("web-2", status):
+            open_dialog()
+        assert_not_promoted("because web-2 stopped running")
+
+        open_dialog()
+        put("martlet/instances/web-1//crash/", json.dumps(status | {"unready": True}), lease=lease)
+        assert_not_promoted("Not ready with the staged values: web-1")
+
+        put("martlet/instances/web-1//crash/", json.dumps(status), lease=lease)
+        open_dialog()
+        page.click("Promote", within="dialog")
+        page.shows(".current > .value", "staged")
+        assert "Checking" not in page.text("#view")
+    call("lease/revoke", {"ID": lease})
 
 
 def keeps_an_error_through_refreshes(page: Page) -> None:
@@ -321,4 +376,5 @@ run([
     reads_a_weight_with_a_line_end, promotes_all_keys_or_none, keeps_an_error_through_refreshes,
     does_one_thing_for_one_gesture, asks_before_a_rule_for_all_keys, keeps_a_canary_and_its_reason,
     keeps_untouched_bytes, fills_a_page_with_rows, shows_who_runs_a_value, warns_of_a_discarded_key,
+    promotes_only_with_live_canaries,
 ], globals())
