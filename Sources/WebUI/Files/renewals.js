@@ -5,7 +5,7 @@ import { call } from './gateway.js';
 
 const pollMilliseconds = 500;
 /** Remaining times are whole seconds, and each response takes a while. */
-const imprecisionMilliseconds = 2_000;
+const imprecisionMilliseconds = 2000;
 /** Of a larger fleet, a sample must do. */
 const maxLeases = 100;
 /** Twice a subscriber's TTL. A lease with more time left is some other program's. */
