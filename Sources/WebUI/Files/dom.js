@@ -152,3 +152,27 @@ export function ask(title, content, action = null, look = 'danger', alternative 
     dialog.showModal();
   });
 }
+
+/**
+ * Blocks the page with a dialog until some work has finished. Throws an `AbortError` if the user cancels.
+ * @param {string} title
+ * @param {(signal: AbortSignal) => Promise<void>} work
+ */
+export async function waitInDialog(title, work) {
+  const cancellation = new AbortController();
+  const dialog = el('dialog', { 'aria-labelledby': 'dialog-title' }, el('h2', { id: 'dialog-title' }, title),
+    el('div', { class: 'actions' }, button('Cancel', () => dialog.close())));
+  dialog.addEventListener('close', () => {
+    dialog.remove();
+    cancellation.abort();
+  });
+  document.body.append(dialog);
+  dialog.showModal();
+  try {
+    await work(cancellation.signal);
+    // The `close` event comes only with the next frame.
+    if (!dialog.open) throw new DOMException('The user has cancelled.', 'AbortError');
+  } finally {
+    dialog.close();
+  }
+}

@@ -14,15 +14,16 @@ const maxSeconds = 30;
 /**
  * Waits until each lease is renewed or has ended.
  * @param {(string | undefined)[]} leases
+ * @param {AbortSignal} signal
  * @returns {Promise<Set<string>>} Those that have expired, as opposed to those that a shutdown revokes meanwhile.
  */
-export async function expiredAmong(leases) {
+export async function expiredAmong(leases, signal) {
   const open = new Set([...new Set(leases.filter(Boolean))].slice(0, maxLeases));
   const firstExpiries = new Map();
   const expired = new Set();
   for (;;) {
     await Promise.all([...open].map(async (ID) => {
-      const seconds = Number((await call('lease/timetolive', { ID })).TTL ?? 0);
+      const seconds = Number((await call('lease/timetolive', { ID }, signal)).TTL ?? 0);
       const now = performance.now();
       const expiry = now + 1000 * seconds;
       const first = firstExpiries.get(ID) ?? expiry;

@@ -2,7 +2,7 @@
 
 import { prose } from './bidi.js';
 import { keyText } from './bytes.js';
-import { ask, attempt, button, el, nameList, plural, say, show } from './dom.js';
+import { ask, attempt, button, el, nameList, plural, say, waitInDialog } from './dom.js';
 import { effectsOf, effectsView } from './effects.js';
 import { expiredAmong } from './renewals.js';
 import { abort, mayEnd, mayWiden, promote, stepsToAll, widen, withAllValues } from './rollouts.js';
@@ -53,27 +53,27 @@ function evidenceOf(rollout, reports) {
 }
 
 /**
- * Throws unless the canaries that have proven a rollout are alive, and still prove it.
+ * Throws unless the canaries are alive, and still prove a rollout.
  * @param {Rollout & {revision: string, values: object[]}} rollout
- * @param {import('./subscribers.js').Report[]} reports Those on which the user has decided.
+ * @param {AbortSignal} signal
  */
-async function requireLiveCanaries(rollout, reports) {
-  const canaries = reports.filter((report) => hasApplied(report, rollout));
-  const expired = await expiredAmong(canaries.map(({ lease }) => lease));
+async function requireLiveCanaries(rollout, signal) {
+  const canaries = (await readReports(signal)).filter((report) => hasApplied(report, rollout));
+  const expired = await expiredAmong(canaries.map(({ lease }) => lease), signal);
   const lost = canaries.filter(({ lease }) => expired.has(lease));
   if (lost.length > 0) {
-    throw new Error(`Nothing was promoted, because ${namesOf(lost)} stopped running with the staged values. ` +
-      'If they are the cause, abort the rollout. Otherwise promote it again.');
+    throw new Error(`Nothing was promoted, because ${namesOf(lost)} crashed or lost the connection. ` +
+      'If the staged values are the cause, abort the rollout. Otherwise promote it again.');
   }
-  const { isTested, doubts } = evidenceOf(rollout, await readReports());
-  if (!isTested) throw new Error(`Nothing was promoted. ${doubts.join(' ')} Check the canaries, and promote again.`);
+  const { isTested, doubts } = evidenceOf(rollout, await readReports(signal));
+  if (!isTested) throw new Error(`Nothing was promoted, because the canaries' state has changed. ${doubts.join(' ')}`);
 }
 
 export class RolloutControl {
   /** @param {(hasSucceeded: boolean) => void} changed Called after an action. */
   constructor(changed) {
     this.changed = changed;
-    /** The progress or the error of the last action. */
+    /** The error of the last action. */
     this.problem = el('div');
   }
 
@@ -117,8 +117,7 @@ export class RolloutControl {
     return this.decide('Promote', 'The rollout is promoted.', async () => {
       const whole = await withAllValues(rollout);
       const steps = await stepsToAll(whole);
-      const reports = await readReports();
-      const { isTested, doubts } = evidenceOf(whole, reports);
+      const { isTested, doubts } = evidenceOf(whole, await readReports());
       return {
         title: `Promote the rollout of ${rolloutName(rollout)}?`,
         content: [el('p', {}, 'The staged values become the stable values for all clients, and the rollout ends.'),
@@ -128,8 +127,7 @@ export class RolloutControl {
           effectsView(effectsOf(steps))],
         act: async (reason) => {
           if (isTested) {
-            show(this.problem, el('p', { role: 'status' }, 'Checking that the canaries are still running …'));
-            await requireLiveCanaries(whole, reports).finally(() => show(this.problem));
+            await waitInDialog('Checking that the canaries are still running …', (signal) => requireLiveCanaries(whole, signal));
           }
           await promote(rollout, steps, reason || String(rollout.record.reason ?? ''));
         },

@@ -144,7 +144,7 @@ def promotes_all_keys_or_none(page: Page) -> None:
 @contextlib.contextmanager
 def running_canary(name: str, status: dict):
     """Renews the lease of a status until the block ends, as if by a crash."""
-    lease = call("lease/grant", {"TTL": 8})["ID"]
+    lease = call("lease/grant", {"TTL": 15})["ID"]
     put(f"martlet/instances/{name}//crash/", json.dumps(status), lease=lease)
     crashed = threading.Event()
 
@@ -178,9 +178,18 @@ def promotes_only_with_live_canaries(page: Page) -> None:
         assert get("/crash/a") is None
 
     with running_canary("web-1", status) as lease:
+        # Without the cancellation, the end of this lease would let the promotion continue.
+        silent = call("lease/grant", {"TTL": 30})["ID"]
+        put("martlet/instances/web-0//crash/", json.dumps(status), lease=silent)
+        open_dialog()
+        page.click("Promote", within="dialog")
+        page.shows("dialog", "Checking that the canaries are still running")
+        page.click("Cancel", within="dialog")
+        call("lease/revoke", {"ID": silent})
+
         with running_canary("web-2", status):
             open_dialog()
-        assert_not_promoted("because web-2 stopped running")
+        assert_not_promoted("because web-2 crashed")
 
         open_dialog()
         put("martlet/instances/web-1//crash/", json.dumps(status | {"unready": True}), lease=lease)
@@ -190,7 +199,6 @@ def promotes_only_with_live_canaries(page: Page) -> None:
         open_dialog()
         page.click("Promote", within="dialog")
         page.shows(".current > .value", "staged")
-        assert "Checking" not in page.text("#view")
     call("lease/revoke", {"ID": lease})
 
 
