@@ -154,11 +154,13 @@ export function ask(title, content, action = null, look = 'danger', alternative 
 }
 
 /**
- * Blocks the page with a dialog until some work has finished. Throws an `AbortError` if the user cancels.
+ * Blocks the page with a dialog until some work has finished. Its error is shown in a dialog too, because
+ * the view may have changed meanwhile. Throws an `AbortError` after that, and if the user cancels.
  * @param {string} title
+ * @param {string} failureTitle
  * @param {(signal: AbortSignal) => Promise<void>} work
  */
-export async function waitInDialog(title, work) {
+export async function waitInDialog(title, failureTitle, work) {
   const cancellation = new AbortController();
   const dialog = el('dialog', { 'aria-labelledby': 'dialog-title' }, el('h2', { id: 'dialog-title' }, title),
     el('div', { class: 'actions' }, button('Cancel', () => dialog.close())));
@@ -168,11 +170,10 @@ export async function waitInDialog(title, work) {
   });
   document.body.append(dialog);
   dialog.showModal();
-  try {
-    await work(cancellation.signal);
-    // The `close` event comes only with the next frame.
-    if (!dialog.open) throw new DOMException('The user has cancelled.', 'AbortError');
-  } finally {
-    dialog.close();
-  }
+  const error = await work(cancellation.signal).then(() => null, (thrown) => thrown);
+  // The `close` event comes only with the next frame.
+  const isCancelled = !dialog.open;
+  dialog.close();
+  if (error && !isCancelled) await ask(failureTitle, failure(error));
+  if (error || isCancelled) throw new DOMException(failureTitle, 'AbortError');
 }

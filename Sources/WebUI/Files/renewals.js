@@ -23,11 +23,14 @@ export async function expiredAmong(leases, signal) {
   const expired = new Set();
   for (;;) {
     await Promise.all([...open].map(async (ID) => {
-      const seconds = Number((await call('lease/timetolive', { ID }, signal)).TTL ?? 0);
+      const { TTL = 0, header } = await call('lease/timetolive', { ID }, signal);
+      const seconds = Number(TTL);
       const now = performance.now();
       const expiry = now + 1000 * seconds;
-      const first = firstExpiries.get(ID) ?? expiry;
-      firstExpiries.set(ID, first);
+      // A new leader extends all leases, so only expiries of one term can be compared.
+      const key = `${header.raft_term} ${ID}`;
+      const first = firstExpiries.get(key) ?? expiry;
+      firstExpiries.set(key, first);
       const hasEnded = seconds < 0;
       if (hasEnded && now > first - imprecisionMilliseconds) expired.add(ID);
       if (hasEnded || seconds > maxSeconds || expiry > first + imprecisionMilliseconds) open.delete(ID);

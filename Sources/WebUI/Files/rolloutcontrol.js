@@ -62,11 +62,11 @@ async function requireLiveCanaries(rollout, signal) {
   const expired = await expiredAmong(canaries.map(({ lease }) => lease), signal);
   const lost = canaries.filter(({ lease }) => expired.has(lease));
   if (lost.length > 0) {
-    throw new Error(`Nothing was promoted, because ${namesOf(lost)} crashed or lost the connection. ` +
+    throw new Error(`${namesOf(lost)} crashed or lost the connection. ` +
       'If the staged values are the cause, abort the rollout. Otherwise promote it again.');
   }
   const { isTested, doubts } = evidenceOf(rollout, await readReports(signal));
-  if (!isTested) throw new Error(`Nothing was promoted, because the canaries' state has changed. ${doubts.join(' ')}`);
+  if (!isTested) throw new Error(`The rollout or its canaries have changed. ${doubts.join(' ')}`);
 }
 
 export class RolloutControl {
@@ -127,7 +127,8 @@ export class RolloutControl {
           effectsView(effectsOf(steps))],
         act: async (reason) => {
           if (isTested) {
-            await waitInDialog('Checking that the canaries are still running …', (signal) => requireLiveCanaries(whole, signal));
+            await waitInDialog('Checking that the canaries are still running …', 'Nothing was promoted',
+              (signal) => requireLiveCanaries(whole, signal));
           }
           await promote(rollout, steps, reason || String(rollout.record.reason ?? ''));
         },

@@ -14,14 +14,16 @@ enum LeaseRenewals {
     /// to those that a shutdown has revoked.
     static func expired(among leases: Set<Int64>, _ client: KVClient) async throws -> Set<Int64> {
         var open: Set<Int64> = Set(leases.subtracting([0]).prefix(maxLeases))
-        var firstExpiries: [Int64: ContinuousClock.Instant] = [:]
+        // By Raft term and lease, because a new leader extends all leases.
+        var firstExpiries: [UInt64: [Int64: ContinuousClock.Instant]] = [:]
         var expired: Set<Int64> = []
         while true {
             for lease in open {
-                let ttl: Int64 = try await client.leaseTimeToLive(lease).ttl
+                let response = try await client.leaseTimeToLive(lease)
+                let (ttl, term) = (response.ttl, response.header.raftTerm)
                 let expiry: ContinuousClock.Instant = .now + .seconds(ttl)
-                let first: ContinuousClock.Instant = firstExpiries[lease] ?? expiry
-                firstExpiries[lease] = first
+                let first: ContinuousClock.Instant = firstExpiries[term]?[lease] ?? expiry
+                firstExpiries[term, default: [:]][lease] = first
                 let hasEnded: Bool = ttl < 0
                 let isForeign: Bool = ttl > 2 * SubscriberStatusReporter.ttlSeconds
                 if hasEnded, .now > first - imprecision { expired.insert(lease) }

@@ -6,7 +6,8 @@ struct CanaryEvidenceTests {
     @Test(
         "a wait needs ready canaries that got the values, and rejections are reported",
         arguments: [
-            "effects", "start_only", "readiness", "first_keys", "emptied_prefix", "rejections",
+            "effects", "start_only", "readiness", "election", "first_keys", "emptied_prefix",
+            "rejections",
         ])
     func scenario(name: String) throws {
         let probe: String = programOfThisBuild("ProviderProbe").path

@@ -11,7 +11,7 @@ from base64 import b64decode
 from pathlib import Path
 
 from harness import HANG_SECONDS
-from harness.martlet import Martlet
+from harness.martlet import KVCTL_TIMEOUTS, Martlet
 from harness.processes import wait_for
 from programs.deliverers import KINDS, Deliverer
 
@@ -130,6 +130,26 @@ def readiness(store):
     assert store.processes["promote"].wait(HANG_SECONDS) == 1 and "cannot promote" in store.log("promote")
 
 
+def election(store):
+    """A new leader extends the lease of a dead canary, which is no renewal."""
+    start(store, [], ["web", "/app/"])
+    store.kvctl("rollout", "start", KEY, "workers: 8", "--to=100%")
+    assert wait(store, KEY) == 0
+    [pair] = json.loads(store.kvctl("get", "--prefix", "martlet/instances/", "-w", "json").stdout)["kvs"]
+
+    def seconds_left():
+        return json.loads(store.kvctl("lease", "timetolive", f"{pair['lease']:x}", "-w", "json").stdout)["ttl"]
+
+    store.kill("web")
+    promotion = store.start("promote", [
+        store.programs / "kvctl", "--endpoints", store.endpoint, *KVCTL_TIMEOUTS, "rollout", "promote", KEY])
+    assert wait_for(lambda: seconds_left() < 10)
+    members = [one["Status"] for one in json.loads(store.kvctl("endpoint", "status", "-w", "json").stdout)]
+    follower = next(one["header"]["member_id"] for one in members if one["header"]["member_id"] != one["leader"])
+    store.kvctl("move-leader", f"{follower:x}")
+    assert promotion.wait(HANG_SECONDS) == 1 and "cannot promote" in store.log("promote"), store.log("promote")
+
+
 def first_keys(store):
     start(store, [], ["plain", "/new/", "--allow-empty"], ["web", "/app/", "/new/", "--optional=/new/", "--app=web"])
     store.kvctl("rollout", "start", "/new/limit", "1", "--to=100%")
@@ -177,7 +197,7 @@ def rejections(store):
 
 
 if __name__ == "__main__":
-    with Martlet(sys.argv[2]) as cluster:
+    with Martlet(sys.argv[2], ("store", "second", "third") if sys.argv[1] == "election" else ("store",)) as cluster:
         cluster.start_store()
-        scenarios = effects, start_only, readiness, first_keys, emptied_prefix, rejections
+        scenarios = effects, start_only, readiness, election, first_keys, emptied_prefix, rejections
         {one.__name__: one for one in scenarios}[sys.argv[1]](cluster)

@@ -174,8 +174,9 @@ def promotes_only_with_live_canaries(page: Page) -> None:
 
     def assert_not_promoted(cause: str) -> None:
         page.click("Promote", within="dialog")
-        page.shows(".failure", cause)
+        page.shows("dialog .failure", cause)
         assert get("/crash/a") is None
+        page.click("Close", within="dialog")
 
     with running_canary("web-1", status) as lease:
         # Without the cancellation, the end of this lease would let the promotion continue.
@@ -189,7 +190,7 @@ def promotes_only_with_live_canaries(page: Page) -> None:
 
         with running_canary("web-2", status):
             open_dialog()
-        assert_not_promoted("because web-2 crashed")
+        assert_not_promoted("web-2 crashed")
 
         open_dialog()
         put("martlet/instances/web-1//crash/", json.dumps(status | {"unready": True}), lease=lease)
@@ -200,6 +201,19 @@ def promotes_only_with_live_canaries(page: Page) -> None:
         page.click("Promote", within="dialog")
         page.shows(".current > .value", "staged")
     call("lease/revoke", {"ID": lease})
+
+
+def takes_no_election_for_a_renewal(page: Page) -> None:
+    page.open()
+    responses = [{"TTL": ttl, "header": {"raft_term": term}} for ttl, term in (("1", "2"), ("16", "3"), ("-1", "4"))]
+    assert page.evaluate("""async (responses) => {
+        const { fetch } = window;
+        window.fetch = async (url, options) =>
+            (String(url).endsWith('lease/timetolive') ? Response.json(responses.shift()) : fetch(url, options));
+        const expired = await (await import('./renewals.js')).expiredAmong(['7'], null);
+        window.fetch = fetch;
+        return [...expired];
+    }""", responses) == ["7"]
 
 
 def keeps_an_error_through_refreshes(page: Page) -> None:
@@ -384,5 +398,5 @@ run([
     reads_a_weight_with_a_line_end, promotes_all_keys_or_none, keeps_an_error_through_refreshes,
     does_one_thing_for_one_gesture, asks_before_a_rule_for_all_keys, keeps_a_canary_and_its_reason,
     keeps_untouched_bytes, fills_a_page_with_rows, shows_who_runs_a_value, warns_of_a_discarded_key,
-    promotes_only_with_live_canaries,
+    promotes_only_with_live_canaries, takes_no_election_for_a_renewal,
 ], globals())
