@@ -20,7 +20,8 @@ enum LeaseRenewals {
         while true {
             for lease in open {
                 let response = try await client.leaseTimeToLive(lease)
-                let (ttl, term) = (response.ttl, response.header.raftTerm)
+                let ttl: Int64 = response.ttl
+                let term: UInt64 = response.header.raftTerm
                 let expiry: ContinuousClock.Instant = .now + .seconds(ttl)
                 let first: ContinuousClock.Instant = firstExpiries[term]?[lease] ?? expiry
                 firstExpiries[term, default: [:]][lease] = first
