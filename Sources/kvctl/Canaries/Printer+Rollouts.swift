@@ -125,7 +125,7 @@ extension Printer {
                         JSONObject {
                             $0.add("prefix", .base64(entry.rollout.prefix))
                             $0.add("to", .string(entry.rollout.target.description))
-                            $0.add("values", Int64(entry.values.count))
+                            $0.add("values", .integer(Int64(entry.values.count)))
                             $0.add("draft", .bool(entry.rollout.isDraft))
                             $0.add("stopped", .bool(entry.isStopped))
                             let untested = RolloutProgress(entry, state.reports).untestedKeys
@@ -152,7 +152,7 @@ extension Printer {
                             $0.add("name", .string(report.subscriber.name))
                             $0.add("reads", .string(report.range))
                             if !report.reader.isEmpty { $0.add("reader", .string(report.reader)) }
-                            $0.add("revision", report.revision)
+                            $0.add("revision", .integer(report.revision))
                             $0.add("in_rollout", .bool(report.isInRollout))
                             if report.isUnready { $0.add("unready", .bool(true)) }
                             if !report.failureReason.isEmpty {

@@ -347,9 +347,9 @@ extension ReleasedDataTests {
         }
         let session = "afac0faa-00da-4a4c-95bf-287d304dcb68"
         try await eventually(agent.errors) { try get("/v1/session/list").contains(session) }
-        let locks = try cluster.control("--user=root:sample-root", "locks", "-w", "json").output
-        #expect(locks.contains(#""key":"shop/leader","state":"held""#), "\(locks)")
-        #expect(locks.contains(session), "\(locks)")
+        let locks = try cluster.control("--user=root:sample-root", "locks", "-w", "json")
+        #expect(locks.output.contains(#""key":"shop/leader","state":"held""#), "\(locks)")
+        #expect(locks.output.contains(session), "\(locks)")
     }
 
     @Test(

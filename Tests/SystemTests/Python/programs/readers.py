@@ -105,8 +105,8 @@ def shared_names(martlet: Martlet) -> None:
                                   f"-- sh -c 'echo $V >{name}.value; exec sleep 1200'")
     assert wait_for(lambda: kvctl(martlet, "rollout status /shop/").count("up to date") == 2)
 
-    def revisions() -> list[int]:
-        statuses = json.loads(kvctl(martlet, "rollout status /jobs/ -w json"))["instances"]
+    def revisions(prefix: str = "/jobs/") -> list[int]:
+        statuses = json.loads(kvctl(martlet, f"rollout status {prefix} -w json"))["instances"]
         return sorted(status["revision"] for status in statuses)
 
     # The success of one copy must not pass for that of a slower one, or hide its failure.
@@ -125,6 +125,7 @@ def shared_names(martlet: Martlet) -> None:
     background(martlet, "run", "run /late/ --as run --min-uptime 1h -- sleep 1200")
     background(martlet, "watch", "watch /late/ --prefix --as watch -- sleep 1200")
     assert wait_for(lambda: [state for state, *_ in view(martlet, "/late/").values()] == ["pending"] * 2)
+    assert revisions("/late/") == [0, 0]
 
 
 def lease_of(martlet: Martlet, name: str) -> str:
