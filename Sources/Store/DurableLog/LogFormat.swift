@@ -204,14 +204,20 @@ struct BatchFrame {
         guard byteCount < paddedByteCount else { return }
         let recordByteCount = 17
         let missing = paddedByteCount - LogFormat.batchTrailerByteCount - bytes.count
-        let count = missing / recordByteCount
         bytes.reserveCapacity(paddedByteCount)
-        ByteWriter.append(byteCount: count * recordByteCount, to: &bytes) { buffer in
-            for _ in 0..<count {
-                buffer.write(Tag.vote)
-                buffer.write(vote.term)
-                buffer.write(vote.vote)
+        bytes.append(byteCount: missing - missing % recordByteCount) { space in
+            space[0] = Tag.vote
+            space.store(littleEndian: vote.term, at: 1)
+            space.store(littleEndian: vote.vote, at: 9)
+            // Every small batch needs hundreds of copies, which doubling makes in a few steps.
+            var filled = recordByteCount
+            while filled < space.count {
+                let count = min(filled, space.count - filled)
+                UnsafeMutableRawBufferPointer(rebasing: space[filled...])
+                    .copyMemory(from: .init(rebasing: space[..<count]))
+                filled += count
             }
+            return filled
         }
     }
 
