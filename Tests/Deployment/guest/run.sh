@@ -64,7 +64,7 @@ test_power() {
 build_image() {
     if [ ! -e "$work/debian.tar" ]; then
         # shellcheck disable=SC2016  # apt and the hook expand these.
-        unshare --mount mmdebstrap --quiet --variant=apt --include=ca-certificates,adduser,libjemalloc2,libyaml-0-2 \
+        unshare --mount mmdebstrap --quiet --variant=apt --include=age,ca-certificates,adduser,libjemalloc2,libyaml-0-2 \
             --aptopt="$work/machine/apt.conf" --customize-hook='cd "$1" && rm -r usr/share/doc/* usr/share/locale/* &&
                 : >etc/apt/sources.list && : >etc/apt/apt.conf.d/99mmdebstrap' bookworm "$work/partial.tar" \
             "$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)" </dev/null
