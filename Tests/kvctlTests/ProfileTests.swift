@@ -119,6 +119,10 @@ import Testing
         #expect(try load(martlet + "/work.conf") != nil)
         let missing = #expect(throws: KVClientError.self) { try load("home") }
         #expect(missing?.description.contains("available profiles: work") == true)
+        // Unlike a missing permission, a loop also stops root.
+        #expect(symlink("loop.conf", martlet + "/loop.conf") == 0)
+        let unreachable = #expect(throws: KVClientError.self) { try load("loop") }
+        #expect(unreachable?.description.contains("can reach that path") == true)
 
         let usual = martlet + "/default.conf"
         try FileIO.write(Array("user: a:b".utf8), to: usual)

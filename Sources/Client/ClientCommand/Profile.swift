@@ -62,7 +62,9 @@ package struct Profile {
             if name == nil, isMissing { return nil }
             throw invalidSetting(
                 "cannot read the connection profile \(path): \(String(cString: strerror(reason)))",
-                remedy(for: folder, besides: path))
+                isMissing
+                    ? remedy(for: folder, besides: path)
+                    : "check that the user who runs this command can reach that path")
         }
         // Reading a pipe again would wait for ever.
         guard mayBlock || status.st_mode & S_IFMT == S_IFREG else { return nil }
