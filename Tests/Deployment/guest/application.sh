@@ -21,11 +21,6 @@ images() {
     tar -c manifest.json config.json layer.tar | ctr -a /run/containerd-a/socket -n k8s.io images import -
 }
 
-add_user() {
-    kvctl user add "$1:example"
-    kvctl user grant-role "$1" shop
-}
-
 # One member outside of Kubernetes, with mTLS and passwords, behind the name of the manifests' Service.
 member() {
     guide kubernetes certificates
@@ -33,10 +28,7 @@ member() {
         --listen-client-urls "https://10.0.0.1:2379,$MARTLET_ENDPOINTS" --listen-peer-urls http://127.0.0.1:3380 \
         --cert-file server.crt --key-file server.key --trusted-ca-file ca.crt --client-cert-auth --bcrypt-cost 4
     kvctl put /shop/theme light
-    kvctl role add shop
-    kvctl role grant-permission shop read /shop/ --prefix
-    kvctl role grant-permission shop readwrite martlet/apps/shop/ --prefix
-    add_user shop
+    guide containers user <<<example
     kvctl user add root:example
     kvctl auth enable
     example containers profile >shop.conf
@@ -236,7 +228,8 @@ evicted_pod() { undisturbed change_during_eviction; }
 
 rotate() {
     local ids id
-    add_user shop-2
+    kvctl user add shop-2:example
+    kvctl user grant-role shop-2 shop
     edit shop.conf 'user: shop' 'user: shop-2'
     guide containers secret
     ids=$(pods '.items[].metadata.uid')
