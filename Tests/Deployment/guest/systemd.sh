@@ -215,7 +215,6 @@ removal() {
 # In a guest of its own.
 upgrade() {
     unset MARTLET_ENDPOINTS
-    tar -xf /share/released/runtime.tar -C /
     apt-get install -y /share/released/martlet_0.10.0_*.deb
     edit /etc/martlet/martlet.yaml 'name: default' 'name: mine'
     echo 'service: {name: web, port: 80}' >/etc/kvagent/services/web.yaml
