@@ -126,10 +126,10 @@ extension Printer {
     private static func json(_ will: Etcd.PendingWill, _ secondsLeft: Int64?) -> JSON {
         JSONObject {
             $0.add("lease", .string(LeaseText.hex(will.lease)))
-            $0.add("seconds_left", secondsLeft ?? 0)
+            $0.add("seconds_left", .integer(secondsLeft ?? 0))
             $0.add("note", json(will.note))
             $0.add("keys", .array(will.keys.map { JSON.base64($0) }))
-            $0.add("key_count", will.keyCount)
+            $0.add("key_count", .integer(will.keyCount))
         }.json
     }
 
@@ -146,9 +146,9 @@ extension Printer {
             $0.add("outcome", .string(outcome))
             $0.add("time", will.time)
             $0.add("note", json(will.note))
-            $0.add("restored_count", will.restoredCount)
+            $0.add("restored_count", .integer(will.restoredCount))
             $0.add("left_keys", .array(will.leftKeys.map { JSON.base64($0) }))
-            $0.add("left_count", will.leftCount)
+            $0.add("left_count", .integer(will.leftCount))
             if !will.failure.isEmpty { $0.add("failure", .string(will.failure)) }
         }.json
     }

@@ -128,6 +128,9 @@ private final class Walk {
             #expect(pending?.map { $0["lease"] as? String } == [id], "\(line)")
             #expect(try await json("confirm \(id)")["outcome"] as? String == "confirmed")
         }
+        let ended = try #require(try await json("confirm")["ended"] as? [[String: Any]])
+        #expect(
+            ended.last?["restored_count"] as? Int == 0 && ended.last?["left_count"] as? Int == 0)
         try await each("put app/n many", "rules set app/n integer")
         let invalid = try await json("rules test app/", codes: [1])["violations"] as? [Any]
         #expect(invalid?.count == 1)
