@@ -27,6 +27,7 @@ package actor Agent {
 
     private let client: KVClient
     private let settings: AgentSettings
+    private let eventLoops: any EventLoopGroup
     private let registrar: Registrar
     private let monitor: HealthMonitor
     private let templates: TemplateEngine
@@ -46,6 +47,7 @@ package actor Agent {
     ) {
         self.client = client
         self.settings = settings
+        self.eventLoops = eventLoops
         let machine = settings.machine
         let registrar = Registrar(client, settings, log: log)
         clients = dns.clients
@@ -190,7 +192,7 @@ package actor Agent {
     private func serveHTTP() async {
         let server: AgentServer? = await httpPort.bind { @Sendable address in
             try await AgentServer.open(
-                host: address.host, port: address.port, self, on: self.client.eventLoops)
+                host: address.host, port: address.port, self, on: self.eventLoops)
         }
         await server?.run()
     }

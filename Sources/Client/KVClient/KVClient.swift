@@ -151,8 +151,6 @@ public struct KVClientConfiguration: Sendable {
 public final class KVClient: Sendable {
     /// The settings that the client was created with.
     public let configuration: KVClientConfiguration
-    /// Runs the connections.
-    package let eventLoops: any EventLoopGroup
     let pool: ConnectionPool
     /// Nil for a client that can never have a user.
     let login: Login?
@@ -168,7 +166,6 @@ public final class KVClient: Sendable {
     ) {
         precondition(!configuration.endpoints.isEmpty, "a client requires at least one endpoint")
         self.configuration = configuration
-        self.eventLoops = eventLoops
         pool = ConnectionPool(configuration, eventLoops: eventLoops)
         let mayLogIn: Bool = configuration.user != nil || configuration.reloadCredentials != nil
         login = mayLogIn ? Login(pool, timeout: configuration.commandTimeout) : nil

@@ -5,9 +5,6 @@ import NIOHTTP1
 import NIOPosix
 
 /// The agent's HTTP server.
-///
-/// It runs on the event loop of the store's client. A thread's wake-up costs more than the work of a
-/// small request, and a read that only passes through to the store then needs no other thread.
 package struct AgentServer: Sendable {
     private typealias Connection = NIOAsyncChannel<NIOHTTPServerRequestFull, HTTPServerResponsePart>
 
@@ -66,9 +63,7 @@ package struct AgentServer: Sendable {
 
     /// Serves a connection, and cancels a blocking query if the client disconnects.
     private func serve(_ connection: Connection) async {
-        let responding = Task(executorPreference: EventLoopExecutor(connection.channel.eventLoop)) {
-            await respond(on: connection)
-        }
+        let responding = Task { await respond(on: connection) }
         connection.channel.closeFuture.whenComplete { _ in responding.cancel() }
         await withTaskCancellationHandler {
             await responding.value
@@ -78,26 +73,40 @@ package struct AgentServer: Sendable {
     }
 
     /// Responds to requests in order. An error affects only this connection.
+    ///
+    /// A thread's wake-up costs more than the work of a brief request, so those run on the
+    /// connection's event loop. The task changes threads only when the kind of request changes.
     private func respond(on connection: Connection) async {
         let isAdmitted: Bool = clients.isAdmitted(connection.channel)
-        try? await connection.executeThenClose { requests, out in
-            for try await request in requests {
-                let response: HTTPReply = await EventLoopExecutor.offLoop(
-                    if: !StoreRoutes.isBrief(request.head)
-                ) {
-                    isAdmitted
-                        ? await router.respond(request) : await router.respondToOverflow(request)
+        let loop: EventLoopExecutor = EventLoopExecutor(connection.channel.eventLoop)
+        try? await connection.executeThenClose { inbound, out in
+            var requests = inbound.makeAsyncIterator()
+            var next: NIOHTTPServerRequestFull? = try await requests.next()
+            while let first = next {
+                let isBrief: Bool = StoreRoutes.isBrief(first.head)
+                try await withTaskExecutorPreference(isBrief ? loop : nil) {
+                    while let request = next, StoreRoutes.isBrief(request.head) == isBrief {
+                        try await out.write(
+                            contentsOf: response(to: request, isAdmitted: isAdmitted))
+                        next =
+                            request.head.isKeepAlive && isAdmitted ? try await requests.next() : nil
+                    }
                 }
-                var head = HTTPResponseHead(
-                    version: request.head.version, status: response.status,
-                    headers: response.headers)
-                head.headers.add(name: "content-type", value: response.type)
-                head.headers.add(name: "content-length", value: "\(response.body.readableBytes)")
-                if !isAdmitted { head.headers.add(name: "connection", value: "close") }
-                let body = request.head.method == .HEAD ? ByteBuffer() : response.body
-                try await out.write(contentsOf: [.head(head), .body(.byteBuffer(body)), .end(nil)])
-                if !request.head.isKeepAlive || !isAdmitted { return }
             }
         }
+    }
+
+    private func response(to request: NIOHTTPServerRequestFull, isAdmitted: Bool) async
+        -> [HTTPServerResponsePart]
+    {
+        let reply: HTTPReply =
+            isAdmitted ? await router.respond(request) : await router.respondToOverflow(request)
+        var head = HTTPResponseHead(
+            version: request.head.version, status: reply.status, headers: reply.headers)
+        head.headers.add(name: "content-type", value: reply.type)
+        head.headers.add(name: "content-length", value: "\(reply.body.readableBytes)")
+        if !isAdmitted { head.headers.add(name: "connection", value: "close") }
+        let body = request.head.method == .HEAD ? ByteBuffer() : reply.body
+        return [.head(head), .body(.byteBuffer(body)), .end(nil)]
     }
 }

@@ -3,8 +3,8 @@ import NIOPosix
 
 /// Runs tasks on an event loop, so that they use its sockets without waking another thread.
 ///
-/// The loop of the HTTP server also carries the renewals of the agent's lease. A task that may block
-/// or compute for long must leave it, with `offLoop`.
+/// The HTTP server's loops also carry DNS, health checks and proxies. A task that may block or compute
+/// for long must leave its loop, with `offLoop`.
 final class EventLoopExecutor: TaskExecutor {
     private let loop: any EventLoop
 
