@@ -49,6 +49,12 @@ struct ConfirmCommand: AsyncParsableCommand {
         if !revert, (try? await client.leaseTimeToLive(id.id, keys: true))?.keys.isEmpty == true {
             _ = try? await client.leaseRevoke(id.id)
         }
+        if revert, let wills = try? await client.lastWills(),
+            let skipped = wills.ended.last(where: { $0.lease == id.id })
+                .flatMap(globals.printer.skippedKeys)
+        {
+            Output.note("kvctl: \(skipped)")
+        }
         // Scripts match this JSON value.
         let outcome = revert ? "taken back" : "confirmed"
         Output.write(

@@ -98,13 +98,16 @@ extension Printer {
         }
         for will in wills.ended.reversed() {
             text.line("\(LeaseText.hex(will.lease))  \(outcome(will))  \(note(will.note))")
-            if will.leftCount > 0 {
-                text.line(
-                    "  not reverted, because they were changed again: "
-                        + keys(will.leftKeys, will.leftCount))
-            }
+            if let skipped = skippedKeys(will) { text.line("  " + skipped) }
         }
         return text.bytes
+    }
+
+    /// Names the keys that a revert left as they were; nil if there are none.
+    func skippedKeys(_ will: Etcd.EndedWill) -> String? {
+        guard will.leftCount > 0 else { return nil }
+        return "not reverted, because they were changed again: "
+            + keys(will.leftKeys, will.leftCount)
     }
 
     private func keys(_ keys: [Data], _ count: Int64) -> String {

@@ -168,6 +168,15 @@ struct ChangeHistoryTests {
         #expect(back.output == "reverted\n")
         #expect(try harness.kvctl("history", "a").output.contains(": taken back, it was needed"))
         #expect(try harness.kvctl("get", "a", "--raw").output == "1")
+        #expect(back.errors.isEmpty)
+
+        let overwritten = try harness.kvctl("put", "a", "5", "--confirm-within", "1h")
+        _ = try harness.kvctl("put", "a", "6")
+        let overwrittenID = try #require(
+            overwritten.errors.split(whereSeparator: \.isWhitespace).last)
+        let skipped = try harness.kvctl("confirm", String(overwrittenID), "--revert")
+        #expect(skipped.errors.contains("not reverted, because they were changed again: a\n"))
+        #expect(try harness.kvctl("get", "a", "--raw").output == "6")
     }
 
     @Test("every member validates the writes of every client", .needs(.etcdctl))
