@@ -229,7 +229,7 @@ evicted_pod() { undisturbed change_during_eviction; }
 rotate() {
     local ids id
     kvctl user add shop-2:example
-    kvctl user grant-role shop-2 shop
+    kvctl user grant-role shop-2 shop-app
     edit shop.conf 'user: shop' 'user: shop-2'
     guide containers secret
     ids=$(pods '.items[].metadata.uid')
