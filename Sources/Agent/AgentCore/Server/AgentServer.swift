@@ -82,15 +82,17 @@ package struct AgentServer: Sendable {
         try? await connection.executeThenClose { inbound, out in
             var requests = inbound.makeAsyncIterator()
             var next: NIOHTTPServerRequestFull? = try await requests.next()
-            while let first = next {
-                let isBrief: Bool = StoreRoutes.isBrief(first.head)
+            while let isBrief = next.map({ StoreRoutes.isBrief($0.head) }) {
                 try await withTaskExecutorPreference(isBrief ? loop : nil) {
-                    while let request = next, StoreRoutes.isBrief(request.head) == isBrief {
-                        try await out.write(
-                            contentsOf: response(to: request, isAdmitted: isAdmitted))
-                        next =
-                            request.head.isKeepAlive && isAdmitted ? try await requests.next() : nil
-                    }
+                    repeat {
+                        // An idle connection must not retain the body of its last request.
+                        if let request = next.take() {
+                            try await out.write(
+                                contentsOf: response(to: request, isAdmitted: isAdmitted))
+                            guard request.head.isKeepAlive, isAdmitted else { return }
+                        }
+                        next = try await requests.next()
+                    } while next.map({ StoreRoutes.isBrief($0.head) }) == isBrief
                 }
             }
         }
