@@ -22,9 +22,9 @@ SCHEDULE: dict[str, str] = {"interval": "1s", "timeout": f"{HANG_SECONDS}s"}
 QUERY: bytes = b"id\1\0\0\1\0\0\0\0\0\0\6consul\0\0\6\0\1"
 
 
-def start(martlet: Martlet, option: str, *flags: str) -> Api:
+def start(martlet: Martlet, option: str, *flags: str, dns: int | None = None) -> Api:
     launcher = ["/bin/sh", "-c", f'ulimit {option} {LIMIT}; exec "$0" "$@"']
-    return martlet.start_agent("a", "--consul-api", *flags, launcher=launcher)
+    return martlet.start_agent("a", "--consul-api", *flags, launcher=launcher, dns=dns)
 
 
 def define(martlet: Martlet, name: str, document: object) -> None:
@@ -67,7 +67,7 @@ def hard_limit(martlet: Martlet) -> None:
         {"name": "ttl", "port": port, "check": {"ttl": "10m"}},
     ]})
     define(martlet, "ports/web.json", {"service": "web", "listen": proxy})
-    api = start(martlet, "-n", "--dns", f"{HOST}:{dns}")
+    api = start(martlet, "-n", dns=dns)
     assert wait_for(lambda: in_service(martlet) >= {"web", "script"})
     with contextlib.ExitStack() as stack:
         for _ in range(20):
@@ -111,7 +111,7 @@ def shutdown(martlet: Martlet) -> None:
     """SIGTERM arrives while the listeners hold connections that they have not handed out."""
     [dns] = free_ports(1)
     for _ in range(3):
-        api = start(martlet, "-n", "--dns", f"{HOST}:{dns}")
+        api = start(martlet, "-n", dns=dns)
         with contextlib.ExitStack() as stack:
             block(stack, api, LIMIT + 100)
             for _ in range(50):

@@ -31,7 +31,7 @@ class Setup:
         [self.dns_port] = free_ports(1)
         (martlet.directory / "n1/templates").mkdir(parents=True)
         martlet.start_store()
-        self.api = martlet.start_agent("n1", "--consul-api", "--dns", f"{HOST}:{self.dns_port}")
+        self.api = martlet.start_agent("n1", "--consul-api", dns=self.dns_port)
         self.address = f"{HOST}:{self.api.port}"
 
     def write(self, name, text):

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from harness import HANG_SECONDS
 from harness.api import Api
-from harness.ports import HOST, free_ports
+from harness.ports import HOST, free_ports, is_listening
 from harness.processes import running, scratch_directory, wait_for
 
 # Four times the defaults, for slow machines.
@@ -115,11 +115,17 @@ class Martlet(contextlib.ExitStack):
                 *(["--address", address] if address else []), "--config", home, "--state", home / "state",
                 "--http", f"{HOST}:{self.api(node).port}", "--dns", "none", *flags]
 
-    def start_agent(self, node, *flags, healthy=True, launcher=(), **options):
-        """Waits until the agent knows the services or, without `healthy`, until it responds."""
+    def start_agent(self, node, *flags, healthy=True, launcher=(), dns=None, **options):
+        """Waits until the agent knows the services or, without `healthy`, until it responds.
+
+        `dns` is a port for DNS, which the agent can open later than that for HTTP.
+        """
+        if dns:
+            flags = (*flags, "--dns", f"{HOST}:{dns}")
         self.start(node, [*launcher, *self.agent_command(node, *flags, **options)])
         api = self.api(node)
         assert wait_for(lambda: api.get("/services").status == 200 or not healthy), f"{node} does not start"
+        assert not dns or wait_for(lambda: is_listening(dns)), f"{node} does not open its DNS port"
         return api
 
 

@@ -26,6 +26,11 @@ def binds(link, address):
     return True
 
 
+def is_listening(port):
+    with socket.socket() as link:
+        return link.connect_ex((HOST, port)) == 0
+
+
 def unused_ports():
     # The generator lives as long as the process, and so do its claims.
     claims = []

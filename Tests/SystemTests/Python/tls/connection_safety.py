@@ -71,7 +71,7 @@ def deadlines(martlet: Martlet) -> None:
         "--cert-file", own.path, "--key-file", own.key, "--peer-auto-tls",
         "--listen-client-urls", f"{martlet.endpoint},https://{HOST}:{secure}",
         "--listen-client-http-urls", f"http://{HOST}:{gateway}", "--listen-metrics-urls", f"http://{HOST}:{metrics}")
-    agent = martlet.start_agent("a", "--dns", f"{HOST}:{dns}").port
+    agent = martlet.start_agent("a", dns=dns).port
     client, peer = martlet.members["store"].port, martlet.members["store"].peer_port
 
     # Connections that are in order stay, however little they do. They are the oldest, so no idle timeout can be what
@@ -119,7 +119,7 @@ def descriptors(martlet: Martlet) -> None:
     """The agent accepts connections again after it has run out of file descriptors."""
     martlet.start_store()
     [dns] = free_ports(1)
-    api = martlet.start_agent("a", "--dns", f"{HOST}:{dns}")
+    api = martlet.start_agent("a", dns=dns)
     pid = martlet.processes["a"].pid
     limit = len(os.listdir(f"/proc/{pid}/fd")) + 20
     resource.prlimit(pid, resource.RLIMIT_NOFILE, (limit, limit))
