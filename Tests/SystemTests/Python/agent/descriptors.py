@@ -22,9 +22,9 @@ SCHEDULE: dict[str, str] = {"interval": "1s", "timeout": f"{HANG_SECONDS}s"}
 QUERY: bytes = b"id\1\0\0\1\0\0\0\0\0\0\6consul\0\0\6\0\1"
 
 
-def start(martlet: Martlet, option: str, *flags: str, dns: int | None = None) -> Api:
+def start(martlet: Martlet, option: str, dns: int | None = None) -> Api:
     launcher = ["/bin/sh", "-c", f'ulimit {option} {LIMIT}; exec "$0" "$@"']
-    return martlet.start_agent("a", "--consul-api", *flags, launcher=launcher, dns=dns)
+    return martlet.start_agent("a", "--consul-api", launcher=launcher, dns=dns)
 
 
 def define(martlet: Martlet, name: str, document: object) -> None:

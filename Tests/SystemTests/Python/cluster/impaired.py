@@ -16,7 +16,7 @@ from drill.syncs import SyncGate
 from harness import HANG_SECONDS, http2, mock
 from harness.balancer import balance
 from harness.martlet import KVCTL_TIMEOUTS, Martlet, run_scenario
-from harness.ports import HOST, free_ports
+from harness.ports import HOST, free_ports, is_listening
 from harness.processes import wait_for
 from wire import field
 
@@ -315,20 +315,15 @@ def stopping(cluster):
 def late_preface(cluster):
     """A connection is accepted before its member starts to stop, and sends its first bytes afterwards."""
     leader, stopped, other = cluster.started()
-    address = HOST, cluster.members[stopped].port
+    port = cluster.members[stopped].port
     for member in leader, other:
         cluster.freeze(member)
-    link = cluster.enter_context(socket.create_connection(address, HANG_SECONDS))
+    link = cluster.enter_context(socket.create_connection((HOST, port), HANG_SECONDS))
     # This put keeps the member from exiting.
     cluster.send(stopped, "kv/put", key=KEY)
     assert wait_for(lambda: "\netcd_server_proposals_pending 1\n" in cluster.get(stopped, "/metrics"))
     cluster.processes[stopped].terminate()
-
-    def refuses():
-        with socket.socket() as probe:
-            return probe.connect_ex(address) != 0
-
-    assert wait_for(refuses)
+    assert wait_for(lambda: not is_listening(port))
     with contextlib.suppress(ConnectionError):
         link.sendall(http2.first_call("KV/Range", field(1, b"key")))
         assert link.recv(1) == b""
