@@ -2,7 +2,7 @@
 name: martlet
 
 x-member: &member
-  image: martlet:0.11.0
+  image: martlet:0.12.0
   pull_policy: never
   read_only: true
   cap_drop: [ALL]

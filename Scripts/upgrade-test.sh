@@ -13,7 +13,7 @@
 set -euo pipefail
 
 # The previous release, and the newest cluster version that it supports.
-release=51ddaf73 version=8
+release=1d0bbdcc version=8
 new="" prebuilt=""
 port=24700
 while (($#)); do

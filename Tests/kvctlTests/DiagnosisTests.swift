@@ -159,7 +159,7 @@ struct DiagnosisTests {
         var cluster = Self.healthy
         cluster.members[0].response?.report.clusterVersion = 6
         cluster.members[0].response?.report.clusterVersionLimit = limit
-        cluster.members[1].response?.report.version = "0.10.0"
+        cluster.members[1].response?.report.version = "0.11.0"
         let finding: Finding = try #require(wrong(cluster).first)
         #expect(finding.text.contains(text))
         #expect(finding.remedies[0].condition.contains("version 6; not if you are rolling back"))
@@ -168,7 +168,7 @@ struct DiagnosisTests {
     @Test("a member of an unsupported release is named, with the way up")
     func unsupportedRelease() {
         var cluster = Self.healthy
-        cluster.members[1].response?.report.version = "0.9.0"
+        cluster.members[1].response?.report.version = "0.10.0"
         #expect(wrong(cluster).map(\.member) == [cluster.members[1].name])
         #expect(wrong(cluster).allSatisfy { $0.text.contains("upgrade through") })
     }

@@ -12,7 +12,7 @@ resources:
 images:
   - name: martlet
     newName: martlet
-    newTag: 0.11.0
+    newTag: 0.12.0
 # A change here restarts the members, one at a time.
 configMapGenerator:
   - name: martlet

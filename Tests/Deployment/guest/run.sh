@@ -4,7 +4,7 @@
 # PACKAGES is a directory with the output of Scripts/package.sh.
 # MARTLET_TEST_GUEST names the directory for disks and logs (default: .build-guest).
 # Its path must be short, without commas.
-# MARTLET_TEST_RELEASED names the .build/release of a checkout of 0.10.0; otherwise that release is built.
+# MARTLET_TEST_RELEASED names the .build/release of a checkout of 0.11.0; otherwise that release is built.
 set -euo pipefail
 case ${1-} in -h | --help) sed -n '2,/^set/s/^# //p' "$0"; exit ;; esac
 usage() { sed -n '2,/^set/s/^# //p' "$0" >&2; exit 64; }

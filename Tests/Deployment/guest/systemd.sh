@@ -215,14 +215,14 @@ removal() {
 # In a guest of its own.
 upgrade() {
     unset MARTLET_ENDPOINTS
-    apt-get install -y /share/released/martlet_0.10.0_*.deb
+    apt-get install -y /share/released/martlet_0.11.0_*.deb
     edit /etc/martlet/martlet.yaml 'name: default' 'name: mine'
     echo 'service: {name: web, port: 80}' >/etc/kvagent/services/web.yaml
     systemctl enable --now martlet kvagent martlet-backup.timer
     eventually prints web/guest kvctl get --prefix /services/
     kvctl put /kept value
     install_package
-    fails prints '^0.10.0$' dpkg-query -W -f "\${Version}" martlet
+    fails prints '^0.11.0$' dpkg-query -W -f "\${Version}" martlet
     [ "/proc/$(property martlet MainPID)/exe" -ef /usr/bin/kvserver ]
     [ "/proc/$(property kvagent MainPID)/exe" -ef /usr/bin/kvagent ]
     kvctl endpoint health --wait 1m

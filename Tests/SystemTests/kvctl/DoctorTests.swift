@@ -322,10 +322,10 @@ struct DoctorTests {
                 == version
         }
         let status = try cluster.control("endpoint", "status", "-w", "json").output
-        #expect(status.contains(#""martletVersion":"0.11.0""#), "\(status)")
+        #expect(status.contains(#""martletVersion":"0.12.0""#), "\(status)")
         #expect(status.contains(#""clusterVersion":\#(version)"#), "\(status)")
         let metrics = try ProcessCluster.probe(cluster.clientPorts[0], "/metrics").body
-        #expect(metrics.contains(#"martlet_build_info{version="0.11.0",commit=""#))
+        #expect(metrics.contains(#"martlet_build_info{version="0.12.0",commit=""#))
         #expect(metrics.contains("\nmartlet_cluster_version \(version)\n"))
     }
 
