@@ -170,7 +170,7 @@ struct ReleasedDataTests {
 extension ReleasedDataTests {
     private static let recordedVersions = [
         "71f2882", "15df691", "1967df7", "40d0898", "3b482b6", "74afe57e", "4d9cc6de", "f781ecea",
-        "51ddaf73",
+        "51ddaf73", "1d0bbdcc",
     ]
     /// The recorded change history must not age out.
     private static let flags = ["--change-history-days", "0"]
@@ -383,7 +383,9 @@ extension ReleasedDataTests {
     @Test(
         "a stopped change stays stopped, and a new instance starts with the good values",
         .needs(.curl, .xz),
-        arguments: ["40d0898", "3b482b6", "74afe57e", "4d9cc6de", "f781ecea", "51ddaf73"])
+        arguments: [
+            "40d0898", "3b482b6", "74afe57e", "4d9cc6de", "f781ecea", "51ddaf73", "1d0bbdcc",
+        ])
     func stoppedChange(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try unpack("\(version)/client.tar.xz", to: cluster.directory)
@@ -406,7 +408,8 @@ extension ReleasedDataTests {
 
     @Test(
         "an instance without a cache starts with the proven version of each prefix",
-        .needs(.curl, .xz), arguments: ["3b482b6", "74afe57e", "4d9cc6de", "f781ecea", "51ddaf73"])
+        .needs(.curl, .xz),
+        arguments: ["3b482b6", "74afe57e", "4d9cc6de", "f781ecea", "51ddaf73", "1d0bbdcc"])
     func provenVersion(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try await startSingle(version, in: cluster)
@@ -425,7 +428,7 @@ extension ReleasedDataTests {
     @Test(
         "an undo that 0.6.0 began is completed by its revision, and a lock keeps its holder",
         .needs(.curl, .xz),
-        arguments: ["3b482b6", "74afe57e", "4d9cc6de", "f781ecea", "51ddaf73"])
+        arguments: ["3b482b6", "74afe57e", "4d9cc6de", "f781ecea", "51ddaf73", "1d0bbdcc"])
     func interruptedCommands(version: String) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         try await startSingle(version, in: cluster)
@@ -498,8 +501,25 @@ extension ReleasedDataTests {
     @Test(
         "the statuses, agent state and CA of 0.10.0 keep their meaning", .needs(.python3),
         arguments: ["omitted_keys", "loaded_file", "certificate_authority"])
-    func recordsOfLastRelease(scenario: String) throws {
+    func recordsWithCertificates(scenario: String) throws {
         try PythonScript.check("cluster/released_records.py", [scenario, PythonScript.programs])
+    }
+
+    @Test(
+        "the log, secrets, readers, files and agent state of 0.11.0 keep their meaning",
+        .needs(.python3),
+        arguments: [
+            "padded_log", "audit_log", "secret_marks", "lost_instance", "versioned_directory",
+            "broken_template",
+        ])
+    func recordsWithSecrets(scenario: String) throws {
+        try PythonScript.check("cluster/released_records.py", [scenario, PythonScript.programs])
+    }
+
+    @Test("an encrypted backup of 0.11.0 is rotated and restored", .needs(.python3, .age))
+    func encryptedBackup() throws {
+        try PythonScript.check(
+            "cluster/released_records.py", ["encrypted_backup", PythonScript.programs])
     }
 
     /// The source listens on its recorded peer port.
@@ -512,6 +532,6 @@ extension ReleasedDataTests {
     @Test("every flag and subcommand still exists", .needs(.python3))
     func options() throws {
         let directory = ProcessCluster.program("kvctl").deletingLastPathComponent().path
-        try expectMatch(["options", directory, path("51ddaf73/options.txt")])
+        try expectMatch(["options", directory, path("1d0bbdcc/options.txt")])
     }
 }

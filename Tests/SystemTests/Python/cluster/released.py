@@ -73,10 +73,6 @@ def within(old, new):
     return old == new
 
 
-# CHANGELOG.md has the upgrade step for each of these.
-REMOVED = {"--kept-changes-days"}
-
-
 def missing_options(directory, record):
     """Each line of the record is a command, a colon, and its flags and subcommands."""
     for line in record.splitlines():
@@ -86,7 +82,7 @@ def missing_options(directory, record):
         if "kvctl help options" in text:
             text += subprocess.check_output([f"{directory}/{program}", "help", "options"], text=True)
         offered = set(re.findall(r"[\w-]+", text))
-        yield from (f"{command} {option}" for option in options.split() if option not in offered | REMOVED)
+        yield from (f"{command} {option}" for option in options.split() if option not in offered)
 
 
 def main():

@@ -1,4 +1,4 @@
-"""Continues with the records that releases 0.7.0 to 0.10.0 were the first to write. Arguments: SCENARIO PROGRAMS."""
+"""Continues with the records that releases 0.7.0 to 0.11.0 were the first to write. Arguments: SCENARIO PROGRAMS."""
 
 import base64
 import contextlib
@@ -6,6 +6,7 @@ import hashlib
 import hmac
 import json
 import shlex
+import shutil
 import subprocess
 import tarfile
 import urllib.request
@@ -19,6 +20,7 @@ RELEASE_0_7 = Path(__file__).resolve().parents[2] / "Released/74afe57e"
 RELEASE_0_8 = RELEASE_0_7.with_name("4d9cc6de")
 RELEASE_0_9 = RELEASE_0_7.with_name("f781ecea")
 RELEASE_0_10 = RELEASE_0_7.with_name("51ddaf73")
+RELEASE_0_11 = RELEASE_0_7.with_name("1d0bbdcc")
 ROOT = "--user=root:sample-root"
 
 
@@ -225,7 +227,126 @@ def certificate_authority(martlet: Martlet) -> None:
     assert Path("tls/ca.pem").read_bytes() == authority
 
 
+def value(martlet: Martlet, key: str) -> str:
+    return martlet.kvctl(ROOT, "get", key, "--raw").stdout
+
+
+def padded_log(martlet: Martlet) -> None:
+    """The last batches are padded to 4 KiB, and follow a gap. The log continues behind them."""
+    start_single(martlet, RELEASE_0_11)
+    martlet.kvctl(ROOT, "put", "oven/heat", "3")
+    martlet.kill("store")
+    martlet.start_store("--name=n1", "--data-dir=single", "--change-history-days=0")
+    assert (value(martlet, "kiln/heat"), value(martlet, "oven/heat")) == ("2", "3")
+    assert martlet.kvctl(ROOT, "get", "oven/heat", "--raw", "--rev=836").stdout == "1"
+
+
+def audit_log(martlet: Martlet) -> None:
+    unpack(RELEASE_0_11, "single")
+    file = Path("single/audit.jsonl")
+    before = file.read_text()
+    assert {"login", "snapshot save"} <= {json.loads(line)["change"] for line in before.splitlines()}
+    start_single(martlet, RELEASE_0_11)
+    martlet.kvctl(ROOT, "put", "note/audited", "yes")
+    martlet.stop("store")
+    assert file.read_text().startswith(before)
+    added = [json.loads(line) for line in file.read_text().removeprefix(before).splitlines()]
+    assert [line["put"] for line in added if "put" in line] == [["note/audited"]], added
+
+
+def secret_marks(martlet: Martlet) -> None:
+    """One mark is for a prefix, and the other for exactly one key."""
+    start_single(martlet, RELEASE_0_11)
+    martlet.kvctl(ROOT, "put", "kiln/token-name", "sample-public")
+
+    def history(prefix: str, *flags: str) -> str:
+        return martlet.kvctl(ROOT, "history", "--prefix", prefix, "-w", "json", *flags).stdout
+
+    for prefix, text in ("vault/", "sample-first"), ("vault/", "sample-second"), ("kiln/", "sample-token"):
+        encoded = base64.b64encode(text.encode()).decode()
+        assert encoded not in history(prefix) and encoded in history(prefix, "--show-values"), text
+    assert base64.b64encode(b"sample-public").decode() in history("kiln/")
+    assert value(martlet, "vault/password") == "sample-second"
+
+
+def lost_instance(martlet: Martlet) -> None:
+    """`kiln-1` is ready, and the key of its status names its process. `kiln-2` was killed."""
+    def readers() -> dict[str, str]:
+        status = json.loads(martlet.kvctl(ROOT, *"rollout status kiln/ -w json".split()).stdout)
+        assert [(each["name"], each["reads"], each["revision"]) for each in status["instances"]] == [
+            ("kiln-1", "kiln/", 820)], status
+        return {reader["name"]: reader["state"] for reader in status["readers"]}
+
+    start_single(martlet, RELEASE_0_11)
+    assert readers() == {"kiln-1": "up_to_date", "kiln-2": "lost"}
+    [lost] = json.loads(martlet.kvctl(ROOT, *"rollout status --app kiln -w json".split()).stdout)["lost"]
+    martlet.kvctl(*shlex.split(lost["forget"])[1:], ROOT)
+    assert readers() == {"kiln-1": "up_to_date"}
+
+
+def versioned_directory(martlet: Martlet) -> None:
+    """A job starts from the cache while no member runs, and later updates the cache and the directory."""
+    def job(timeout: str) -> list[str]:
+        return martlet.kvctl(
+            ROOT, *"run kiln/ --once --dir client/live --cache client/kiln-1.cache".split(),
+            f"--command-timeout={timeout}", "--", "sh", "-c",
+            'cd client/live; echo "$HEAT" "$(cat heat)" "$(cat door/width)" *').stdout.split()
+
+    unpack(RELEASE_0_11, "client")
+    assert job("300ms") == "2 2 40 door heat obsolete token".split()
+    start_single(martlet, RELEASE_0_11)
+    martlet.kvctl(ROOT, "put", "kiln/heat", "3")
+    martlet.kvctl(ROOT, "del", "kiln/obsolete")
+    assert job("30s") == "3 3 40 door heat token".split()
+    assert not list(Path("client").rglob("obsolete"))
+    martlet.kill("store")
+    assert job("300ms") == "3 3 40 door heat token".split()
+
+
+def broken_template(martlet: Martlet) -> None:
+    """The template's file has a syntax error, so only the agent's state has a text that renders."""
+    def instance() -> dict:
+        return json.loads(martlet.kvctl(ROOT, "get", "/services/oven/seventh", "-w", "json").stdout)["kvs"][0]
+
+    start_single(martlet, RELEASE_0_11)
+    unpack(RELEASE_0_11, "agent")
+    before = instance()
+    # The records name files by their relative paths.
+    with contextlib.chdir("seventh"):
+        api = martlet.start_agent("seventh", ROOT, "--config=config", "--ttl=315360000s", address="192.0.2.7")
+    assert wait_for(lambda: b"rendering the last valid template" in api.get("/status?text").body)
+    assert not list(Path().rglob("ran"))
+    martlet.kvctl(ROOT, "put", "oven/heat", "2")
+    assert wait_for(lambda: list(Path().rglob("ran")))
+    assert Path("seventh/config/templates/heat.conf").read_text() == "heat=2\n"
+    assert wait_for(lambda: api.get("/status").json["services"][0]["registered"])
+    assert instance()["lease"] == before["lease"]
+    assert json.loads(base64.b64decode(instance()["value"]))["meta"] == {"rack": "a"}
+
+
+def encrypted_backup(martlet: Martlet) -> None:
+    """The member keeps its store ID and the time of its last backup, so a new backup replaces the recorded one."""
+    start_single(martlet, RELEASE_0_11)
+    unpack(RELEASE_0_11, "backups")
+    with urllib.request.urlopen(martlet.endpoint + "/metrics") as response:
+        [line] = [line for line in response if line.startswith(b"martlet_backup_timestamp_seconds ")]
+    assert float(line.split()[1]) == 1799475316, line
+    [recorded] = Path("backups").iterdir()
+    shutil.copy(recorded, "recorded.snap.age")
+    martlet.kvctl(ROOT, "put", "oven/heat", "3")
+    recipient = subprocess.check_output(["age-keygen", "-y", "backup.key"], text=True).strip()
+    martlet.kvctl(ROOT, *"snapshot save --dir backups --keep 1 --encrypt-to".split(), recipient)
+    [new] = Path("backups").iterdir()
+    assert new != recorded and "-8aec6c74cb24a557-" in new.name, new
+    martlet.stop("store")
+    martlet.kvctl(*"snapshot restore recorded.snap.age --identity backup.key --no-fence".split(),
+                  *martlet.identity("store"))
+    martlet.start_store()
+    assert (value(martlet, "oven/heat"), value(martlet, "vault/password")) == ("1", "sample-second")
+
+
 run_scenario(
     identities, stopped_import, restores, interrupted_files, unfinished_changes, node_drain, file_records,
     pending_fence, file_journal, recycled_log, statuses, restored_token, omitted_keys, loaded_file,
-    certificate_authority, starts_store=False)
+    certificate_authority, padded_log, audit_log, secret_marks, lost_instance, versioned_directory, broken_template,
+    encrypted_backup, starts_store=False)
