@@ -47,12 +47,11 @@ struct RolloutProgressTests {
         #expect(waiting.isComplete)
     }
 
-    @Test("unread values keep a canary pending, and so does a status without rollouts")
+    @Test("unread values keep a canary pending")
     func unread() {
         let done: String = #"{"revision":10,"inRollout":true,"rollouts":[11]}"#
         let outdated: String = #"{"revision":10,"inRollout":true,"rollouts":[],"unread":[11]}"#
         #expect(!progress(["a/c/": outdated, "b/c/": done]).isComplete)
-        #expect(progress(["a/c/": #"{"inRollout":true}"#]).summary.contains("too old"))
         #expect(progress(["a/c/": outdated, "b/c/": done]).summary.contains("read again by: a;"))
     }
 

@@ -9,7 +9,7 @@ extension SecretMarks.Mark {
 extension KVClient {
     /// The marks that concern the keys which the user may read.
     ///
-    /// etcd and members of 0.10.0 deny this to a user without permission for all marks.
+    /// etcd denies this to a user without permission for all marks.
     package func secretMarks() async throws(KVClientError) -> SecretMarks {
         SecretMarks(
             try await state(of: .prefix(ReservedKeys.secrets)).pairs.map(SecretMarks.Mark.init))

@@ -25,12 +25,12 @@ public struct SubscriberStatus: Equatable, Sendable {
     /// Consul clients. Usually empty.
     package var reader: String = ""
     /// Distinguishes the processes that share a name, so that one's success cannot hide another's
-    /// failure. It is empty for an agent, and in 0.10.0.
+    /// failure. It is empty for an agent.
     var process: String = ""
     /// Whether `range` is known to be one key.
     package var isKey: Bool = false
     /// The record revisions of the rollouts that it has applied.
-    package var appliedRollouts: [Int64]?
+    package var appliedRollouts: [Int64] = []
     /// The record revisions of the rollouts that alter nothing for its program, whether or not they
     /// select it.
     package var unaffectedBy: [Int64]?
@@ -52,7 +52,7 @@ public struct SubscriberStatus: Equatable, Sendable {
     /// The range, followed by the reader if there is one. It is the same in every process.
     package var label: String { range + StatusKey.suffix(reader: reader) }
 
-    /// The reader and the process are stored as one, which is all that 0.10.0 removes from a label.
+    /// The reader and the process are stored as one, in the key and in the value.
     private var storedReader: String { process.isEmpty ? reader : "\(reader)#\(process)" }
 
     /// Whether the subscriber reads a key.
@@ -71,12 +71,9 @@ public struct SubscriberStatus: Equatable, Sendable {
     ///
     /// - Parameter rollout: the mod revision of the rollout's record.
     package func hasApplied(rollout: Int64) -> Bool {
-        isInRollout && failureReason.isEmpty && appliedRollouts?.contains(rollout) == true
+        isInRollout && failureReason.isEmpty && appliedRollouts.contains(rollout)
             && !unreadRollouts.contains(rollout)
     }
-
-    /// Whether it has staged values but does not say which, so that it stays pending.
-    package var isTooOld: Bool { isInRollout && appliedRollouts == nil }
 
     /// The key that stores the status.
     var key: [UInt8] {
@@ -86,8 +83,8 @@ public struct SubscriberStatus: Equatable, Sendable {
 
     var stored: [UInt8] {
         var members: [(String, JSON)] = [("revision", .integer(revision))]
-        if isInRollout { members.append(("inRollout", .bool(true))) }
-        if isInRollout, let appliedRollouts {
+        if isInRollout {
+            members.append(("inRollout", .bool(true)))
             members.append(("rollouts", .array(appliedRollouts.map(JSON.integer))))
         }
         if let unaffectedBy {
@@ -172,8 +169,6 @@ public struct SubscriberStatus: Equatable, Sendable {
             return nil
         }
         self = report
-        // 0.10.0 does not say which revision has failed. It is at most that of the report.
-        if triedRevision == 0, !failureReason.isEmpty { triedRevision = pair.modRevision }
         let suffix: String = StatusKey.suffix(reader: storedReader)
         if range.hasSuffix(suffix) { range.removeLast(suffix.count) }
     }

@@ -111,10 +111,6 @@ struct RollingChange {
         if statuses.contains(where: { $0.lastFailure != nil }) {
             columns.append(("LAST FAILURE", { $0.lastFailure ?? "" }))
         }
-        if statuses.contains(where: { $0.prefixes == nil }) {
-            columns.append(
-                ("NOTE", { $0.prefixes == nil ? "too old; restart it with this release" : "" }))
-        }
         let rows: [[String]] = statuses.map { status in columns.map { $0.cell(status) } }
         return printer.columns(columns.map(\.title), rows)
     }

@@ -24,7 +24,6 @@ struct RolloutProgress: Equatable {
     var exposed: Set<String> = []
     /// The selected subscribers that have yet to read their changed settings again.
     private var idle: Set<String> = []
-    private var tooOld: Set<String> = []
     /// The number of selected readers when a wait began.
     private var firstCount: Int = 0
 
@@ -41,7 +40,6 @@ struct RolloutProgress: Equatable {
                 continue
             }
             if report.unreadRollouts.contains(entry.revision) { idle.insert(reader.name) }
-            if report.isTooOld { tooOld.insert(reader.name) }
             untested.removeAll { report.uses($0, of: entry.revision) }
             let hasApplied: Bool = report.hasApplied(rollout: entry.revision)
             if report.isStarting || hasApplied && report.isUnready {
@@ -97,9 +95,6 @@ struct RolloutProgress: Equatable {
 
     /// What the selected subscribers cannot test; nil if there is nothing.
     var gap: String? {
-        guard tooOld.isEmpty else {
-            return "too old; restart it with this release: \(Self.list(Array(tooOld)))"
-        }
         guard idle.isEmpty else {
             return "a changed setting has not been read again by: \(Self.list(Array(idle))); send "
                 + "it requests, or restart it if it reads that setting only at its start"

@@ -128,7 +128,7 @@ struct ReaderReport {
 extension ReaderReport {
     init(_ status: SubscriberStatus) {
         let bytes: [UInt8] = Array(status.range.utf8)
-        let rollouts: [Int64] = status.appliedRollouts ?? []
+        let rollouts: [Int64] = status.appliedRollouts
         identity = Identity(name: status.subscriber.name)
         range = status.isKey ? .key(bytes) : .prefix(bytes)
         label = status.label
