@@ -156,6 +156,7 @@ let package = Package(
         library(
             "Sources/Network/HTTP1Client",
             ["MartletIPAddresses", "MartletTextDecoding", "NIOCore", "NIOHTTP1", "NIOPosix"]),
+        library("Sources/Network/HTTP1Server", ["MartletTextDecoding", "NIOCore", "NIOHTTP1"]),
         library(
             "Sources/Network/Probing",
             [
@@ -187,7 +188,8 @@ let package = Package(
                 "CMartletWebUI", "CMartletZlib", "Crypto", "CryptoExtras", "EtcdBackup", "EtcdJSON",
                 "EtcdWire", "KVCore", "Logging", "MartletByteCoding", "MartletCertificates",
                 "MartletDataDirectory", "MartletDurableLog", "MartletFileAccess",
-                "MartletHTTP1Client", "MartletHTTP2", "MartletIPAddresses", "MartletJSONCoding",
+                "MartletHTTP1Client", "MartletHTTP1Server", "MartletHTTP2", "MartletIPAddresses",
+                "MartletJSONCoding",
                 "MartletLocks", "MartletPrefixMap", "MartletRaftCore", "MartletRelease",
                 "MartletReplica", "MartletSecureTransport", "MartletServiceProcess",
                 "MartletSettings", "MartletSocketTransport", "MartletTextDecoding",
@@ -242,6 +244,7 @@ let package = Package(
                 "MartletByteCoding", "MartletCertificates", "MartletClientCommand",
                 "MartletConfigDocuments", "MartletConsulRecords", "MartletDataDirectory",
                 "MartletDurableLog", "MartletFileAccess", "MartletHTTP1Client",
+                "MartletHTTP1Server",
                 "MartletIPAddresses", "MartletJSONCoding", "MartletLineDiff", "MartletProbing",
                 "MartletRelease", "MartletReplica", "MartletRollingCore", "MartletSecureTransport",
                 "MartletServiceProcess", "MartletSettings", "MartletSocketTransport",
@@ -263,8 +266,9 @@ let package = Package(
                 "Crypto", "EtcdMessages", "EtcdWire", "HashTreeCollections", "KVClient",
                 "KVDiscovery", "KVRollouts", "Logging", "MartletByteCoding",
                 "MartletConfigDocuments", "MartletConsulRecords", "MartletFileAccess",
-                "MartletFilePlanning", "MartletGoTemplate", "MartletHTTP1Client", "MartletHTTP2",
-                "MartletIPAddresses", "MartletJSONCoding", "MartletProbing",
+                "MartletFilePlanning", "MartletGoTemplate", "MartletHTTP1Client",
+                "MartletHTTP1Server", "MartletHTTP2", "MartletIPAddresses", "MartletJSONCoding",
+                "MartletProbing",
                 "MartletServiceProcess", "MartletSettings",
                 "MartletSocketTransport", "MartletTemplateFunctions", "MartletTextDecoding",
                 "MartletYAMLParsing", "NIOCore", "NIOHTTP1", "NIOPosix", "Subprocess",
@@ -393,7 +397,8 @@ let package = Package(
             "Tests/KVServerTests",
             [
                 "EtcdMessages", "EtcdWire", "KVCore", "KVServer", "Logging", "MartletDataDirectory",
-                "MartletDurableLog", "MartletHTTP2", "MartletProcessSupport", "MartletRaftCore",
+                "MartletDurableLog", "MartletHTTP1Server", "MartletHTTP2", "MartletProcessSupport",
+                "MartletRaftCore",
                 "MartletReplica", "MartletSecureTransport", "MartletServiceProcess",
                 "MartletSocketTransport", "MartletTestSupport", "NIOCore", "NIOEmbedded",
                 "NIOHTTP1", "NIOPosix",
@@ -404,8 +409,8 @@ let package = Package(
         tests(
             "Tests/Network/HTTP2Tests",
             [
-                "EtcdWire", "MartletHTTP2", "MartletTestSupport", "NIOCore", "NIOEmbedded",
-                "NIOHPACK", "NIOHTTP1", "NIOPosix",
+                "EtcdWire", "MartletHTTP1Server", "MartletHTTP2", "MartletTestSupport", "NIOCore",
+                "NIOEmbedded", "NIOHPACK", "NIOHTTP1", "NIOPosix",
             ]),
         tests(
             "Tests/Network/SocketTransportTests",

@@ -1,5 +1,6 @@
 import EtcdWire
 import Logging
+import MartletHTTP1Server
 import MartletHTTP2
 import MartletSocketTransport
 import NIOCore
@@ -149,9 +150,8 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             }
             // curl sends `Expect: 100-continue` before a large body and waits a second for the
             // reply.
-            if head.headers["expect"].contains(where: { $0.lowercased() == "100-continue" }) {
-                let go = HTTPResponseHead(version: head.version, status: .continue)
-                context.writeAndFlush(wrapOutboundOut(.head(go)), promise: nil)
+            if let interim = head.continueResponse {
+                context.writeAndFlush(wrapOutboundOut(.head(interim)), promise: nil)
             }
         case .unknownPath:
             reject(

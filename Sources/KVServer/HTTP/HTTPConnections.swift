@@ -1,5 +1,5 @@
 import Logging
-import MartletHTTP2
+import MartletHTTP1Server
 import NIOCore
 
 /// Sets up HTTP connections under the memory budget, and enforces their timeouts.
@@ -41,7 +41,7 @@ final class HTTPConnections {
         let connection = HTTPConnection(
             router: router, account: account, logger: logger, connections: self)
         deadline.isMet = { [weak connection] in connection?.hasSeenRequest == true }
-        try ProtocolSniffer.addHTTP1Handlers(connection, to: channel)
+        try channel.pipeline.syncOperations.addHTTP1Server(connection)
     }
 
     func add(_ connection: HTTPConnection) {

@@ -1,3 +1,4 @@
+import MartletHTTP1Server
 import MartletHTTP2
 import NIOCore
 import NIOHTTP1
@@ -99,7 +100,7 @@ final class HTTPExchange {
         var fields = HTTPHeaders([("content-type", type)])
         for (name, value) in self.headers + headers { fields.add(name: name, value: value) }
         if isDismissed { fields.replaceOrAdd(name: "connection", value: "close") }
-        write(.head(HTTPResponseHead(version: head.version, status: status, headers: fields)))
+        write(.head(HTTPResponseHead(answering: head, status: status, headers: fields)))
     }
 
     /// Sends the bytes as one chunk.
@@ -159,14 +160,8 @@ final class HTTPExchange {
         context.flush()
         isFinished = true
         // Nothing is read until the `HTTPConnection` is removed, because this exchange never ends.
-        let pipeline = context.pipeline.syncOperations
-        let removed = [
-            try? pipeline.context(handlerType: ByteToMessageHandler<HTTPRequestDecoder>.self),
-            try? pipeline.context(handlerType: HTTPResponseEncoder.self),
-            try? pipeline.context(handlerType: NIOHTTPResponseHeadersValidator.self),
-        ].compactMap { $0.map { pipeline.removeHandler(context: $0) } }
         let guarded = NIOLoopBound((context, handlers), eventLoop: context.eventLoop)
-        EventLoopFuture.andAllComplete(removed, on: context.eventLoop).whenComplete { _ in
+        context.pipeline.syncOperations.removeHTTP1Codec().whenComplete { _ in
             let (context, handlers) = guarded.value
             let pipeline = context.pipeline
             guard context.channel.isActive else { return }

@@ -1,4 +1,5 @@
 import Logging
+import MartletHTTP1Server
 import MartletHTTP2
 import MartletJSONCoding
 import MartletServiceProcess
@@ -67,7 +68,7 @@ final class StartupProbes: @unchecked Sendable {
                         // A gRPC client fails over when its connection is closed.
                         http2: { _ in throw ChannelError.operationUnsupported },
                         http1: { [self] in
-                            try ProtocolSniffer.addHTTP1Handlers(Responder(reason: reason), to: $0)
+                            try $0.pipeline.syncOperations.addHTTP1Server(Responder(reason: reason))
                         }))
             }
         } catch {

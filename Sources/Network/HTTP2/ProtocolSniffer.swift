@@ -1,5 +1,4 @@
 import NIOCore
-import NIOHTTP1
 
 /// Detects a connection's protocol from its first bytes: the HTTP/2 preface selects gRPC, and
 /// anything else HTTP/1.1.
@@ -21,23 +20,10 @@ public final class ProtocolSniffer: ChannelInboundHandler, RemovableChannelHandl
     private var isDecided = false
 
     /// Creates a sniffer. `http2` usually adds a `GRPCServerHandler`, and `http1` calls
-    /// `addHTTP1Handlers`.
+    /// `addHTTP1Server`.
     public init(http2: @escaping Configure, http1: @escaping Configure) {
         configureHTTP2 = http2
         configureHTTP1 = http1
-    }
-
-    /// Adds NIO's HTTP/1.1 server pipeline, followed by `handler`.
-    ///
-    /// `handler` receives `HTTPServerRequestPart` and sends `HTTPServerResponsePart`. It may
-    /// receive pipelined requests before it has responded to earlier ones, and it receives parse
-    /// errors through `errorCaught`.
-    public static func addHTTP1Handlers(
-        _ handler: some ChannelHandler, to channel: any Channel
-    ) throws {
-        try channel.pipeline.syncOperations.configureHTTPServerPipeline(
-            withPipeliningAssistance: false, withErrorHandling: false)
-        try channel.pipeline.syncOperations.addHandler(handler)
     }
 
     /// Buffers the first bytes until they identify the protocol.

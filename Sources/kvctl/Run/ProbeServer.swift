@@ -1,6 +1,7 @@
 import Glibc
 import ArgumentParser
 import MartletClientCommand
+import MartletHTTP1Server
 import MartletSettings
 import MartletSocketTransport
 import NIOCore
@@ -63,9 +64,8 @@ enum ProbeServer {
             let oldest: any Channel = open.value.removeFirst()
             oldest.close(promise: nil)
         }
-        try channel.pipeline.syncOperations.addHandlers(
-            RequestLimit(), HTTPResponseEncoder(), ByteToMessageHandler(HTTPRequestDecoder()),
-            ProbeResponder(status))
+        try channel.pipeline.syncOperations.addHandler(RequestLimit())
+        try channel.pipeline.syncOperations.addHTTP1Server(ProbeResponder(status))
     }
 }
 

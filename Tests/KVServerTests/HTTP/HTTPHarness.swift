@@ -1,6 +1,6 @@
 import Logging
+import MartletHTTP1Server
 import NIOCore
-import NIOHTTP1
 
 @testable import KVServer
 
@@ -16,9 +16,7 @@ extension HTTPConnections {
     /// Serves HTTP/1.1 on an embedded channel.
     func serve(_ router: HTTPRouter, on channel: any Channel) throws {
         let account: ClientAccount = try BudgetedSocket.account(for: channel, in: budget)
-        try channel.pipeline.syncOperations.configureHTTPServerPipeline(
-            withPipeliningAssistance: false, withErrorHandling: false)
-        try channel.pipeline.syncOperations.addHandler(
+        try channel.pipeline.syncOperations.addHTTP1Server(
             HTTPConnection(
                 router: router, account: account, logger: Logger(label: "test"), connections: self))
     }

@@ -1,4 +1,5 @@
 import EtcdWire
+import MartletHTTP1Server
 import NIOCore
 import NIOEmbedded
 import NIOHTTP1
@@ -321,7 +322,7 @@ struct ProtocolSnifferTests {
                 http2: {
                     try $0.pipeline.syncOperations.addHandler(GRPCServerHandler(service: service))
                 },
-                http1: { try ProtocolSniffer.addHTTP1Handlers(web, to: $0) }))
+                http1: { try $0.pipeline.syncOperations.addHTTP1Server(web) }))
         return (channel, service, web)
     }
 

@@ -1,6 +1,6 @@
 import KVDiscovery
 import MartletConfigDocuments
-import MartletHTTP2
+import MartletHTTP1Server
 import MartletJSONCoding
 import MartletTextDecoding
 import NIOCore

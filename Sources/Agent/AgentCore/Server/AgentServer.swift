@@ -1,4 +1,5 @@
 import Logging
+import MartletHTTP1Server
 import MartletSocketTransport
 import NIOCore
 import NIOHTTP1
@@ -12,6 +13,8 @@ package struct AgentServer: Sendable {
     /// Above the limits of the Consul routes, so that those can report their own limit in the
     /// response.
     private static let maxConsulBodyBytes: Int = 1 << 20
+    /// The size up to which an idle connection keeps a buffer.
+    private static let maxReadBytes: Int = 16 << 10
     /// How long a connection may go without a complete request or a response.
     private static let idleTimeout = TimeAmount.seconds(60)
 
@@ -26,19 +29,19 @@ package struct AgentServer: Sendable {
         let maxBodyBytes = agent.consul == nil ? maxBodyBytes : maxConsulBodyBytes
         let clients: ClientBudget = agent.clients
         let readBuffers = AdaptiveRecvByteBufferAllocator(
-            minimum: 64, initial: 2_048, maximum: RequestAggregation.maxRetainedBytes)
+            minimum: 64, initial: 2_048, maximum: maxReadBytes)
         let listener =
             try await ServerBootstrap
             .listener(on: eventLoops, clients, overflowSlots: clients.shares.overflowSlots)
             .serverChannelOption(.backlog, value: 4_096)
             .childChannelOption(.recvAllocator, value: readBuffers)
+            .childChannelOption(.allowRemoteHalfClosure, value: true)
             .bind(to: ListenAddress.first(host: host, port: port)) { channel in
                 channel.eventLoop.makeCompletedFuture {
-                    let pipeline = channel.pipeline.syncOperations
-                    try pipeline.configureHTTPServerPipeline(withErrorHandling: true)
-                    try pipeline.addHandler(RequestAggregation(maxBodyBytes: maxBodyBytes))
-                    try pipeline.addHandler(IdleStateHandler(allTimeout: idleTimeout))
-                    try pipeline.addHandler(
+                    try channel.pipeline.syncOperations.addHTTP1Server(
+                        HTTPServerPipelineHandler(), HTTPServerProtocolErrorHandler(),
+                        RequestAggregation(maxBodyBytes: maxBodyBytes),
+                        IdleStateHandler(allTimeout: idleTimeout),
                         IdleTimeoutHandler(isAdmitted: clients.isAdmitted(channel)))
                     return try Connection.accepted(channel)
                 }
@@ -95,6 +98,12 @@ package struct AgentServer: Sendable {
                     } while next.map({ StoreRoutes.isBrief($0.head) }) == isBrief
                 }
             }
+            // A full close would discard the part of the last response that is still unsent.
+            try await withTaskCancellationHandler {
+                try await connection.channel.close(mode: .output)
+            } onCancel: {
+                connection.channel.close(promise: nil)
+            }
         }
     }
 
@@ -103,11 +112,11 @@ package struct AgentServer: Sendable {
     {
         let reply: HTTPReply =
             isAdmitted ? await router.respond(request) : await router.respondToOverflow(request)
-        var head = HTTPResponseHead(
-            version: request.head.version, status: reply.status, headers: reply.headers)
-        head.headers.add(name: "content-type", value: reply.type)
-        head.headers.add(name: "content-length", value: "\(reply.body.readableBytes)")
-        if !isAdmitted { head.headers.add(name: "connection", value: "close") }
+        var headers: HTTPHeaders = reply.headers
+        headers.add(name: "content-type", value: reply.type)
+        headers.add(name: "content-length", value: "\(reply.body.readableBytes)")
+        if !isAdmitted { headers.add(name: "connection", value: "close") }
+        let head = HTTPResponseHead(answering: request.head, status: reply.status, headers: headers)
         let body = request.head.method == .HEAD ? ByteBuffer() : reply.body
         return [.head(head), .body(.byteBuffer(body)), .end(nil)]
     }

@@ -243,6 +243,7 @@ def requests(martlet: Martlet) -> None:
     slow = [send(b"GET /rea") for _ in range(200)]
     assert send(b"\x16\x03\x01\r\n\r\n").recv(1) == b""
     assert b" 200 " in send(b"OPTIONS /readyz?verbose HTTP/1.0\r\n\r\n").recv(100)
+    assert b" 200 " in send(b"GET http://pod/readyz HTTP/1.1\r\nHost: pod\r\n\r\n").recv(100)
     assert api.get("/").status == 404
     assert codes(api) == (200, 200)
     slow[-1].sendall(b"dyz HTTP/1.0\r\n\r\n")
