@@ -135,7 +135,8 @@ provide() {
         ;;
     pythonExample) from_pypi test-example etcd3gw -r Examples/python/requirements.txt ;;
     recipes)
-        from_pypi test-recipes 'fastapi, gunicorn, pydantic_settings, uvicorn' fastapi gunicorn pydantic-settings uvicorn
+        from_pypi test-recipes 'fastapi, gunicorn, pydantic_settings, uvicorn, watchfiles' \
+            fastapi gunicorn pydantic-settings uvicorn watchfiles
         ;;
     pythonClients)
         from_pypi test \
@@ -160,6 +161,7 @@ provide() {
     kubelet) from_conda kubelet kubelet kubernetes-node=1.34 coredns ;;
     cyclonedx) from_pypi test-cyclonedx 'cyclonedx, jsonschema' 'cyclonedx-python-lib[json-validation]' ;;
     consul) from_conda consul consul consul prometheus traefik ;;
+    traefik) from_conda traefik traefik traefik ;;
     lockPrograms) from_conda lock-programs vault vault=2.0 opentofu=1.11 postgresql=18 ;;
     consulClients) from_pypi test-consul 'consul, patroni, psycopg' py-consul patroni 'psycopg[binary]' ;;
     *) [ -n "${debian[$1]-}" ] || fail "there is no such tool" ;;
