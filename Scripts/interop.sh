@@ -3,13 +3,27 @@
 #   - kube-apiserver on a Martlet cluster
 #   - the same TLS cases on etcd and Martlet, and a migration from etcd to Martlet and back
 #   - the same API cases on Consul and kvagent, and Consul's clients and users of its locks on kvagent
-#   - the Go and Python examples, and the recipes for viper, gunicorn and pydantic-settings
+#   - the Go and Python examples, and the recipe for pydantic-settings
+#   - deliveries to Traefik, nginx, HAProxy, gunicorn, viper and watchfiles, under load
 #   - as root, also the Debian package, the image and the manifests
-# Usage: Scripts/test.sh --interop
+# Usage: Scripts/test.sh --interop [--released DIR]
+# With --released, the deliveries also run with the last release's programs in DIR, and must not be worse.
 # MARTLET_TEST_PROGRAMS names a directory with kvserver, kvctl and kvagent; otherwise they are built.
 # MARTLET_TEST_PACKAGES names a directory with the output of Scripts/package.sh; otherwise that runs.
 set -euo pipefail
-case ${1-} in -h | --help) sed -n '2,/^set/s/^# //p' "$0"; exit ;; esac
+usage() { sed -n '2,/^set/s/^# //p' "$0"; }
+released=
+case $#:${1-} in
+0:) ;;
+2:--released)
+    released=$(realpath -e "$2")
+    for program in kvserver kvctl kvagent; do
+        [ -x "$released/$program" ] || { echo "$2 has no program $program" >&2; exit 64; }
+    done
+    ;;
+*:-h | *:--help) usage; exit ;;
+*) usage >&2; exit 64 ;;
+esac
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 # The settings of `cluster.sh env` would point the clients at the user's own cluster.
@@ -17,7 +31,8 @@ unset "${!ETCD@}" "${!CONSUL_@}" MARTLET_ENDPOINTS MARTLET_CACERT
 
 Scripts/install-packages.sh curl=curl openssl=openssl
 
-Scripts/test-tools.sh install kubernetes consul consulClients lockPrograms haproxy nginx go pythonExample recipes dig
+Scripts/test-tools.sh install kubernetes consul consulClients lockPrograms haproxy nginx traefik go pythonExample \
+    recipes dig
 kubernetes=$PWD/.build/test-kubernetes
 consul=$PWD/.build/test-consul
 Benchmarks/install-etcd.sh
@@ -51,6 +66,8 @@ else
     failed+=(Examples/go)
 fi
 PATH=$PWD/.build/test-recipes-venv/bin:$PATH check programs/recipes.py "$programs"
+check real_programs/check_report.py
+python3 -B -m real_programs "$programs" ${released:+--released "$released"} || failed+=(real_programs)
 
 check consul_api/contract.py consul "$consul/bin/consul"
 check consul_api/contract.py martlet "$programs"

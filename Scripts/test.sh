@@ -6,13 +6,15 @@
 #   Scripts/test.sh --filter RaftCoreTests   all tests whose TARGET.SUITE/FUNCTION() matches a regular expression
 #   Scripts/test.sh --skip SystemTests       all tests that do not match
 #   Scripts/test.sh --interop                tests with third-party programs that are too heavy for every run
+#   Scripts/test.sh --interop --released DIR also compare the deliveries with those of the last release's programs
 # A test whose tool or privilege is missing is skipped and listed. If CI is set, a missing tool fails.
 set -euo pipefail
+# Its arguments have paths that are relative to the caller's directory.
+[ "${1-}" != --interop ] || exec "$(dirname "${BASH_SOURCE[0]}")/interop.sh" "${@:2}"
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-usage() { sed -n '2,9s/^# //p' Scripts/test.sh; }
+usage() { sed -n '2,10s/^# //p' Scripts/test.sh; }
 case "${1-}" in
---interop) exec Scripts/interop.sh "${@:2}" ;;
 "" | --all | --rest | --filter* | --skip*) ;;
 -h | --help) usage; exit ;;
 *) usage >&2; exit 64 ;;

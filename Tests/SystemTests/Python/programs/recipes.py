@@ -1,6 +1,7 @@
-"""Runs the recipes of the Go and Python guide with the real libraries, as three instances under load.
+"""Runs the guide's pydantic-settings recipe as three instances under load, and the example that starts a store.
 
-Arguments: PROGRAMS [RECIPE...]. PATH needs gunicorn, uvicorn, and a python3 with pydantic-settings and FastAPI.
+`real_programs` runs the guide's other recipes.
+Arguments: PROGRAMS [pydantic|store]... PATH needs uvicorn, and a python3 with pydantic-settings and FastAPI.
 """
 
 import contextlib
@@ -16,14 +17,13 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from harness import HANG_SECONDS
-from harness.manual import REPOSITORY, block
+from harness.manual import block
 from harness.martlet import Martlet
 from harness.ports import HOST, free_ports
 from harness.processes import wait_for
 
 PROGRAMS = Path(sys.argv[1]).resolve()
 GUIDE = "languages.md"
-SOURCES = {"viper": "main.go", "gunicorn": "wsgi.py", "pydantic": "shop.py"}
 BAD_FILES = 'greeting = "Bad"\nlimit = 0\n', 'greeting = "Bad"\nlimit = "many"\n', 'greeting = "Bad\n'
 
 
@@ -56,30 +56,29 @@ def load(ports: list[int]) -> Iterator[list[str]]:
             client.result()
 
 
-def start(martlet: Martlet, recipe: str, port: int) -> None:
+def start(martlet: Martlet, port: int) -> None:
     def localized(name: str) -> str:
         return block(GUIDE, name).replace("8000", str(port))
 
     home = Path(f"instance-{port}").resolve()
     home.mkdir()
-    (home / SOURCES[recipe]).write_text(localized(SOURCES[recipe]))
-    if recipe == "viper":
-        build = [REPOSITORY / "Scripts/go-example.sh", "build", "-o", home / "shop"]
-        subprocess.run(build, env={**os.environ, "MARTLET_GO_SOURCE": str(home)}, check=True)
-    martlet.start(home.name, ["env", "-C", home, f"HOME={home}", "sh", "-c", "exec " + localized(recipe)])
+    (home / "shop.py").write_text(localized("shop.py"))
+    martlet.start(home.name, ["env", "-C", home, f"HOME={home}", "sh", "-c", "exec " + localized("pydantic")])
 
 
-def check(recipe: str, martlet: Martlet) -> None:
+def check_pydantic(martlet: Martlet) -> None:
     def status() -> dict:
         return json.loads(martlet.kvctl(*"rollout status --app shop -w json".split(), check=False).stdout or "{}")
 
     def logs() -> list[str]:
         return [martlet.log(f"instance-{port}") for port in ports]
 
+    martlet.start_store()
+    os.environ["MARTLET_ENDPOINTS"] = martlet.endpoint
     shell(block(GUIDE, "file"))
     ports = free_ports(3)
     for port in ports:
-        start(martlet, recipe, port)
+        start(martlet, port)
     assert wait_for(lambda: [each["state"] for each in status().get("instances", [])] == 3 * ["ready"]), logs()
     with load(ports) as responses:
         shell(block(GUIDE, "change"))
@@ -91,7 +90,7 @@ def check(recipe: str, martlet: Martlet) -> None:
             assert wait_for(lambda: {each["state"] for each in status()["instances"]} == {"stopped"})
             assert sum(log.count("keeps its previous values") for log in logs()) == count, logs()
     assert set(responses) == {"Hello", "Welcome"} and not any("restarting" in log for log in logs()), logs()
-    print(f"ok: {recipe}, {len(responses)} requests", flush=True)
+    print(f"ok: pydantic, {len(responses)} requests", flush=True)
 
 
 def check_store(martlet: Martlet) -> None:
@@ -105,11 +104,7 @@ def check_store(martlet: Martlet) -> None:
 
 
 os.environ["PATH"] = f"{PROGRAMS}:{os.environ['PATH']}"
-for name in sys.argv[2:] or [*SOURCES, "store"]:
+CHECKS = {"pydantic": check_pydantic, "store": check_store}
+for name in sys.argv[2:] or CHECKS:
     with Martlet(PROGRAMS) as cluster:
-        if name == "store":
-            check_store(cluster)
-        else:
-            cluster.start_store()
-            os.environ["MARTLET_ENDPOINTS"] = cluster.endpoint
-            check(name, cluster)
+        CHECKS[name](cluster)
