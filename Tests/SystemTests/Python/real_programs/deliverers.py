@@ -105,7 +105,7 @@ class Agent(Deliverer):
         (self.martlet.directory / node / "templates/shop.json").write_text(json.dumps({"template": templates}))
         self._command = self.martlet.agent_command(node)
         self.restart()
-        require(wait_for(lambda: [each["state"] for each in readers(self.martlet)] == ["up to date"]),
+        require(wait_for(lambda: [each["state"] for each in readers(self.martlet)] == ["up_to_date"]),
                 "stuck", "the agent does not render the first files")
         self.martlet.start(self.home.name, self._in_home(self._program_command()))
 

@@ -57,7 +57,7 @@ class Fleet:
         """Waits until nothing is left of a start."""
         if self.first.takes_turns:
             self.await_instances("ready")
-        self.await_readers("up to date")
+        self.await_readers("up_to_date")
 
     def write(self, *arguments: str) -> subprocess.Popen:
         """Starts a `put` or a `del` with --wait."""

@@ -2,13 +2,13 @@
 
 import contextlib
 import dataclasses
+import time
 from collections.abc import Callable, Iterator
 
-from harness import HANG_SECONDS
 from harness.processes import wait_for
 from real_programs import PATIENCE_SECONDS, require
 from real_programs.backend import HANG
-from real_programs.deliverers import PREFIX, Deliverer
+from real_programs.deliverers import PREFIX, Deliverer, readers
 from real_programs.fleet import FIRST, Fleet
 from real_programs.programs import Program
 from real_programs.traffic import get
@@ -17,7 +17,7 @@ from real_programs.traffic import get
 WATCHED_CHANGES, SIGNALLED_CHANGES = 16, 4
 # A hang may last for the deliverer's timeout, and then for the time of a fallback. kvctl's timeout is 30 s, or on a
 # slow machine this multiple of the program's start.
-START_MULTIPLE, FALLBACK_SECONDS = 5, 45
+START_MULTIPLE, FALLBACK_SECONDS = 4, 45
 
 
 @dataclasses.dataclass(frozen=True)
@@ -52,7 +52,9 @@ def delete(fleet: Fleet) -> None:
     # With another key, the prefix is not empty, so that the deletion reaches the check.
     fleet.apply(FIRST, "put", PREFIX + "notes.txt", "unused")
     fleet.martlet.kvctl("del", fleet.key)
-    fleet.await_readers("rejected")
+    # kvctl's check rejects the files, and the agent's template waits for the key.
+    fleet.await_status(lambda: any(each["state"] == "rejected" or "missing data" in each.get("cause", "")
+                                   for each in readers(fleet.martlet)), "the missing key")
     fleet.observe()
     fleet.apply("Welcome")
 
@@ -79,8 +81,10 @@ def hang(fleet: Fleet) -> None:
     limit = max(PATIENCE_SECONDS, START_MULTIPLE * fleet.start_seconds) + FALLBACK_SECONDS
     with fleet.traffic.outage():
         writer = fleet.write("put", fleet.key, fleet.program.config(HANG))
-        require(fleet.traffic.fails(HANG_SECONDS), "stuck", "the value does not reach the program")
-        require(fleet.traffic.serves(FIRST, limit), "hangs", f"the program has not responded for {limit:.0f} s")
+        began = fleet.traffic.await_failure()
+        require(began, "stuck", "the value does not reach the program")
+        require(fleet.traffic.serves(FIRST, began + limit - time.monotonic()),
+                "hangs", f"the program has not responded for {limit:.0f} s")
     fleet.outcome(writer, 1)
     fleet.apply("Welcome")
 

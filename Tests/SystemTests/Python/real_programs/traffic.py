@@ -13,7 +13,7 @@ from harness.ports import HOST
 from real_programs import PATIENCE_SECONDS
 
 PAUSE_SECONDS = 0.05
-# In an expected outage, a request only has to notice the recovery. This is the timeout of a readiness check.
+# Once an instance is down as expected, a request only has to notice its recovery. A readiness check has this timeout.
 OUTAGE_TIMEOUT_SECONDS = 3
 # An instance serves a value once this many responses in a row have it, because its workers reload one by one.
 STREAK = 5
@@ -76,6 +76,7 @@ class Traffic:
         self.ledger = ledger
         self._changed = threading.Condition()
         self._done = threading.Event()
+        self._first_failure: float | None = None
         # The start and the value of each instance's latest requests.
         self._recent = {port: collections.deque(maxlen=STREAK) for port in ports}
         self._clients = [threading.Thread(target=self._request, args=(port,), daemon=True) for port in ports]
@@ -94,13 +95,15 @@ class Traffic:
         counts, down_since = self.ledger.counts, None
         while not self._done.wait(PAUSE_SECONDS):
             sent, applied = time.monotonic(), self.ledger.applied
-            value = get(port, timeout=OUTAGE_TIMEOUT_SECONDS if self.ledger.expects_outage else PATIENCE_SECONDS)
+            is_down = down_since and self.ledger.expects_outage
+            value = get(port, timeout=OUTAGE_TIMEOUT_SECONDS if is_down else PATIENCE_SECONDS)
             with self._changed:
                 self.ledger.record(port, value, applied)
                 self._recent[port].append((sent, value))
                 if value is None or down_since:
                     counts.outage_seconds = max(counts.outage_seconds, time.monotonic() - (down_since or sent))
                 down_since = (down_since or sent) if value is None else None
+                self._first_failure = self._first_failure or down_since
                 self._changed.notify_all()
 
     def serves(self, word: str, seconds: float = PATIENCE_SECONDS) -> bool:
@@ -120,10 +123,10 @@ class Traffic:
         with self._changed:
             return self._changed.wait_for(lambda: all(map(has_streak, self._recent.values())), seconds)
 
-    def fails(self, seconds: float) -> bool:
-        """Waits until a request has failed."""
+    def await_failure(self) -> float | None:
+        """Returns the time at which the first failed request was sent."""
         with self._changed:
-            return self._changed.wait_for(lambda: self.ledger.counts.failed > 0, seconds)
+            return self._changed.wait_for(lambda: self._first_failure, HANG_SECONDS)
 
     def latest(self) -> list[str | None]:
         with self._changed:
