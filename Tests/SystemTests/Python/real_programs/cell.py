@@ -21,7 +21,7 @@ from real_programs.scenarios import SCENARIOS
 from real_programs.traffic import Ledger
 
 PR_SET_CHILD_SUBREAPER = 36
-LOG_TAIL_BYTES = 2000
+LOG_TAIL_LINES = 40
 
 
 @dataclasses.dataclass(frozen=True)
@@ -52,6 +52,11 @@ def end_descendants() -> None:
         for pid in pids:
             os.kill(pid, signal.SIGKILL)
             os.waitpid(pid, 0)
+
+
+def log_tail(log: Path) -> str:
+    lines = [line for line in log.read_text(errors="replace").splitlines() if '"GET / HTTP' not in line]
+    return "\n".join([f"--- {log.name}", *lines[-LOG_TAIL_LINES:], ""])
 
 
 def play(cell: Cell, martlet: Martlet, built: Path, start_slot: contextlib.AbstractContextManager,
@@ -90,6 +95,5 @@ def run(cell: Cell, programs: Path, built: Path, start_slot: contextlib.Abstract
         finally:
             end_descendants()
         result.judge_requests()
-        result.logs = "".join(f"--- {log.name}\n{log.read_text(errors='replace')[-LOG_TAIL_BYTES:]}\n"
-                              for log in sorted(Path(directory).glob("shop-*.log")))
+        result.logs = "".join(map(log_tail, sorted(Path(directory).glob("shop-*.log"))))
     return result

@@ -121,14 +121,16 @@ def kill_delivery(fleet: Fleet) -> None:
             instance.kill()
             gate.abandon()
         instance.restart()
-    fleet.await_rest()
+        # kvctl starts with the proven value. If its turn comes before the program is ready, it restarts the program
+        # instead of reloading it. That depends on the machine's speed, so the downtime lasts until the change ends.
+        fleet.await_rest()
     fleet.applied()
     fleet.apply("Welcome")
 
 
 @contextlib.contextmanager
 def downtime(fleet: Fleet) -> Iterator[None]:
-    """Excuses failed requests from the kill until the restart, but only if the program ends with its deliverer."""
+    """Excuses failed requests until the program serves again, if it ends with its deliverer."""
     with fleet.traffic.outage() if fleet.first.owns_program else contextlib.nullcontext():
         yield
         require(wait_for(lambda: get(fleet.program.port)), "down", "the program does not serve after the restart")

@@ -26,7 +26,8 @@ def get(port: int, path: str = "/", timeout: float = PATIENCE_SECONDS) -> str | 
             connection.request("GET", path)
             response = connection.getresponse()
             if response.status == 200:
-                return response.read().decode(errors="replace")
+                # A server that ends after its status line leaves an empty body.
+                return response.read().decode(errors="replace") or None
     return None
 
 
