@@ -1,5 +1,6 @@
 import Foundation
 import MartletClientCommand
+import MartletFileAccess
 import Testing
 
 @testable import kvctl
@@ -51,21 +52,16 @@ import Testing
         #expect(try files() == ["a/%value": "1", "a/b": "2", "%2E%2E/x": "3"])
     }
 
-    @Test("each changed, new or deleted file gets an event with its name after the switch")
-    func events() async throws {
-        var directory = SyncedDirectory(root)
-        try write(["same": "1", "changed": "1", "deleted": "1"], to: &directory)
+    /// The names in the directory's own inotify events, while `body` runs.
+    private func events(during body: () async throws -> Void) async throws -> [String] {
         let events = inotify_init1(Int32(IN_NONBLOCK))
         defer { close(events) }
         let mask = IN_MOVED_TO | IN_MOVED_FROM | IN_CREATE | IN_DELETE | IN_MODIFY | IN_ATTRIB
         try #require(inotify_add_watch(events, root, UInt32(mask)) >= 0)
-        try directory.stage([Array("changed".utf8): []]).remove()
-        try write(["same": "1", "changed": "2", "new": "1"], to: &directory)
-        await directory.removeReplacedVersions()
-
+        try await body()
         var bytes = [UInt8](repeating: 0, count: 1 << 16)
         var rest = bytes.withUnsafeMutableBytes {
-            Array($0.prefix(read(events, $0.baseAddress, $0.count)))
+            Array($0.prefix(max(0, read(events, $0.baseAddress, $0.count))))
         }[...]
         var names: [String] = []
         while !rest.isEmpty {
@@ -74,10 +70,36 @@ import Testing
             names.append(String(decoding: rest.prefix(length).prefix { $0 != 0 }, as: UTF8.self))
             rest = rest.dropFirst(length)
         }
+        return names
+    }
+
+    @Test("each changed, new or deleted file gets an event with its name after the switch")
+    func namedEvents() async throws {
+        var directory = SyncedDirectory(root)
+        try write(["same": "1", "changed": "1", "deleted": "1"], to: &directory)
+        let names = try await events {
+            try directory.stage([Array("changed".utf8): []]).remove()
+            try write(["same": "1", "changed": "2", "new": "1"], to: &directory)
+        }
         let afterSwitch = names.drop { $0 != "..data" }.filter { !$0.hasPrefix("..") }
         #expect(afterSwitch.sorted() == ["changed", "deleted", "new"] && !names.contains("same"))
         #expect(afterSwitch.last == "deleted")
         #expect(names.filter { $0.hasPrefix("..") } == ["..data"])
+    }
+
+    @Test(
+        "the removal of the replaced version causes an event in the directory itself",
+        arguments: [
+            (["a": "2", "b": "1", "d/c": "1"], "a"), (["a": "1", "b": "1", "d/c": "2"], "..data"),
+            (["a": "1", "d/c": "1"], "..data"), ([:], "..data"),
+        ])
+    func closingEvent(keys: [String: String], name: String) async throws {
+        var directory = SyncedDirectory(root)
+        try write(["a": "1", "b": "1", "d/c": "1"], to: &directory)
+        try write(keys, to: &directory)
+        #expect(try await events { try await directory.removeReplacedVersions() } == [name])
+        #expect(try await events { try await directory.removeReplacedVersions() } == [])
+        #expect(try files() == keys)
     }
 
     @Test("a walk finds only the current files, also in a directory of 0.10.0")
@@ -95,7 +117,7 @@ import Testing
         var directory = SyncedDirectory(root)
         for keys in [["a": "1", "b": "1"], ["a": "2"]] {
             try write(keys, to: &directory)
-            await directory.removeReplacedVersions()
+            try await directory.removeReplacedVersions()
             let contents = try #require(OpenDirectory(Array(root.utf8))).files.compactMap {
                 try? String(
                     contentsOfFile: root + "/" + String(decoding: $0, as: UTF8.self),

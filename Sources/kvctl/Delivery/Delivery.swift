@@ -1,6 +1,7 @@
 import FoundationEssentials
 import KVRollouts
 import MartletClientCommand
+import MartletFileAccess
 import MartletSettings
 
 /// Turns values into the files, the directory and the environment that a program reads.
@@ -129,7 +130,9 @@ struct Delivery {
     }
 
     /// Ends a change of the files. Call it before the program is told of that change.
-    func removeReplacedFiles() async { await directory?.removeReplacedVersions() }
+    func removeReplacedFiles() async throws(CommandFailure) {
+        try await directory?.removeReplacedVersions()
+    }
 
     /// Whether this or an earlier run has left values on the disk.
     var hasFiles: Bool {
@@ -146,8 +149,12 @@ struct Delivery {
 
     /// Stages the directory, or else the first file.
     func stage(_ content: Content) throws(CommandFailure) -> StagedCopy {
-        if let copy = try directory?.stage(content.directory) { return copy }
-        return try files[0].stage(content.files[0])
+        do throws(StagedCopy.Failure) {
+            if let copy = try directory?.stage(content.directory) { return copy }
+            return try StagedCopy(of: files[0].path, content: content.files[0])
+        } catch {
+            throw CommandFailure("\(error)")
+        }
     }
 
     private static func checkSystemVariables(

@@ -1,5 +1,6 @@
 import Glibc
 import MartletClientCommand
+import MartletFileAccess
 import MartletSettings
 
 /// A directory with one file per key, all of which change together.
@@ -13,7 +14,8 @@ import MartletSettings
 ///
 /// - Versions and links are prepared in one permanent subdirectory. A watch of the directory itself
 ///   therefore gets one event for a hidden name, `..data`.
-/// - A replaced version is removed before the program is told of the change.
+/// - A replaced version is removed before the program is told of the change, and one more event in
+///   the directory itself follows. A program that walks it at each event ends with the new files.
 /// - The copy for a check is made elsewhere; see `StagedCopy`.
 ///
 /// The versions cannot be outside, because the directory may be all that a container has mounted.
@@ -42,6 +44,9 @@ struct SyncedDirectory {
     private var written: Files = [:]
     /// The paths that may have a link.
     private var oldPaths: Set<[UInt8]> = []
+    /// The link whose renewal ends the last change. It is that of a changed file if the directory
+    /// itself has one, because Kratos pauses for a second at an event for `..data`.
+    private var closingLink: [UInt8] = currentLink
 
     init(_ path: String) { self.path = path }
 
@@ -126,6 +131,7 @@ struct SyncedDirectory {
         // These come first, because Kratos pauses for a second at each file that it cannot read.
         let changed: Set<[UInt8]> = Set(files.keys.filter { files[$0] != previous[$0] }).union(
             unlinked)
+        closingLink = changed.first { !$0.contains(Self.slash) } ?? Self.currentLink
         var remaining: Set<[UInt8]> = changed
         for path in changed where Self.isOwnLink(path, root) {
             let link: [UInt8] = Self.target(of: path)
@@ -144,13 +150,8 @@ struct SyncedDirectory {
         }
     }
 
-    func stage(_ files: Files) throws(CommandFailure) -> StagedCopy {
-        try StagedCopy(of: path) { (parent, name) throws(CommandFailure) in
-            let copy: OpenDirectory = try Self.makeTree(
-                name, Self.directories(of: files.keys), parent
-            ) { _ in nil }
-            for (path, content) in files { try copy.createFile(path, content) }
-        }
+    func stage(_ files: Files) throws(StagedCopy.Failure) -> StagedCopy {
+        try StagedCopy(of: path, directories: Self.directories(of: files.keys), files: files)
     }
 
     /// What this or an earlier run has published.
@@ -167,12 +168,14 @@ struct SyncedDirectory {
 
     /// Removes all versions but the current one. A program that walks the directory would find their
     /// deleted files and old values.
-    func removeReplacedVersions() async {
+    func removeReplacedVersions() async throws(CommandFailure) {
         guard let root, case let replaced = Self.replacedVersions(root), !replaced.isEmpty else {
             return
         }
         try? await Task.sleep(for: Self.retention)
         replaced.forEach(root.removeTree)
+        guard let target = root.linkTarget(closingLink) else { return }
+        try Self.replace(closingLink, withLinkTo: target, root)
     }
 
     private static func allVersions(_ root: OpenDirectory) -> [[UInt8]] {
@@ -237,9 +240,7 @@ struct SyncedDirectory {
     private func writeVersion(
         _ name: [UInt8], _ files: Files, _ directories: [[UInt8]], _ root: OpenDirectory
     ) throws(CommandFailure) -> OpenDirectory {
-        let version: OpenDirectory = try Self.makeTree(name, directories, root) {
-            root.mode(FileTree.join(Self.currentLink, $0), if: S_IFDIR)
-        }
+        let version: OpenDirectory = try Self.makeTree(name, directories, root)
         var created: [[UInt8]] = directories + [Array(".".utf8), Array("..".utf8)]
         for (path, content) in files {
             if let current, written[path] == content, version.hardLink(path, from: current) {
@@ -262,16 +263,16 @@ struct SyncedDirectory {
         return version
     }
 
-    private static func makeTree(
-        _ name: [UInt8], _ directories: [[UInt8]], _ parent: OpenDirectory,
-        mode: ([UInt8]) -> mode_t?
-    )
+    private static func makeTree(_ name: [UInt8], _ directories: [[UInt8]], _ root: OpenDirectory)
         throws(CommandFailure) -> OpenDirectory
     {
-        guard parent.makeDirectory(name, mode: mode(Array(".".utf8))),
-            let top = OpenDirectory(name, in: parent)
+        func mode(_ path: [UInt8]) -> mode_t? {
+            root.mode(FileTree.join(currentLink, path), if: S_IFDIR)
+        }
+        guard root.makeDirectory(name, mode: mode(Array(".".utf8))),
+            let top = OpenDirectory(name, in: root)
         else {
-            throw FileIO.failure("cannot write to", String(rawBytes: parent.path))
+            throw FileIO.failure("cannot write to", String(rawBytes: root.path))
         }
         for directory in directories where !top.makeDirectory(directory, mode: mode(directory)) {
             throw top.failure("cannot create", directory)

@@ -38,12 +38,6 @@ struct SyncedFile {
         written = content
     }
 
-    func stage(_ content: [UInt8]) throws(CommandFailure) -> StagedCopy {
-        try StagedCopy(of: path) { (parent, name) throws(CommandFailure) in
-            try parent.createFile(name, content)
-        }
-    }
-
     private static func json(_ settings: [SettingList.Setting]) -> [UInt8] {
         guard !settings.isEmpty else { return Array("{}\n".utf8) }
         var text: [UInt8] = []

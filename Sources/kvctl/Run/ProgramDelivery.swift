@@ -116,7 +116,7 @@ struct ProgramDelivery {
     private mutating func write(_ content: Delivery.Content) async throws(CommandFailure) {
         try delivery.writeDirectory(content)
         try delivery.writeFiles(content)
-        await delivery.removeReplacedFiles()
+        try await delivery.removeReplacedFiles()
     }
 }
 

@@ -232,9 +232,11 @@ extension WatchRunner {
         {
             return .ignored
         }
-        try await reportingFailure(at: batch.revision) { try files.delivery.writeFiles(content) }
+        try await reportingFailure(at: batch.revision) {
+            try files.delivery.writeFiles(content)
+            try await files.delivery.removeReplacedFiles()
+        }
         files.written = content
-        await files.delivery.removeReplacedFiles()
         return .written
     }
 

@@ -107,4 +107,36 @@ import Testing
         }
         #expect(read() == "new")
     }
+
+    @Test(
+        "a check reads a private copy, with the file's name, mode and neighbors",
+        arguments: [false, true])
+    func privateCopy(inPlace: Bool) async throws {
+        defer { try? FileManager.default.removeItem(at: directory) }
+        let home = directory.path
+        let file = home + "/conf/a.conf"
+        try FileManager.default.createDirectory(
+            atPath: home + "/conf", withIntermediateDirectories: true)
+        for name in ["conf/a.conf", "conf/mime.types", "conf/.kvagent.a.conf", "key.pem"] {
+            try "old".write(toFile: "\(home)/\(name)", atomically: false, encoding: .utf8)
+        }
+        let check = """
+            echo {{.src}} >\(home)/copy && ! grep -r new \(home)/conf && cd "$(dirname {{.src}})" &&
+            grep new a.conf && [ "$(stat -c %a a.conf)" = 640 ] && cat mime.types ../key.pem
+            """
+        let result = await place("new") {
+            $0 = TemplateDefinition(.text(""), destination: file)
+            $0.check = .init(words: ["/bin/sh", "-c", check], timeout: .seconds(20))
+            $0.access.mode = 0o640
+            $0.isWrittenInPlace = inPlace
+        }
+        #expect(result == .installed)
+        #expect(
+            try FileManager.default.contentsOfDirectory(atPath: home + "/conf").sorted()
+                == ["a.conf", "mime.types"])
+        let copy = try String(contentsOfFile: home + "/copy", encoding: .utf8).dropLast()
+        #expect(copy.hasSuffix(file))
+        #expect(!FileManager.default.fileExists(atPath: String(copy.dropLast(file.count))))
+        #expect(FileManager.default.fileExists(atPath: home + "/key.pem"))
+    }
 }

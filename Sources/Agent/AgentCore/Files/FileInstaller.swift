@@ -3,7 +3,8 @@ import Glibc
 import MartletFileAccess
 import MartletFilePlanning
 
-/// Installs a rendered file: stages it next to the old one, syncs it, validates it and renames it.
+/// Installs a rendered file: checks a private copy, and then writes it next to the old one, syncs it
+/// and renames it.
 struct FileInstaller {
     enum Result: Equatable {
         /// Nothing was written, and no check has failed.
@@ -34,13 +35,16 @@ struct FileInstaller {
 
     private var backupPath: String { definition.destination + ".bak" }
 
-    /// A hidden name, so that a service that loads every file in the directory ignores it. It ends
-    /// like the destination, because some checks go by the extension.
-    private var stagedPath: String {
+    /// The destination's name as a hidden one, in the same directory.
+    private var hiddenPath: String {
         let path: String = path
         let slash = path.lastIndex(of: "/").map { path.index(after: $0) } ?? path.startIndex
         return path[..<slash] + ".kvagent.\(path[slash...])"
     }
+
+    /// Where a file is until it is whole. Some programs skip hidden names, and others go by the
+    /// extension.
+    private var partPath: String { hiddenPath + ".part" }
 
     /// Whether the check names the staged file. Any other, such as `nginx -t`, reads the destination.
     var checksStagedFile: Bool {
@@ -65,6 +69,8 @@ struct FileInstaller {
     func place(_ contents: [UInt8]) async -> Result {
         do throws(DefinitionError) {
             let file: String = try Self.regularFile(definition.destination)
+            // A killed agent of 0.11.0 may have left unchecked contents here, which Traefik loads.
+            unlink(hiddenPath)
             let before = (try? Data(contentsOf: URL(filePath: file))).map { Array($0) }
             if before == contents {
                 try applyAccess(to: path, like: path)
@@ -72,9 +78,9 @@ struct FileInstaller {
                 return .unchanged
             }
             try createDirectory()
+            if checksStagedFile, let failure = await check(copyOf: contents) { return failure }
             let staged = try stage(contents)
             defer { staged.discard() }
-            if checksStagedFile, let rejection = await runCheck() { return rejection }
             if let before, definition.keepsBackup { try backUp(before) }
             try commit(staged, contents)
             return .installed
@@ -85,20 +91,31 @@ struct FileInstaller {
 
     /// Checks the destination as it is.
     func checkInstalledFile() async -> Result {
-        guard checksStagedFile else { return await runCheck() ?? .unchanged }
+        guard checksStagedFile else { return await runCheck(on: path) ?? .unchanged }
         do {
-            let copy: AtomicFile = try stage(Array(Data(contentsOf: URL(filePath: path))))
-            defer { copy.discard() }
-            return await runCheck() ?? .unchanged
+            return try await check(copyOf: Array(Data(contentsOf: URL(filePath: path))))
+                ?? .unchanged
+        } catch {
+            return .failed("\(error)")
+        }
+    }
+
+    /// Checks contents with the owner and mode that the destination would have. Nil if they pass.
+    private func check(copyOf contents: [UInt8]) async -> Result? {
+        do {
+            let copy: StagedCopy = try StagedCopy(of: path, content: contents)
+            defer { copy.remove() }
+            try applyAccess(to: copy.path, like: path)
+            return await runCheck(on: copy.path)
         } catch {
             return .failed("\(error)")
         }
     }
 
     /// Runs the check command; returns its failure, or nil if it succeeds.
-    private func runCheck() async -> Result? {
+    private func runCheck(on file: String) async -> Result? {
         guard let check = definition.check else { return nil }
-        let words = check.inserting(path: stagedPath, for: PathPlaceholder.staged).words
+        let words = check.inserting(path: file, for: PathPlaceholder.staged).words
         let outcome = await Command.run(words, timeout: check.timeout)
         return outcome.isSuccess ? nil : .rejected(outcome)
     }
@@ -137,13 +154,13 @@ struct FileInstaller {
     private func stage(_ contents: [UInt8]) throws(DefinitionError) -> AtomicFile {
         let file: AtomicFile
         do throws(FileError) {
-            file = try AtomicFile(path, isPrivate: true, stagingPath: stagedPath)
+            file = try AtomicFile(path, isPrivate: true, stagingPath: partPath)
             try file.write(contents)
             try file.stage(isSynced: true)
         } catch {
             throw Self.fault(error)
         }
-        try applyAccess(to: stagedPath, like: path)
+        try applyAccess(to: partPath, like: path)
         return file
     }
 
@@ -188,7 +205,7 @@ struct FileInstaller {
         let descriptor = open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw Self.fault("cannot be written", path) }
         defer { close(descriptor) }
-        try applyAccess(to: path, like: stagedPath)
+        try applyAccess(to: path, like: partPath)
         guard ftruncate(descriptor, 0) == 0 else { throw Self.fault("cannot be written", path) }
         do { try FileBytes.write(contents, to: descriptor, name: path) } catch {
             throw Self.fault(error)

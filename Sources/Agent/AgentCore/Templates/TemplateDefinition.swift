@@ -57,7 +57,7 @@ package struct TemplateDefinition: Definition {
     package var prefix = ""
     /// confd's `keys`: the paths under `prefix` that the template can see; all if empty.
     package var keys: [String] = []
-    /// The validation command for a new file; `{{.src}}` expands to the staged file's path.
+    /// The validation command for a new file; `{{.src}}` expands to the path of its copy.
     package var check: Action?
     /// The command that makes the service load the new file.
     package var reload: Action?

@@ -135,7 +135,7 @@ def edited_command(martlet: Martlet) -> None:
 def failed_restore(martlet: Martlet) -> None:
     """A rejected file that could not be taken back never counts as checked."""
     home = martlet.directory
-    obstacle = home / ".kvagent.conf"
+    obstacle = home / ".kvagent.conf.part"
     martlet.kvctl("put", "app/conf", "bad")
     conf = template(martlet, "conf", check=f"mkdir {home}/once && mkdir {obstacle}; false", command=f"touch {home}/ran")
     conf.write_text("good")
