@@ -6,6 +6,9 @@ package struct ProgramPolicy: Sendable {
     package static let stuckGrace: Duration = .seconds(2)
     /// A ready program becomes unready after this many failed checks in a row.
     static let failedCheckLimit: Int = 3
+    /// A reload gets this multiple of the time that the program took to start.
+    private static let reloadFactor: Int = 4
+    private static let minimumReloadTimeout: Duration = .seconds(30)
     /// The `reloadSignal` of a program that watches its own files.
     package static let noSignal: Int32 = 0
 
@@ -35,6 +38,15 @@ package struct ProgramPolicy: Sendable {
         self.drain = drain
         self.rejoinTime = rejoinTime
         self.readyTimeout = readyTimeout
+    }
+
+    /// The time to become ready after a reload. A program that hangs loses requests for that long.
+    ///
+    /// - Parameter start: the time that its start took; nil if that has exceeded `readyTimeout`.
+    package func reloadTimeout(afterStartOf start: Duration?) -> Duration {
+        min(
+            readyTimeout,
+            max(Self.minimumReloadTimeout, (start ?? readyTimeout) * Self.reloadFactor))
     }
 
     /// Whether a turn takes the instance from its balancer.

@@ -16,10 +16,30 @@ struct ProgramRun {
     var outage: SuspectedOutage?
     var wasReloaded: Bool = false
     var isCached: Bool = false
+    /// The time from the start to the first check that passed. It stays through reloads.
+    var timeToStart: Duration?
 
     var isReady: Bool { readySince != nil }
     var failsLivenessCheck: Bool { (failedLivenessChecks ?? 0) > 0 }
     var passesChecks: Bool { isReady && failedChecks == 0 }
+
+    /// When a program that is not ready has exceeded its time for the start or reload.
+    func endOfStartup(_ policy: ProgramPolicy) -> Duration? {
+        isReady ? nil : startingSince.map { $0 + timeout(policy) }
+    }
+
+    /// Why it has failed at `endOfStartup`.
+    func lateness(_ policy: ProgramPolicy) -> String {
+        let limit: String =
+            timeout(policy) == policy.readyTimeout
+            ? "--ready-timeout" : "\(timeout(policy).components.seconds) s after its reload"
+        return "\(policy.name) did not pass its readiness check within \(limit)"
+            + (problem.map { ": \($0)" } ?? "")
+    }
+
+    private func timeout(_ policy: ProgramPolicy) -> Duration {
+        wasReloaded ? policy.reloadTimeout(afterStartOf: timeToStart) : policy.readyTimeout
+    }
 
     /// Without a liveness check, a sick program that responds with an error does not hang. Its
     /// database may be away, and restarting every instance would only prolong that outage.
@@ -36,6 +56,7 @@ struct ProgramRun {
             outage = nil
             // The uptime after a reload counts from here too.
             if startingSince != nil || !isReady { readySince = now }
+            if let startingSince, !wasReloaded { timeToStart = now - startingSince }
             startingSince = nil
         } else {
             failedChecks += 1

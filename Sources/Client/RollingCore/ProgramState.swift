@@ -181,7 +181,7 @@ package struct ProgramState<Values: ProgramValues> {
     package var wakeAt: Duration? {
         guard case .running(let run) = phase else { return nil }
         let deadlines: [Duration?] = [
-            endOfMinimumUptime(run), timeToCache(run), endOfStartup(run),
+            endOfMinimumUptime(run), timeToCache(run), run.endOfStartup(policy),
             endOfDrain, endOfRejoin, run.outage?.end, run.outage?.endOfRecovery,
             run.outage?.timeToTest,
         ]
@@ -199,10 +199,6 @@ package struct ProgramState<Values: ProgramValues> {
         run.readySince.map { policy.minimumUptime > .zero ? $0 : $0 + ProgramPolicy.cacheUptime }
     }
 
-    private func endOfStartup(_ run: Run) -> Duration? {
-        run.isReady ? nil : run.startingSince.map { $0 + policy.readyTimeout }
-    }
-
     private var endOfDrain: Duration? { rolling?.withdrawnAt.map { $0 + policy.drain } }
     private var endOfRejoin: Duration? { rolling?.registeredAt.map { $0 + policy.rejoinTime } }
 
@@ -218,11 +214,13 @@ package struct ProgramState<Values: ProgramValues> {
         case (.done(nil), .validating(let run, let version)):
             phase = .running(run)
             target.validated = version.values
-        case (.done(nil), .reloading(_, let version)):
+        case (.done(nil), .reloading(let run, let version)):
             adopt(version)
-            // It stays in service until it has failed three checks, and then has the time of a start.
-            let start: Duration? = policy.checksReadiness ? now : nil
-            phase = .running(Run(startingSince: start, readySince: now, wasReloaded: true))
+            // It stays in service until it has failed three checks.
+            phase = .running(
+                Run(
+                    startingSince: policy.checksReadiness ? now : nil, readySince: now,
+                    wasReloaded: true, timeToStart: run.timeToStart))
         case (.done(let error?), .validating(let run, let version)),
             (.done(let error?), .reloading(let run, let version)):
             phase = .running(run)
@@ -567,10 +565,8 @@ package struct ProgramState<Values: ProgramValues> {
         let run: Run = cacheIfDue(earlier)
         if let permitted {
             apply(permitted, to: run)
-        } else if hasPassed(endOfStartup(run)) {
-            fail(
-                "\(policy.name) did not pass its readiness check within --ready-timeout"
-                    + (run.problem.map { ": \($0)" } ?? ""))
+        } else if hasPassed(run.endOfStartup(policy)) {
+            fail(run.lateness(policy))
         }
     }
 

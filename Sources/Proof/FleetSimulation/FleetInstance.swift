@@ -56,6 +56,9 @@ final class FleetInstance {
     /// Nil while no program runs.
     var values: FleetValues?
     var loadedAt: Int = 0
+    var wasReloaded: Bool = false
+    /// How long it took to serve after its last start; nil until it has.
+    var timeToStart: Int?
     /// Whether it has served with the values of its last start or reload.
     var hasServedSinceLoad: Bool = false
     var hangsAt: Int = .max

@@ -29,9 +29,12 @@ extension FleetModel {
         case .validate: return .done(nil)
         case .start(let values, _):
             if instance.program != nil { violate("Processes", "two trees at once") }
+            instance.wasReloaded = false
+            instance.timeToStart = nil
             return load(values, instance, after: instance.machine.startupMilliseconds)
         case .reload(let values):
             promises?.noteInterruption(of: instance)
+            instance.wasReloaded = true
             return load(values, instance, after: 0)
         case .stop: stop(instance)
         case .hurry:
@@ -174,7 +177,10 @@ extension FleetModel {
             let serves: Bool = !hangs && !instance.machine.isSick
             let seen: Int = serves == instance.isServing ? repeats : 0
             setServing(serves, instance)
-            if serves { instance.hasServedSinceLoad = true }
+            if serves {
+                instance.hasServedSinceLoad = true
+                instance.timeToStart = instance.timeToStart ?? now - instance.loadedAt
+            }
             // Those who declare liveness have a health path that waits for its database.
             let hasResponded: Bool = serves || (!hangs && !policy.checksLiveness)
             promises?.noteCheck(of: instance, hasResponded: hasResponded)

@@ -175,8 +175,10 @@ final class Promises {
             if hasServed(instance, for: minimumUptime) { noteProof(of: value, by: instance) }
             return
         }
-        let isOverdue: Bool =
-            model.now - instance.loadedAt + FleetModel.checkInterval >= readyTimeout
+        let reloadTimeout: Duration = model.policy.reloadTimeout(
+            afterStartOf: instance.timeToStart.map { .milliseconds($0) })
+        let timeout: Int = instance.wasReloaded ? reloadTimeout.milliseconds : readyTimeout
+        let isOverdue: Bool = model.now - instance.loadedAt + FleetModel.checkInterval >= timeout
         let hasFailedReload: Bool = hasResponded && instance.servingChangedAt > instance.loadedAt
         if instance.hasServedSinceLoad || hasFailedReload || isOverdue {
             noteFailure(of: instance, with: value)

@@ -52,6 +52,29 @@ struct FleetHealthTests {
         recover(model, with: .good(1))
     }
 
+    @Test(
+        "a reload that hangs gets four times the start, from 30 s up to --ready-timeout",
+        arguments: [(1, 30), (20, 80), (100, 300)])
+    func hungReload(start: Int, limit: Int) {
+        let policy = ProgramPolicy(
+            name: "shop", reloadSignal: SIGHUP, minimumUptime: .seconds(5), checksReadiness: true,
+            readyTimeout: .seconds(300))
+        let model = FleetModel(seed: 1, limit: 1, policy: policy)
+        let machine = FleetMachine()
+        machine.startupMilliseconds = 1_000 * start
+        model.addInstance(on: machine)
+        model.run(milliseconds: 1_000 * start + 10_000)
+        // The measured start outlasts a reload.
+        model.change(to: .good(1))
+        #expect(model.outcome() == .applied, "\(model.trace)")
+        model.change(to: .hangs)
+        model.run(milliseconds: 1_000 * limit - 1_000)
+        #expect(model.store.keys.stopReason == nil, "\(model.trace)")
+        model.run(milliseconds: 7_000)
+        #expect(model.store.keys.stopReason?.contains("did not pass") == true, "\(model.trace)")
+        #expect(model.violations == [], "\(model.trace)")
+    }
+
     @Test("it keeps a proven deletion, although nobody waits", arguments: FleetModel.seeds)
     func deletion(seed: UInt64) {
         let model = fleet(seed, limit: 2)

@@ -158,7 +158,7 @@ def verdicts(martlet: Martlet) -> None:
 
 
 def slow_reloads(martlet: Martlet) -> None:
-    """A reload that fails three checks leaves the balancer, and fails only at --ready-timeout."""
+    """A reload that fails three checks leaves the balancer, and fails only at its timeout."""
     def begin(timeout: str) -> Api:
         api = Api(*free_ports(1))
         start(martlet, "--dir=live", "--signal=none", f"--probes={HOST}:{api.port}", "--drain=0",
