@@ -19,7 +19,7 @@ struct ProgramStartup {
         if let path = source.cache?.path, !versions.isEmpty {
             Output.printError("\(cause); starting with the values in \(path)")
         }
-        return options.once ? Array(versions.prefix(1)) : versions
+        return options.isService ? versions : Array(versions.prefix(1))
     }
 
     /// An instance can start without the application's state, and corrects its values later. A job
@@ -45,7 +45,7 @@ struct ProgramStartup {
     func versions(given state: ConfigurationState, _ application: Application?, newest: [Version])
         async -> [Version]
     {
-        if options.once {
+        guard options.isService else {
             guard application != nil else { return newest }
             return await Array(proven(state, application, newest: newest).prefix(1))
         }

@@ -105,7 +105,8 @@ struct RunCommand: AsyncParsableCommand {
     @Option(
         help: """
             A change counts as applied once the program has run this long with it. If the program \
-            exits sooner, it is restarted with the previous values. (default: 5s)
+            exits sooner, it is restarted with the previous values. Its first start falls back only \
+            with this flag, --app or --as, because it may be a job. (default: 5s)
             """)
     var minUptime: DurationArgument?
 
@@ -210,6 +211,12 @@ struct RunCommand: AsyncParsableCommand {
 
     /// After a reload, the variables of the start would hide the files' newer values.
     var setsVariables: Bool { !noVariables && signal == nil }
+
+    /// Whether the user has said that the program keeps running. Any other may be a job, which must
+    /// fail rather than succeed with outdated values.
+    var isService: Bool {
+        !once && (rolling.app != nil || delivery.subscriber != nil || minUptime != nil)
+    }
 
     /// A job only reads its application's proven version, and is none of its instances.
     var joinedApp: ApplicationKeys? { once ? nil : rolling.app }
