@@ -17,7 +17,7 @@ struct ApplicationStatus {
         var outcome: RolloutOutcome?
         if waiting.wait {
             outcome = try await loop.poll {
-                try await wait.refresh(client)
+                try await wait.refresh(client, loop)
                 if wait.outcome == .applied, try await wait.isChangeReverted(client) {
                     return (.aborted, wait.progress)
                 }

@@ -16,6 +16,7 @@ struct ApplicationWait {
     /// The revision of this wait's barrier, once it is written.
     private var barrier: Int64?
     private var departures: Departures = Departures()
+    private var pace: TurnPace = TurnPace()
 
     init(_ app: ApplicationKeys, _ state: Application) {
         self.app = app
@@ -25,9 +26,10 @@ struct ApplicationWait {
     }
 
     /// - Parameter client: one without a reason, or the change history would record the barrier.
-    mutating func refresh(_ client: KVClient) async throws(KVClientError) {
+    mutating func refresh(_ client: KVClient, _ loop: WaitLoop) async throws(KVClientError) {
         if barrier == nil { barrier = try await client.put(app.barrier, []).header.revision }
         state = try await app.read(client)
+        pace.observe(app.name, state, loop)
         observeDepartures()
     }
 

@@ -2,6 +2,7 @@ import FoundationEssentials
 import KVClient
 import KVRollouts
 import MartletClientCommand
+import MartletRollingCore
 import MartletSettings
 
 /// A wait for the outcome of a rollout.
@@ -23,6 +24,8 @@ struct RolloutWait {
     private var stalled: [RollingChange] = []
     /// For the processes that share a name. `progress` awaits the other subscribers.
     private var departures: Departures = Departures()
+    /// By the application's name.
+    private var paces: [String: TurnPace] = [:]
 
     /// Fails if the prefix has no rollout.
     init(_ rollouts: Rollouts, prefix: String, _ options: WaitOptions, _ globals: GlobalOptions)
@@ -68,7 +71,7 @@ struct RolloutWait {
             let success: RolloutOutcome? =
                 progress.isComplete && !departures.isAwaitingReturn ? .applied : nil
             let outcome: RolloutOutcome? = entry.failures.isEmpty ? success : .failed
-            stalled = await findStalls()
+            await observeTurns()
             return (ending ?? outcome, summary)
         }
     }
@@ -81,18 +84,25 @@ struct RolloutWait {
         return ([progress.summary] + stalls + gone).joined(separator: "; ")
     }
 
-    /// Empty if the caller may not read the applications.
-    private func findStalls() async -> [RollingChange] {
+    /// Follows the applications of the pending subscribers, if the caller may read them.
+    private mutating func observeTurns() async {
         let pending: Set<String> = Set(progress.pending.map(\.name))
+        stalled = []
         guard
             state.reports.contains(where: {
                 $0.isInApplication && pending.contains($0.subscriber.name)
             }),
             let changes = try? await RollingChange.all(rollouts.client)
-        else { return [] }
-        return changes.filter { change in
-            change.state.statuses.contains { $0.stall != nil && pending.contains($0.name) }
-                && change.stall != nil
+        else { return }
+        for change in changes {
+            let awaited: [Application.Instance] = change.state.statuses.filter {
+                pending.contains($0.name)
+            }
+            guard !awaited.isEmpty else { continue }
+            paces[change.name, default: TurnPace()].observe(change.name, change.state, loop)
+            if change.stall != nil, awaited.contains(where: { $0.stall != nil }) {
+                stalled.append(change)
+            }
         }
     }
 

@@ -6,7 +6,7 @@ struct WaitLoop {
     private static let pollInterval: Duration = .milliseconds(500)
 
     let limit: DurationArgument
-    private let deadline: ContinuousClock.Instant
+    let deadline: ContinuousClock.Instant
 
     init(limit: DurationArgument) {
         self.limit = limit

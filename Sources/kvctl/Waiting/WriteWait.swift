@@ -120,7 +120,7 @@ struct WriteWait {
             try await findReaders()
             hasBegun = true
         }
-        for index in waits.indices { try await waits[index].refresh(readers.client) }
+        for index in waits.indices { try await waits[index].refresh(readers.client, loop) }
         let outcomes: [RolloutOutcome?] = waits.map(\.outcome)
         if outcomes.contains(.failed) || !names(in: .rejected).isEmpty { return .failed }
         if outcomes.contains(.aborted) { return .aborted }
