@@ -479,9 +479,9 @@ let package = Package(
         tests(
             "Tests/kvctlTests",
             [
-                "ArgumentParser", "CMartletGuard", "EtcdWire", "KVClient", "MartletClientCommand",
-                "MartletFileAccess", "MartletJSONCoding", "MartletLineDiff", "MartletRollingCore",
-                "MartletSettings", "MartletTestSupport", "kvctl",
+                "ArgumentParser", "CMartletGuard", "EtcdWire", "KVClient", "KVDiscovery",
+                "MartletClientCommand", "MartletFileAccess", "MartletJSONCoding", "MartletLineDiff",
+                "MartletRollingCore", "MartletSettings", "MartletTestSupport", "kvctl",
             ]),
     ],
     swiftLanguageModes: [.v6]

@@ -33,8 +33,7 @@ package struct RollingState<Values: ProgramValues> {
         /// Nil if the outcome is unknown.
         case written(isCommitted: Bool?)
         case registered(Bool)
-        /// The other instances that its service has in service, if that limits the turns.
-        case spare(Int?)
+        case serviceLimit(ServiceLimit?)
     }
 
     /// The facts about the program that `ProgramState` passes to `coordinate`.
@@ -106,7 +105,7 @@ package struct RollingState<Values: ProgramValues> {
     private var turn: Turn = .none
     private var writer: Writer = .idle(basis: 0)
     private var registration = Registration()
-    package private(set) var spare: Int?
+    package private(set) var serviceLimit: ServiceLimit?
     private var hasLeft: Bool = false
 
     package init(
@@ -145,7 +144,7 @@ package struct RollingState<Values: ProgramValues> {
         case .written(let isCommitted): finishWrite(isCommitted: isCommitted)
         case .registered(let isRegistered):
             registration.confirmedAt = isRegistered == registration.isWanted ? now : nil
-        case .spare(let count): spare = count
+        case .serviceLimit(let limit): serviceLimit = limit
         }
         return []
     }
@@ -404,9 +403,9 @@ package struct RollingState<Values: ProgramValues> {
         application.skip > program.target.version.changedAt
     }
 
-    /// Whether so many turns and its own would leave its service without an instance.
-    private func emptiesService(_ program: Program, besides turns: Int) -> Bool {
-        !skips(program) && turns >= spare ?? .max
+    /// Whether so many turns and its own are more than its service allows.
+    private func exceedsServiceLimit(_ program: Program, besides turns: Int) -> Bool {
+        !skips(program) && turns >= serviceLimit?.turns ?? .max
     }
 
     /// The unready and missing instances that count against the limit (rules 1 and 6).
@@ -426,7 +425,7 @@ package struct RollingState<Values: ProgramValues> {
         guard let place = placeInQueue(program), !awaitsFirstInstance(program) else { return false }
         let turns: Int = application.turnCount(before: (place, id))
         let unavailable: Int = turns + unreadyCount(program, isLastAvailable: !othersServe)
-        if program.isReady, emptiesService(program, besides: turns) { return false }
+        if program.isReady, exceedsServiceLimit(program, besides: turns) { return false }
         // A holder that is stuck with the older change takes nothing out of service (rule 7).
         return !program.isReady || unavailable < maxUnavailable
     }
@@ -505,10 +504,10 @@ package struct RollingState<Values: ProgramValues> {
                 : "no instance is healthy, and one was lost with the new values"
         }
         // An instance that has a turn is about to be available again.
-        if case .waiting = turn, emptiesService(program, besides: 0),
+        if case .waiting = turn, exceedsServiceLimit(program, besides: 0),
             !others.contains(where: { $0.hasTurn && $0.waitingSince == nil })
         {
-            return "an operator has taken the other instances out of service"
+            return serviceLimit?.cause
         }
         let staysLast: Bool = others.allSatisfy(\.isUnready)
         guard case .waiting = turn,

@@ -13,7 +13,7 @@ struct RollingOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
             "The number of instances of --app that may be unavailable together, or a percentage. "
-                + "(default: 25%)",
+                + "(default: 1)",
             valueName: "n"))
     var maxUnavailable: UnavailableLimit?
 
@@ -31,8 +31,8 @@ struct RollingOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "A change fails if the program is not ready this long after its start or reload. "
-                + "(default: 5m)",
+            "A change fails if the program is not ready this long after its start. A reload gets "
+                + "four times as long as the last start took, from 30s up to this. (default: 5m)",
             valueName: "time"))
     var readyTimeout: DurationArgument?
 
@@ -59,9 +59,15 @@ struct RollingOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "Drain this instance, which an agent has registered, while the program restarts or is "
-                + "unready. kvctl service show lists the IDs.", valueName: "name/id"))
-    var service: ServiceDrain.Target?
+            "Drain this node's instance of a service, which an agent has registered, while the "
+                + "program restarts or is unready. Add the ID if the node has several.",
+            valueName: "name[/id]"))
+    var service: ServiceTarget?
+
+    @Option(
+        help: ArgumentHelp(
+            "The agent's --node, for --service. (default: the host name)", valueName: "name"))
+    var node: String?
 
     @Option(
         help: ArgumentHelp(
@@ -97,9 +103,10 @@ struct RollingOptions: ParsableArguments {
         if maxUnavailable?.isValid == false {
             throw ValidationError("--max-unavailable must be at least 1, or from 1% to 100%")
         }
-        if instances != nil, service == nil {
-            throw ValidationError("--instances requires --service")
+        if instances != nil || node != nil, service == nil {
+            throw ValidationError("--instances and --node require --service")
         }
+        if node == "" { throw ValidationError("--node is empty") }
         try validateProbeURLs()
         if readyCommand == "" { throw ValidationError("--ready-command is empty") }
         if readyTimeout != nil, !hasCheck {

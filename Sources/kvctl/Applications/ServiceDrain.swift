@@ -1,63 +1,56 @@
-import ArgumentParser
 import FoundationEssentials
 import KVClient
 import KVDiscovery
 import MartletClientCommand
+import MartletRollingCore
 
 /// Takes an instance that an agent has registered out of service, for `kvctl run --service`.
 ///
 /// It writes the override that `kvctl service drain` writes, but on a lease, so that a crash does
 /// not leave the instance drained. An operator's drain has no lease, and is neither replaced nor
 /// removed. The instance counts as back only once the agent's own checks pass, because the next
-/// turn could otherwise take the last one in service.
+/// turn could otherwise take the last one in service. On exit, it leaves an `ExitDrain`.
 actor ServiceDrain: ProgramRegistration {
-    /// The value of `--service`.
-    struct Target: ExpressibleByArgument, Sendable {
-        let service: String
-        let id: String
-
-        init?(argument: String) {
-            let parts: [Substring] = argument.split(separator: "/", maxSplits: 1)
-            guard parts.count == 2 else { return nil }
-            service = String(parts[0])
-            id = String(parts[1])
-        }
-    }
-
     private static let pollInterval: Duration = .milliseconds(250)
     private static let retryPause: Duration = .seconds(1)
+    private static let searchInterval: Duration = .seconds(5)
     private static let reason: String = "kvctl run: the program is not serving"
 
     private let client: KVClient
-    private let target: Target
     private let options: ServiceCommand.Options
     private let overrides: KeyReconciler
+    private var matcher: InstanceMatcher
+    private var lastWarning: String?
     private var reconciliation: Task<Void, Never>?
     private var transition: Task<Void, Never>?
     /// When the store confirmed the drain.
     private var drainedAt: ContinuousClock.Instant?
     private var isShuttingDown: Bool = false
 
-    init(_ client: KVClient, _ target: Target, _ command: RunCommand) throws {
+    init(_ client: KVClient, _ target: ServiceTarget, _ command: RunCommand) throws {
         var options: ServiceCommand.Options = try .parse([])
         options.instances = command.rolling.instances ?? options.instances
         options.globals = command.globals
         let prefix: String = options.keys.overridesPrefix
         self.client = client
-        self.target = target
         self.options = options
+        matcher = InstanceMatcher(
+            target, node: command.rolling.node, host: ProcessIdentity.current.host, options)
         overrides = KeyReconciler(
             client, ttlSeconds: command.registration.ttl.seconds,
             isManaged: { $0.starts(with: prefix.utf8) },
             report: {
                 guard case .rejected(_, let error) = $0 else { return }
-                Output.printError("cannot drain \(target.service)/\(target.id): \(error)")
+                Output.printError("cannot drain \(target): \(error)")
             })
     }
 
-    /// Checks the permissions without writing.
+    private var target: ServiceTarget { matcher.target }
+
+    /// Fails if a permission is missing, or the target is ambiguous. An outage is no failure, and
+    /// neither is a missing instance, because the agent may start later.
     func prepare() async throws {
-        let override: [UInt8] = drainKey(target.service, target.id)
+        let override: [UInt8] = drainKey(target.service, target.id ?? matcher.node)
         let operations: [KVTransaction.Operation] = [
             .get(.prefix(options.keys.prefix)), .delete(.key(override)),
         ]
@@ -69,6 +62,7 @@ actor ServiceDrain: ProgramRegistration {
                 "--service needs permission to read the prefix \(options.keys.prefix), and to write "
                     + "the prefix \(options.keys.overridesPrefix(of: target.service)): \(error)")
         }
+        if case .ambiguous(let problem)? = try? await match() { throw CommandFailure(problem) }
     }
 
     func setRegistered(_ isWanted: Bool, observe: @escaping @Sendable (Bool) -> Void) {
@@ -76,11 +70,14 @@ actor ServiceDrain: ProgramRegistration {
         transition?.cancel()
         transition = Task { [transition] in
             await transition?.value
+            var isObserved: Bool = false
             while !Task.isCancelled {
                 do {
-                    try await isWanted ? resume() : withdraw()
-                    if !Task.isCancelled { observe(isWanted) }
-                    return
+                    var drain: [UInt8]?
+                    if isWanted { drain = try await resume() } else { try await withdraw() }
+                    if !Task.isCancelled, !exchange(&isObserved, with: true) { observe(isWanted) }
+                    guard isWanted else { return }
+                    try await awaitExitDrain(at: drain)
                 } catch {
                     guard !Task.isCancelled else { return }
                     Output.printError("cannot update --service: \(error); retrying")
@@ -103,24 +100,68 @@ actor ServiceDrain: ProgramRegistration {
             task?.cancel()
             await task?.value
         }
+        // A task of its own is not cancelled.
+        if transition != nil, case .failure(let error) = await Task(operation: leaveDrained).result
+        {
+            Output.printError("\(target) may get requests until its check fails: \(error)")
+        }
         // After a failure, the lease expires.
         try? await overrides.end()
     }
 
-    private func drainKey(_ service: String, _ id: String) -> [UInt8] {
-        Array(options.keys.overrideKey(.drain, service: service, id: id).utf8)
+    /// Nil if the service does not hold back this instance's turn.
+    func limit() async throws -> ServiceLimit? {
+        switch try await match() {
+        // Nothing reaches an instance that is no longer registered.
+        case .missing where matcher.hasMatched: return nil
+        case .missing(let problem), .ambiguous(let problem):
+            return ServiceLimit(turns: 0, cause: problem)
+        case .found(let service, let ids, _):
+            // The application counts an instance that an operator has taken out as available.
+            let own: [ServiceInstance] = service.instances.filter { ids.contains($0.id) }
+            let others: [ServiceInstance] = service.instances.filter { !ids.contains($0.id) }
+            guard own.contains(where: \.status.isInService),
+                others.contains(where: Self.isInMaintenance)
+            else { return nil }
+            return ServiceLimit(
+                turns: Set(others.filter(\.status.isInService).map(\.id)).count,
+                cause: "an operator has taken the other instances out of service")
+        }
     }
 
-    /// The instance's names in the store. Nil if it is not registered, so that nothing reaches it.
-    private func lookUp() async throws -> (service: ServiceCatalog.Service, ids: [String])? {
+    private static func isInMaintenance(_ instance: ServiceInstance) -> Bool {
+        instance.withoutOverride.status == .maintenance
+            || ![nil, reason, ExitDrain.reason].contains(instance.override.drainReason)
+    }
+
+    // MARK: - The instance
+
+    private func match() async throws -> InstanceMatcher.Match {
         let catalog: ServiceCatalog = try await ServiceCatalog(client, options)
-        do throws(CommandFailure) {
-            let service: ServiceCatalog.Service = try catalog.service(named: target.service)
-            return (service, try catalog.storedIDs(target.id, in: service))
-        } catch {
-            Output.printError("--service has no effect at present: \(error.text)")
+        return try matcher.match(in: catalog)
+    }
+
+    /// The instance's names in the store. Nil, with a warning, unless the target matches one.
+    private func lookUp() async throws -> (service: ServiceCatalog.Service, ids: [String])? {
+        switch try await match() {
+        case .found(let service, let ids, let warning):
+            warn(warning)
+            return (service, ids)
+        case .missing(let problem), .ambiguous(let problem):
+            warn(problem)
             return nil
         }
+    }
+
+    private func warn(_ text: String?) {
+        guard exchange(&lastWarning, with: text) != text, let text else { return }
+        Output.printError("warning: \(text)")
+    }
+
+    // MARK: - Drains
+
+    private func drainKey(_ service: String, _ id: String) -> [UInt8] {
+        Array(options.keys.overrideKey(.drain, service: service, id: id).utf8)
     }
 
     private func withdraw() async throws {
@@ -134,34 +175,50 @@ actor ServiceDrain: ProgramRegistration {
         drainedAt = .now
     }
 
-    /// The other instances that are in service. Nil unless an operator has taken one out, whose
-    /// program the application still counts as available.
-    func spareCount() async throws -> Int? {
-        guard let (service, ids) = try await lookUp() else { return nil }
-        let (own, others) = (
-            service.instances.filter { ids.contains($0.id) },
-            service.instances.filter { !ids.contains($0.id) }
-        )
-        guard own.contains(where: \.status.isInService),
-            others.contains(where: Self.isInMaintenance)
-        else { return nil }
-        return Set(others.filter(\.status.isInService).map(\.id)).count
+    /// Replaces any drain but an operator's with an `ExitDrain`.
+    private func leaveDrained() async throws {
+        guard let (service, ids) = try await lookUp() else { return }
+        let lease: Int64 = try await client.leaseGrant(ttlSeconds: ExitDrain.ttlSeconds).id
+        for key in ids.map({ drainKey(service.name, $0) }) {
+            _ = try await client.commit(
+                KVTransaction(
+                    if: [.exists(key), .lease(of: key, .equal, 0)], then: [],
+                    else: [.put(key, ExitDrain.reason, lease: lease)]))
+        }
     }
 
-    private static func isInMaintenance(_ instance: ServiceInstance) -> Bool {
-        instance.withoutOverride.status == .maintenance
-            || ![nil, reason].contains(instance.override.drainReason)
-    }
-
-    private func resume() async throws {
+    /// Returns the key of the instance's drain; nil if it is not registered.
+    private func resume() async throws -> [UInt8]? {
         drainedAt = nil
         if reconciliation != nil {
             overrides.release()
             try await overrides.settle()
         }
-        guard let (service, ids) = try await lookUp() else { return }
+        guard let (service, ids) = try await lookUp() else { return nil }
+        let drains: [Data: Etcd.KeyValue] = try await client.pairs(
+            of: ids.map { Data(drainKey(service.name, $0)) })
+        for pair in drains.values where pair.value.elementsEqual(ExitDrain.reason.utf8) {
+            _ = try await client.commit(
+                KVTransaction(if: [.unchanged(pair)], then: [.delete(.key(pair.key))]))
+        }
         while try await failsChecks(service.name, ids) {
             try await Task.sleep(for: Self.pollInterval)
+        }
+        return ids.first.map { drainKey(service.name, $0) }
+    }
+
+    /// Returns when the instance may have an `ExitDrain` again. A predecessor can exit after this
+    /// program is ready, and the instance can be registered later.
+    private func awaitExitDrain(at key: [UInt8]?) async throws {
+        guard let key else { return try await Task.sleep(for: Self.searchInterval) }
+        for try await update in client.follow(.key(key)) {
+            let pairs: [Etcd.KeyValue] =
+                switch update {
+                case .state(let pairs, _): pairs
+                case .changes(let events, _): events.map(\.kv)
+                case .interrupted, .resumed: []
+                }
+            if pairs.contains(where: { $0.value.elementsEqual(ExitDrain.reason.utf8) }) { return }
         }
     }
 

@@ -122,13 +122,29 @@ struct PutCommand: AsyncParsableCommand {
         return [UInt8](pair.value)
     }
 
+    /// A permanent key would be deleted when the lease ends. A user who may only write the key cannot
+    /// know that, and passes.
+    private func checkIsNotPermanent(_ client: KVClient) async throws {
+        do throws(KVClientError) {
+            guard try await client.get(key.rawBytes)?.lease == 0 else { return }
+        } catch {
+            guard error.kind == .refused(.permissionDenied) else { throw error }
+            return
+        }
+        let name: String = key.shellQuoted
+        throw CommandFailure(
+            "\(name) is permanent, and --ttl would delete it later, so nothing was written. For a "
+                + "temporary value, run: "
+                + globals.connection.suggestion("kvctl put \(name) VALUE --confirm-within TIME")
+                + ". To replace it with a key that expires, first run: "
+                + globals.connection.suggestion("kvctl del \(name)"))
+    }
+
     func run() async throws {
         let client = try globals.makeClient(reason: change.reason)
         var request = request(value: try await readValue(client))
         // With --ignore-value, the user has asked for nothing but the expiry of the stored value.
-        if ttl != nil, !ignoreValue {
-            try await PermanentKeys.checkNone(among: [key.rawBytes], flag: "--ttl", client, globals)
-        }
+        if ttl != nil, !ignoreValue { try await checkIsNotPermanent(client) }
         var wait: WriteWait? = try await WriteWait(
             for: .keys([request.key: request.value]), waiting, waiting.options.begin(), globals)
         let writer = try await ChangeWriter(client, change)

@@ -10,17 +10,12 @@ struct RegistrationOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "A key and value to attach to the lease. The key must not be permanent. Repeatable.",
+            "A key and value to attach to the lease. A permanent key is left alone. Repeatable.",
             valueName: "key=value"))
     var put: [KeyValueText] = []
 
     func validate() throws {
         if ttl.seconds <= 0 { throw ValidationError("--ttl must be positive") }
-    }
-
-    /// Fails if one of the keys is permanent.
-    func checkKeys(_ client: KVClient, _ globals: GlobalOptions) async throws {
-        try await PermanentKeys.checkNone(among: put.map(\.key), flag: "--put", client, globals)
     }
 }
 
@@ -33,7 +28,6 @@ struct RegistrationOptions: ParsableArguments {
 actor KeyRegistration: ProgramRegistration {
     private let client: KVClient
     private let options: RegistrationOptions
-    private let globals: GlobalOptions
     private let keys: KeyReconciler
     private let events: AsyncStream<KeyReconciler.Event>
     private var reconciliation: Task<Void, Never>?
@@ -44,24 +38,15 @@ actor KeyRegistration: ProgramRegistration {
     private var withdrawnAt: ContinuousClock.Instant?
     private var isShuttingDown: Bool = false
 
-    init(_ client: KVClient, _ options: RegistrationOptions, _ globals: GlobalOptions) {
+    init(_ client: KVClient, _ options: RegistrationOptions) {
         let (events, log) = AsyncStream<KeyReconciler.Event>.makeStream()
         let names: Set<[UInt8]> = Set(options.put.map(\.key))
         self.client = client
         self.options = options
-        self.globals = globals
         self.events = events
         keys = KeyReconciler(
             client, ttlSeconds: options.ttl.seconds, isManaged: { names.contains($0) },
             report: { log.yield($0) })
-    }
-
-    func prepare() async throws {
-        do {
-            try await options.checkKeys(client, globals)
-        } catch let error as KVClientError where error.isRetryable {
-            // The registration spares a permanent key anyway.
-        }
     }
 
     /// Grants the lease and writes the keys.

@@ -33,10 +33,9 @@ struct LeaseRunCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try globals.makeClient()
-        let keys = KeyRegistration(client, registration, globals)
+        let keys = KeyRegistration(client, registration)
         try await Supervisor.supervise { supervisor in
             do {
-                try await registration.checkKeys(client, globals)
                 try await keys.start()
                 let exit = try await supervisor.start { () throws(CommandFailure) in
                     try ChildProcess.startGuarded(command, as: .leaseHolder, grace: Self.grace)

@@ -1,8 +1,5 @@
 /// How clients find the program of `kvctl run`: by the keys of `--put`, or by those of `--service`.
 protocol ProgramRegistration: Actor {
-    /// Fails if the registration cannot work, as for lack of a permission. An outage is no failure.
-    func prepare() async throws
-
     /// Puts the program into service or takes it out, in the background. Errors are retried.
     ///
     /// - Parameter observe: called with the state in the store, once that agrees.

@@ -56,7 +56,7 @@ struct ProgramRunner {
         if let service = options.rolling.service {
             registration = try ServiceDrain(client, service, options)
         } else if !options.registration.put.isEmpty {
-            registration = KeyRegistration(client, options.registration, options.globals)
+            registration = KeyRegistration(client, options.registration)
         } else {
             registration = nil
         }
@@ -141,7 +141,7 @@ struct ProgramRunner {
     private mutating func initialState(given state: ConfigurationState) async throws -> State {
         await source.noteEmptyPrefixes(of: state)
         try await application?.checkPermissions()
-        try await registration?.prepare()
+        try await (registration as? ServiceDrain)?.prepare()
         recorder.record(comparison: delivery.comparison(of: state))
         var newest: State.Version?
         var readFailure: CommandFailure?
@@ -198,7 +198,7 @@ struct ProgramRunner {
         }
         return RollingState(
             id: application.id, name: application.name, prefixes: source.applicationPrefixes,
-            limit: options.rolling.maxUnavailable ?? .percentage(25), policy: options.policy)
+            limit: options.rolling.maxUnavailable ?? .count(1), policy: options.policy)
     }
 
     // MARK: - Events
@@ -299,8 +299,8 @@ struct ProgramRunner {
         case .write(let write):
             let restarts: Bool = write.isClaim && options.policy.reloadSignal == nil
             let service: ServiceDrain? = restarts ? registration as? ServiceDrain : nil
-            begin(.write) { [application, known = state.rolling?.spare] in
-                if let service, await !Self.confirm(spare: known, service, send) {
+            begin(.write) { [application, known = state.rolling?.serviceLimit] in
+                if let service, await !Self.confirm(known, service, send) {
                     return send(.rolling(.written(isCommitted: nil)))
                 }
                 send(.rolling(.written(isCommitted: await application?.commit(write))))
@@ -400,16 +400,16 @@ extension ProgramRunner {
     /// Checks before a claim that its decision had the service's present limit, and otherwise reports
     /// that limit. It expires, so that a blocked instance claims, and checks, again.
     private static func confirm(
-        spare known: Int?, _ service: ServiceDrain,
+        _ known: ServiceLimit?, _ service: ServiceDrain,
         _ send: @escaping @Sendable (State.Event) -> Void
     ) async -> Bool {
         do {
-            let spare: Int? = try await service.spareCount()
-            guard spare != known else { return true }
-            send(.rolling(.spare(spare)))
+            let limit: ServiceLimit? = try await service.limit()
+            guard limit != known else { return true }
+            send(.rolling(.serviceLimit(limit)))
             Task {
                 try await Task.sleep(for: checkInterval)
-                send(.rolling(.spare(nil)))
+                send(.rolling(.serviceLimit(nil)))
             }
         } catch {
             Output.printError("cannot read the instances of --service: \(error); retrying")

@@ -19,6 +19,21 @@ struct ServiceCatalog {
         func count(_ status: ServiceInstance.Status) -> Int {
             instances.count { $0.status == status }
         }
+
+        /// The instances that have this ID in their definition, as `ID@NODE` or for Consul; all for
+        /// nil. Of the registrations of a node that was recreated or copied, only one is listed.
+        func instances(named id: String?) -> [ServiceInstance] {
+            var seen: Set<[ExactText]> = []
+            return instances.filter { instance in
+                let plain: ExactText = OverrideOwner.plain(instance.id, node: instance.node).exact
+                let isNamed: Bool =
+                    id.map {
+                        instance.localID.exact == $0.exact
+                            || plain == OverrideOwner.plain($0, node: instance.node).exact
+                    } ?? true
+                return isNamed && seen.insert([plain, instance.node.exact]).inserted
+            }
+        }
     }
 
     private let directory: ServiceDirectory
@@ -82,17 +97,7 @@ struct ServiceCatalog {
         if service.ids.contains(where: { $0.exact == id.exact }) {
             return aliases(of: id, in: service).map(\.text)
         }
-        var matches: [ServiceInstance] = []
-        var seen: Set<[ExactText]> = []
-        for instance in service.instances {
-            let plain: ExactText = OverrideOwner.plain(instance.id, node: instance.node).exact
-            let isNamed: Bool =
-                instance.localID.exact == id.exact
-                || plain == OverrideOwner.plain(id, node: instance.node).exact
-            if isNamed, seen.insert([plain, instance.node.exact]).inserted {
-                matches.append(instance)
-            }
-        }
+        let matches: [ServiceInstance] = service.instances(named: id)
         // `ID@NODE` also names the plain ID of a node that is down.
         if matches.isEmpty, let node = id.split(separator: "@").last.map(String.init) {
             let plain: ExactText = OverrideOwner.plain(id, node: node).exact

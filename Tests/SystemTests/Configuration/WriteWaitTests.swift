@@ -7,7 +7,7 @@ struct WriteWaitTests {
         arguments: [
             "applications", "hidden_values", "undeliverable_values", "excluded_values",
             "broken_documents", "failed_reloads", "lapsed_instances", "permissions",
-            "pauses", "unready_canaries",
+            "pauses", "unready_canaries", "single_turns", "first_starts",
         ])
     func scenario(name: String) throws {
         try PythonScript.check("programs/write_waits.py", [name, PythonScript.programs])
@@ -18,5 +18,12 @@ struct WriteWaitTests {
         arguments: ["rejections", "commands", "shared_names", "lost_instances", "drains"])
     func readers(name: String) throws {
         try PythonScript.check("programs/readers.py", [name, PythonScript.programs])
+    }
+
+    @Test(
+        "--service drains this node's instance, and leaves it out after an exit",
+        arguments: ["targets", "exits"])
+    func services(name: String) throws {
+        try PythonScript.check("programs/services.py", [name, PythonScript.programs])
     }
 }

@@ -14,6 +14,8 @@ struct LocalInstances {
         let storedID: String
         /// Whether the `OverrideOwner` key names this node or is absent; nil leaves it alone.
         var isOwner: Bool?
+        /// Its IDs whose `ExitDrain` is over, because its checks have failed.
+        var endedDrains: [String] = []
 
         /// Whether it has its plain ID, and other nodes may want that too.
         var mayShareID: Bool { instance.id != instance.node && storedID == instance.id }
@@ -126,6 +128,12 @@ struct LocalInstances {
         var record = Record(
             published: instance, adopted: adopted,
             instance: instance.incorporating(adopted).applying(own), storedID: id)
+        if instance.status == .critical {
+            record.endedDrains = overridden.filter {
+                ($0 == id || aliases.contains($0))
+                    && override(of: $0).drainReason == ExitDrain.reason
+            }
+        }
         let ownsPlainID: Bool = id == place.id ? claimed.contains(place) : nodeKeys.owns(place)
         let needsOwner: Bool = !override(of: place.id).isEmpty
         if place.id != instance.node, ownsPlainID, needsOwner || records[place]?.isOwner != nil {

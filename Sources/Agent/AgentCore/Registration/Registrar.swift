@@ -171,11 +171,18 @@ final class Registrar: Sendable {
         let own = KeyDeclaration(
             InstanceRecord.bytes(of: record.instance), replacing: key(of: record, isOpposite: true)
         ) { [unowned self] (rivals) throws(KVClientError) in try await claim(record, from: rivals) }
-        guard let isOwner = record.isOwner else { return [(key(of: record), own)] }
+        // These follow the record, which must be out of service first.
+        let ended = KeyDeclaration(nil, isLeased: false) { drains in
+            drains.allSatisfy { $0.value.elementsEqual(ExitDrain.reason.utf8) }
+        }
+        let drains: [([UInt8], KeyDeclaration?)] = record.endedDrains.map {
+            (Array(keys.overrideKey(.drain, service: record.instance.service, id: $0).utf8), ended)
+        }
+        guard let isOwner = record.isOwner else { return [(key(of: record), own)] + drains }
         let owner = KeyDeclaration(
             isOwner ? OverrideOwner.value(machine.node) : nil, isLeased: false, isAuxiliary: true
         ) { _ in true }
-        return [(key(of: record), own), (ownerKey(of: record), owner)]
+        return [(key(of: record), own), (ownerKey(of: record), owner)] + drains
     }
 
     /// - Parameter isOpposite: true for the key that it has after entering or leaving service.

@@ -78,24 +78,19 @@ def failed_pipes(shell):
 
 def permanent_keys(shell):
     shell.run("kvctl put app/workers 4; kvctl put static address")
-    for line in [
-        "put static other --ttl 1h", "lease run --put free=1 --put static=other -- touch ran",
-        "run app/ --put static=other -- touch ran", "run app/ --app app --put static=other -- touch ran",
-    ]:
-        shell.refuses(f"kvctl {line}", 1, "--confirm-within")
-    assert not Path("ran").exists()
+    shell.refuses("kvctl put static other --ttl 1h", 1, "--confirm-within")
 
-    # An instance that starts in an outage cannot refuse, so it leaves the key alone until that is deleted.
-    shell.run("kvctl run app/ --once --cache cache -- true")
-    shell.stop("store")
-    shell.start("late", [shell.programs / "kvctl", "--endpoints", shell.endpoint, "run", "app/", "--cache=cache",
-                         "--put=static=other", "--", "sh", "-c", "touch ran; exec sleep 1200"])
-    assert wait_for(Path("ran").exists)
-    shell.start_store()
-    assert wait_for(lambda: "when that value is deleted" in shell.log("late"))
-    assert shell.read("static") == {"": "address"}
-    shell.run("kvctl del static")
-    assert wait_for(lambda: shell.read("static") == {"": "other"})
+    # A registration starts, and leaves the key alone until that is deleted.
+    for name, line in ("lease", "lease run"), ("run", "run app/"), ("instance", "run app/ --app app"):
+        shell.run("kvctl put static address")
+        shell.start(name, [shell.programs / "kvctl", "--endpoints", shell.endpoint, *line.split(), "--put=static=other",
+                           f"--put={name}=up", "--", "sh", "-c", f"touch {name}.ran; exec sleep 1200"])
+        assert wait_for(lambda n=name: Path(f"{n}.ran").exists() and shell.read(n) == {"": "up"})
+        assert wait_for(lambda n=name: "when that value is deleted" in shell.log(n))
+        assert shell.read("static") == {"": "address"}
+        shell.run("kvctl del static")
+        assert wait_for(lambda: shell.read("static") == {"": "other"})
+        shell.kill(name)
 
     shell.run("kvctl put app/flag on --ttl 1h && kvctl put app/flag on --ttl 2h")
     assert "attached to a lease: app/flag" in shell.run("kvctl export app/ copy") and os.listdir("copy") == ["workers"]

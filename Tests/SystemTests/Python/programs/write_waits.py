@@ -63,6 +63,39 @@ def result_of(martlet: Martlet, name: str) -> tuple[int, str]:
     return martlet.processes[name].wait(HANG_SECONDS), martlet.log(name)
 
 
+def single_turns(martlet: Martlet) -> None:
+    """By default, even eight instances go one at a time. Each start with the new value waits for its own file."""
+    def updating() -> list[str]:
+        return [name for name, state in states(martlet, "shop").items() if state == "updating"]
+
+    kvctl(martlet, "put /shop/v 1")
+    for name in "abcdefgh":
+        background(martlet, name, f"run /shop/ --app shop --as {name} --min-uptime 0 --ttl 1h "
+                                  f"--ready-command 'test $V = 1 -o -e {name}.go' -- sleep 1200")
+    assert wait_for(lambda: list(states(martlet, "shop").values()) == ["ready"] * 8)
+    background(martlet, "wait", f"put /shop/v 2 {WAIT}")
+    for _ in range(8):
+        turns = wait_for(lambda: (names := updating()) and any(not Path(f"{n}.go").exists() for n in names) and names)
+        assert len(turns) == 1, turns
+        Path(f"{turns[0]}.go").touch()
+    assert result_of(martlet, "wait")[0] == 0
+
+
+def first_starts(martlet: Martlet) -> None:
+    """Only a service falls back to its cache file. Any other program may be a job."""
+    job = "--check 'test $V != rejected' -- sh -c 'echo ran with $V; test $V = old'"
+    for number, flags in enumerate(["", "--once", "--app shop --once", "--min-uptime 1h", "--as web", "--app shop"]):
+        for change in "put /{}/v fails", "put /{}/v rejected", "del /{}/v":
+            prefix = f"{number}-{change.split()[-1][-2:].strip('/')}"
+            run = f"run /{prefix}/ --cache {prefix}.cache"
+            kvctl(martlet, f"put /{prefix}/v old")
+            kvctl(martlet, f"{run} --once {job}")
+            kvctl(martlet, change.format(prefix))
+            result = martlet.kvctl(*shlex.split(f"{run} {flags.replace('shop', prefix)} {job}"), check=False)
+            is_service = number >= 3
+            assert (result.returncode == 0, "ran with old" in result.stdout) == (is_service, is_service), result
+
+
 def applications(martlet: Martlet) -> None:
     assert "no running application or subscriber reads /shop/v" in kvctl(martlet, f"put /shop/v 1 {WAIT}", 1)
     for key in "/shop/secrets/v", "/other/v", "/shop/mail/v":
@@ -249,5 +282,5 @@ def unready_canaries(martlet: Martlet) -> None:
 
 
 if __name__ == "__main__":
-    run_scenario(applications, hidden_values, undeliverable_values, broken_documents, failed_reloads, excluded_values,
+    run_scenario(single_turns, first_starts, applications, hidden_values, undeliverable_values, broken_documents, failed_reloads, excluded_values,
                  lapsed_instances, permissions, pauses, unready_canaries)

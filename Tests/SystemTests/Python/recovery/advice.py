@@ -157,7 +157,7 @@ TABLE = {
         Row("ChangeOptions", [LATER], CONFIRM, K1),
         Row("UnconfirmedChanges", ["del {p}k1 --confirm-within 1h", "del {p}k1"], CONFIRM + " --revert", OLD),
         Row("the server", [LATER, LATER], CONFIRM + " --revert", OLD),
-        Row("PermanentKeys", ["put {p}k1 new --ttl 1h"], r"del p\d+/k1", WITHOUT_K1),
+        Row("PutCommand", ["put {p}k1 new --ttl 1h"], r"del p\d+/k1", WITHOUT_K1),
         Row("UndoCommand+Latest", FOLLOWED, r"undo \S+ --resume", OLD | {"later": "1"}),
         Row("UndoCommand+Latest", FOLLOWED, UNDO, HALF),
         Row("UndoCommand+Latest", FOLLOWED, "lease revoke [0-9a-f]+", HALF | {"later": "1"}),
