@@ -3,6 +3,7 @@
 #   - kube-apiserver on a Martlet cluster
 #   - the same TLS cases on etcd and Martlet, and a migration from etcd to Martlet and back
 #   - the same API cases on Consul and kvagent, and Consul's clients and users of its locks on kvagent
+#   - the HTTP/1 cases of kvserver and kvagent on etcd and Consul
 #   - the Go and Python examples, and the recipe for pydantic-settings
 #   - deliveries to Traefik, nginx, HAProxy, gunicorn, viper and watchfiles, under load
 #   - as root, also the Debian package, the image and the manifests
@@ -68,6 +69,9 @@ fi
 PATH=$PWD/.build/test-recipes-venv/bin:$PATH check programs/recipes.py "$programs"
 check real_programs/check_report.py
 python3 -B -m real_programs "$programs" ${released:+--released "$released"} || failed+=(real_programs)
+
+check http1/contract.py consul "$consul/bin/consul"
+check http1/contract.py etcd "$etcd/etcd"
 
 check consul_api/contract.py consul "$consul/bin/consul"
 check consul_api/contract.py martlet "$programs"
