@@ -60,6 +60,8 @@ package actor Agent {
             guard settings.consul != nil || !settings.labels.isEmpty else { return }
             registrar.publish(
                 NodeRecord(address: machine.address, metadata: settings.labels, checks: checks))
+        } notePass: {
+            registrar.notePass(of: $0, since: $1)
         }
         let templates = TemplateEngine(client, settings, log: log)
         let ports = ProxyManager(machine, clients, on: eventLoops, log: log)

@@ -144,7 +144,10 @@ package struct RollingState<Values: ProgramValues> {
         case .written(let isCommitted): finishWrite(isCommitted: isCommitted)
         case .registered(let isRegistered):
             registration.confirmedAt = isRegistered == registration.isWanted ? now : nil
-        case .serviceLimit(let limit): serviceLimit = limit
+        case .serviceLimit(let limit):
+            serviceLimit = limit
+            // It must not hold up the instances behind it. The last place is for those not waiting.
+            if limit?.turns == 0, case .waiting = turn { turn = .waiting(since: .max - 1) }
         }
         return []
     }

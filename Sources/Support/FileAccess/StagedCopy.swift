@@ -59,8 +59,10 @@ package struct StagedCopy {
     }
 
     private init(of original: String, create: (String) throws(FileError) -> Void) throws(Failure) {
-        let parts: [String] = Array(
-            URL(filePath: original).standardizedFileURL.pathComponents.dropFirst())
+        let url: URL = URL(filePath: original).standardizedFileURL
+        // `..` leads to the parent of a link's target.
+        let directory: URL = url.deletingLastPathComponent().resolvingSymlinksInPath()
+        let parts: [String] = directory.pathComponents.dropFirst() + [url.lastPathComponent]
         var causes: [FileError] = []
         for place in Self.places {
             let root: String =

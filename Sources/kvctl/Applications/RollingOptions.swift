@@ -66,7 +66,8 @@ struct RollingOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "The agent's --node, for --service. (default: the host name)", valueName: "name"))
+            "The agent's --node, for --service. (default: the host name, or else the node with "
+                + "this machine's address)", valueName: "name"))
     var node: String?
 
     @Option(

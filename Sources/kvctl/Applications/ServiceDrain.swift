@@ -3,6 +3,7 @@ import KVClient
 import KVDiscovery
 import MartletClientCommand
 import MartletRollingCore
+import NIOCore
 
 /// Takes an instance that an agent has registered out of service, for `kvctl run --service`.
 ///
@@ -19,7 +20,10 @@ actor ServiceDrain: ProgramRegistration {
     private let client: KVClient
     private let options: ServiceCommand.Options
     private let overrides: KeyReconciler
-    private var matcher: InstanceMatcher
+    private let target: ServiceTarget
+    private let node: String?
+    /// Whether the target has ever matched, so that it is no mistake.
+    private var hasMatched: Bool = false
     private var lastWarning: String?
     private var reconciliation: Task<Void, Never>?
     private var transition: Task<Void, Never>?
@@ -34,8 +38,8 @@ actor ServiceDrain: ProgramRegistration {
         let prefix: String = options.keys.overridesPrefix
         self.client = client
         self.options = options
-        matcher = InstanceMatcher(
-            target, node: command.rolling.node, host: ProcessIdentity.current.host, options)
+        self.target = target
+        node = command.rolling.node
         overrides = KeyReconciler(
             client, ttlSeconds: command.registration.ttl.seconds,
             isManaged: { $0.starts(with: prefix.utf8) },
@@ -45,12 +49,11 @@ actor ServiceDrain: ProgramRegistration {
             })
     }
 
-    private var target: ServiceTarget { matcher.target }
-
     /// Fails if a permission is missing, or the target is ambiguous. An outage is no failure, and
     /// neither is a missing instance, because the agent may start later.
     func prepare() async throws {
-        let override: [UInt8] = drainKey(target.service, target.id ?? matcher.node)
+        let override: [UInt8] = drainKey(
+            target.service, target.id ?? node ?? ProcessIdentity.current.host)
         let operations: [KVTransaction.Operation] = [
             .get(.prefix(options.keys.prefix)), .delete(.key(override)),
         ]
@@ -113,10 +116,10 @@ actor ServiceDrain: ProgramRegistration {
     func limit() async throws -> ServiceLimit? {
         switch try await match() {
         // Nothing reaches an instance that is no longer registered.
-        case .missing where matcher.hasMatched: return nil
+        case .missing where hasMatched: return nil
         case .missing(let problem), .ambiguous(let problem):
             return ServiceLimit(turns: 0, cause: problem)
-        case .found(let service, let ids, _):
+        case .found(let service, let ids):
             // The application counts an instance that an operator has taken out as available.
             let own: [ServiceInstance] = service.instances.filter { ids.contains($0.id) }
             let others: [ServiceInstance] = service.instances.filter { !ids.contains($0.id) }
@@ -137,25 +140,28 @@ actor ServiceDrain: ProgramRegistration {
     // MARK: - The instance
 
     private func match() async throws -> InstanceMatcher.Match {
-        let catalog: ServiceCatalog = try await ServiceCatalog(client, options)
-        return try matcher.match(in: catalog)
+        let matcher: InstanceMatcher = InstanceMatcher(
+            target: target, node: node, host: ProcessIdentity.current.host,
+            addresses: Set(
+                ((try? System.enumerateDevices()) ?? []).compactMap(\.address?.ipAddress)),
+            options: options)
+        let match: InstanceMatcher.Match = try matcher.match(
+            in: try await ServiceCatalog(client, options))
+        if case .found = match { hasMatched = true }
+        return match
     }
 
     /// The instance's names in the store. Nil, with a warning, unless the target matches one.
     private func lookUp() async throws -> (service: ServiceCatalog.Service, ids: [String])? {
         switch try await match() {
-        case .found(let service, let ids, let warning):
-            warn(warning)
+        case .found(let service, let ids):
+            lastWarning = nil
             return (service, ids)
         case .missing(let problem), .ambiguous(let problem):
-            warn(problem)
+            if problem != lastWarning { Output.printError("warning: \(problem)") }
+            lastWarning = problem
             return nil
         }
-    }
-
-    private func warn(_ text: String?) {
-        guard exchange(&lastWarning, with: text) != text, let text else { return }
-        Output.printError("warning: \(text)")
     }
 
     // MARK: - Drains
@@ -197,7 +203,7 @@ actor ServiceDrain: ProgramRegistration {
         guard let (service, ids) = try await lookUp() else { return nil }
         let drains: [Data: Etcd.KeyValue] = try await client.pairs(
             of: ids.map { Data(drainKey(service.name, $0)) })
-        for pair in drains.values where pair.value.elementsEqual(ExitDrain.reason.utf8) {
+        for pair in drains.values where ExitDrain.matches(pair) {
             _ = try await client.commit(
                 KVTransaction(if: [.unchanged(pair)], then: [.delete(.key(pair.key))]))
         }
@@ -218,7 +224,7 @@ actor ServiceDrain: ProgramRegistration {
                 case .changes(let events, _): events.map(\.kv)
                 case .interrupted, .resumed: []
                 }
-            if pairs.contains(where: { $0.value.elementsEqual(ExitDrain.reason.utf8) }) { return }
+            if pairs.contains(where: ExitDrain.matches) { return }
         }
     }
 

@@ -215,7 +215,8 @@ struct RunCommand: AsyncParsableCommand {
     /// Whether the user has said that the program keeps running. Any other may be a job, which must
     /// fail rather than succeed with outdated values.
     var isService: Bool {
-        !once && (rolling.app != nil || delivery.subscriber != nil || minUptime != nil)
+        let hasUptime: Bool = minUptime?.duration ?? .zero > .zero
+        return !once && (rolling.app != nil || delivery.subscriber != nil || hasUptime)
     }
 
     /// A job only reads its application's proven version, and is none of its instances.

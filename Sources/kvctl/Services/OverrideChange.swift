@@ -80,12 +80,19 @@ struct OverrideChange {
         before.unregistered.filter { isMatched($0.id) }
     }
 
-    /// The reason of a drain from before the change.
-    var drainReason: String? {
-        (instances.map(\.override) + unregistered.map(\.override)).compactMap(\.drainReason).first
+    /// The reasons of the drains from before the change.
+    private var drains: [(id: String, reason: String)] {
+        (instances.map { (id: $0.id, override: $0.override) } + unregistered).compactMap { entry in
+            entry.override.drainReason.map { (entry.id, $0) }
+        }
     }
 
-    var wasDrained: Bool { drainReason != nil }
+    /// The reason of an operator's earlier drain.
+    var drainReason: String? {
+        drains.first { !catalog.hasTemporaryDrain($0.id, in: before) }?.reason
+    }
+
+    var wasDrained: Bool { !drains.isEmpty }
 
     /// Whether this instance was in service, and these changes cover all others that were.
     func isLastInService(with changes: [OverrideChange]) -> Bool {

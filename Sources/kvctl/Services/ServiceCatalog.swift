@@ -129,6 +129,12 @@ struct ServiceCatalog {
         return !instance.nodeAddress.isEmpty && keys.contains { leasedKeys.contains(Data($0.utf8)) }
     }
 
+    /// Whether an ID's drain is one of `kvctl run`, which ends by itself.
+    func hasTemporaryDrain(_ id: String, in service: Service) -> Bool {
+        leasedKeys.contains(
+            Data(options.keys.overrideKey(.drain, service: service.name, id: id).utf8))
+    }
+
     func hasOwner(_ id: String, in service: Service) -> Bool {
         owners[Array(OverrideOwner.key(service: service.name, id: id, options.keys).utf8)] != nil
     }

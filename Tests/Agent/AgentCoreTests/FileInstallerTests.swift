@@ -120,12 +120,14 @@ import Testing
         for name in ["conf/a.conf", "conf/mime.types", "conf/.kvagent.a.conf", "key.pem"] {
             try "old".write(toFile: "\(home)/\(name)", atomically: false, encoding: .utf8)
         }
+        try #require(
+            mkdir(home + "/links", 0o700) == 0 && symlink("../conf", home + "/links/l") == 0)
         let check = """
             echo {{.src}} >\(home)/copy && ! grep -r new \(home)/conf && cd "$(dirname {{.src}})" &&
             grep new a.conf && [ "$(stat -c %a a.conf)" = 640 ] && cat mime.types ../key.pem
             """
         let result = await place("new") {
-            $0 = TemplateDefinition(.text(""), destination: file)
+            $0 = TemplateDefinition(.text(""), destination: home + "/links/l/a.conf")
             $0.check = .init(words: ["/bin/sh", "-c", check], timeout: .seconds(20))
             $0.access.mode = 0o640
             $0.isWrittenInPlace = inPlace

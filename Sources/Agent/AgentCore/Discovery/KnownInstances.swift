@@ -89,7 +89,12 @@ struct KnownInstances: Sendable {
     ) {
         clusterID = cluster
         lastContact = .now - age
-        catalog = InstanceCatalog(instances, keys: directory.keys, preferring: catalog.preference)
+        // An `ExitDrain` bridges a few seconds, and could not end until the store is back.
+        let lasting: [ServiceInstance] = instances.map {
+            $0.override.drainReason == ExitDrain.reason
+                ? $0.applying(InstanceOverride(weight: $0.override.weight)) : $0
+        }
+        catalog = InstanceCatalog(lasting, keys: directory.keys, preferring: catalog.preference)
         for (name, record) in nodes { catalog.setRecord(record, ofNode: name.text) }
         _ = catalog.takeChanges()
         self.revision = revision

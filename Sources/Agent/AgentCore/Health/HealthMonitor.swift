@@ -28,6 +28,7 @@ package actor HealthMonitor {
     private let log: Logger
     private let publish: Publish
     private let publishNode: PublishNode
+    private let notePass: NotePass
     private var publishedNode: [ServiceInstance.Check]?
     private var services: [QualifiedID: Watched] = [:]
     /// The TTL checks, by their IDs and their legacy IDs.
@@ -60,11 +61,15 @@ package actor HealthMonitor {
     /// Receives the node's checks whenever one changes.
     package typealias PublishNode = @Sendable ([ServiceInstance.Check]) -> Void
 
+    /// Receives `ServiceHealth.passedAt` after each result, also if no status has changed.
+    package typealias NotePass = @Sendable (QualifiedID, ContinuousClock.Instant) -> Void
+
     /// A monitor without services. It reserves the descriptors for its checks from `clients`.
     package init(
         _ machine: ServiceDefinition.Machine, _ runner: CheckRunner, clients: ClientBudget? = nil,
         stateFile: TTLStateFile? = nil, log: Logger, publish: @escaping Publish,
-        publishNode: @escaping PublishNode = { _ in }
+        publishNode: @escaping PublishNode = { _ in },
+        notePass: @escaping NotePass = { _, _ in }
     ) {
         ttlStates = TTLStates(stateFile)
         self.machine = machine
@@ -73,6 +78,7 @@ package actor HealthMonitor {
         self.log = log
         self.publish = publish
         self.publishNode = publishNode
+        self.notePass = notePass
     }
 
     /// The health of all services, for `kvagent status`.
@@ -404,6 +410,7 @@ package actor HealthMonitor {
             // The status shows the latest output with each service.
             for other in Array(services.keys) { services[other]?.health.adopt(from: health) }
         }
+        if let time = health.passedAt { notePass(place, time) }
         if hasChanged || isReport { noteTTLState(of: check, of: place) }
         // An expiry can wait, because it follows from the saved time.
         if hasChanged, isReport { saveTTLStates() }

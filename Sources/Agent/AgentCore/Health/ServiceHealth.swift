@@ -37,6 +37,13 @@ package struct ServiceHealth: Sendable {
         checks[index].record(result, definition.checks[index].thresholds, at: now)
     }
 
+    /// The oldest of its own checks' latest results. Nil if one has failed, or there is none.
+    var passedAt: ContinuousClock.Instant? {
+        let own: [CheckHealth] = zip(definition.checks, checks).filter { !$0.0.isOfNode }.map(\.1)
+        let times: [ContinuousClock.Instant] = own.compactMap(\.passedAt)
+        return times.count == own.count ? times.min() : nil
+    }
+
     /// Takes the states of the node's checks from the node, which runs them.
     mutating func adopt(from node: ServiceHealth) {
         for (index, check) in definition.checks.enumerated() where check.isOfNode {

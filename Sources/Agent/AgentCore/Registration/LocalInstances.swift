@@ -14,7 +14,7 @@ struct LocalInstances {
         let storedID: String
         /// Whether the `OverrideOwner` key names this node or is absent; nil leaves it alone.
         var isOwner: Bool?
-        /// Its IDs whose `ExitDrain` is over, because its checks have failed.
+        /// Its IDs whose `ExitDrain` is over, because its checks have failed, or have passed since.
         var endedDrains: [String] = []
 
         /// Whether it has its plain ID, and other nodes may want that too.
@@ -42,6 +42,8 @@ struct LocalInstances {
     /// The instances whose ID no other node has.
     private var claimed: Set<QualifiedID> = []
     private var outdated: Set<QualifiedID> = []
+    /// The instances that have an `ExitDrain`, with the time at which it was first seen.
+    private var exits: [QualifiedID: (seen: ContinuousClock.Instant, hasPassed: Bool)] = [:]
     private var nodeKeys: NodeKeys
     /// The instances whose records depend on `nodeKeys`.
     private var dependents: Set<QualifiedID> = []
@@ -61,8 +63,19 @@ struct LocalInstances {
 
     mutating func set(_ instance: ServiceInstance?, at place: QualifiedID) {
         instances[place] = instance
-        if instance == nil { claimed.remove(place) }
+        if instance == nil {
+            claimed.remove(place)
+            exits[place] = nil
+        }
         outdated.insert(place)
+    }
+
+    /// Returns whether checks that have all passed since this time end an `ExitDrain`.
+    mutating func notePass(of place: QualifiedID, since time: ContinuousClock.Instant) -> Bool {
+        guard let exit = exits[place], !exit.hasPassed, exit.seen < time else { return false }
+        exits[place]?.hasPassed = true
+        outdated.insert(place)
+        return true
     }
 
     /// Keeps the ID of a record from before a restart, and returns it as it was published.
@@ -128,11 +141,12 @@ struct LocalInstances {
         var record = Record(
             published: instance, adopted: adopted,
             instance: instance.incorporating(adopted).applying(own), storedID: id)
-        if instance.status == .critical {
-            record.endedDrains = overridden.filter {
-                ($0 == id || aliases.contains($0))
-                    && override(of: $0).drainReason == ExitDrain.reason
-            }
+        let exited: [String] = overridden.filter {
+            ($0 == id || aliases.contains($0)) && override(of: $0).drainReason == ExitDrain.reason
+        }
+        exits[place] = exited.isEmpty ? nil : exits[place] ?? (.now, false)
+        if instance.status == .critical || exits[place]?.hasPassed == true {
+            record.endedDrains = exited
         }
         let ownsPlainID: Bool = id == place.id ? claimed.contains(place) : nodeKeys.owns(place)
         let needsOwner: Bool = !override(of: place.id).isEmpty

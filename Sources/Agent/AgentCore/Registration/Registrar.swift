@@ -132,6 +132,11 @@ final class Registrar: Sendable {
         }
     }
 
+    /// Notes that each check of an instance has passed at this time or later.
+    func notePass(of place: QualifiedID, since time: ContinuousClock.Instant) {
+        if local.withLock({ $0.notePass(of: place, since: time) }) { update { _ in } }
+    }
+
     /// Sets the node's record. It is written before the instances, so that readers never see an
     /// instance without its node's metadata.
     func publish(_ record: NodeRecord) {
@@ -172,9 +177,7 @@ final class Registrar: Sendable {
             InstanceRecord.bytes(of: record.instance), replacing: key(of: record, isOpposite: true)
         ) { [unowned self] (rivals) throws(KVClientError) in try await claim(record, from: rivals) }
         // These follow the record, which must be out of service first.
-        let ended = KeyDeclaration(nil, isLeased: false) { drains in
-            drains.allSatisfy { $0.value.elementsEqual(ExitDrain.reason.utf8) }
-        }
+        let ended = KeyDeclaration(nil, isLeased: false) { $0.allSatisfy(ExitDrain.matches) }
         let drains: [([UInt8], KeyDeclaration?)] = record.endedDrains.map {
             (Array(keys.overrideKey(.drain, service: record.instance.service, id: $0).utf8), ended)
         }

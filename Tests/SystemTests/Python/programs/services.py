@@ -4,10 +4,12 @@ Usage: services.py SCENARIO PROGRAMS
 """
 
 import json
+import re
 import signal
 from pathlib import Path
 
 from agent.starts import define
+from harness.api import Api
 from harness.martlet import Martlet, run_scenario
 from harness.processes import wait_for
 from programs.write_waits import WAIT, background, kvctl, result_of, scale_to_zero, states
@@ -25,13 +27,14 @@ def drains(martlet: Martlet) -> list[str]:
     return martlet.kvctl("get", "--prefix", "/services/.override:web:drain:", "--print-value-only").stdout.splitlines()
 
 
-def start_agent(martlet: Martlet, node: str) -> None:
-    """Its check passes unless the file `down` exists, whatever the program does."""
-    check = {"script": f"test ! -e {Path('down').resolve()} || exit 2", "interval": "1s"}
+def start_agent(martlet: Martlet, node: str) -> Api:
+    """Its check has a new result only when the test reports one."""
+    check = {"id": "web", "ttl": "1h", "status": "passing"}
     define(martlet, f"{node}/services/web.json", {"service": {"name": "web", "id": "main", "port": 1, "check": check}})
     count = len(statuses(martlet))
-    martlet.start_agent(node)
+    api = martlet.start_agent(node, "--consul-api")
     assert wait_for(lambda: list(statuses(martlet).values()) == ["passing"] * (count + 1))
+    return api
 
 
 def run(martlet: Martlet, name: str, flags: str = "--service web --node a") -> None:
@@ -56,24 +59,29 @@ def targets(martlet: Martlet) -> None:
     scale_to_zero(martlet, "web")
     kvctl(martlet, "service resume web main@b")
 
-    # An instance that is not registered starts, but takes its turn only once it can be drained.
+    # An instance that is not registered starts, but takes its turn only once it can be drained. The others go on.
     run(martlet, "early", "--service web --node c")
     assert "matches no instance on the node c" in martlet.log("early")
     pid = Path("early.pid").read_text()
-    background(martlet, "wait", f"put /shop/v 3 {WAIT}")
-    assert wait_for(lambda: "STALLED: --service web matches no" in kvctl(martlet, "rollout status --app web"))
+    run(martlet, "other")
+    for value in 3, 4:
+        revision = json.loads(kvctl(martlet, f"put /shop/v {value} -w json"))["header"]["revision"]
+        assert wait_for(lambda r=revision: re.search(rf"other +{r} +ready", kvctl(martlet, "rollout status --app web")))
+        assert wait_for(lambda: "STALLED: --service web matches no" in kvctl(martlet, "rollout status --app web"))
     assert Path("early.pid").read_text() == pid
-    martlet.start_agent("c")
-    define(martlet, "c/services/web.json", {"service": {"name": "web", "port": 1}})
-    assert result_of(martlet, "wait")[0] == 0
+    start_agent(martlet, "c")
+    kvctl(martlet, f"rollout status --app web {WAIT}")
 
 
 def exits(martlet: Martlet) -> None:
     def expect(status: str, *reasons: str) -> None:
         assert wait_for(lambda: (statuses(martlet), drains(martlet)) == ({"main": status}, list(reasons)))
 
+    def report(result: str) -> None:
+        agent.put(f"/v1/agent/check/{result}/web")
+
     kvctl(martlet, "put /shop/v 1")
-    start_agent(martlet, "a")
+    agent = start_agent(martlet, "a")
 
     # After a shutdown or a crash, the instance stays out until its successor is ready.
     run(martlet, "first")
@@ -85,10 +93,15 @@ def exits(martlet: Martlet) -> None:
     result_of(martlet, "second")
     assert drains(martlet) == [EXITED]
 
-    # The failed check takes over, so that any program can bring the instance back.
-    Path("down").touch()
+    # The check's next verdict takes over, so that any program can bring the instance back.
+    report("fail")
     expect("critical")
-    Path("down").unlink()
+    report("pass")
+    run(martlet, "third")
+    scale_to_zero(martlet, "third")
+    assert drains(martlet) == [EXITED]
+    # The agent counts only the results that follow its sight of the drain.
+    assert wait_for(lambda: report("pass") or not drains(martlet))
     expect("passing")
 
     # The successor may be ready first.
@@ -97,14 +110,28 @@ def exits(martlet: Martlet) -> None:
     scale_to_zero(martlet, "old")
     expect("passing")
 
-    # An operator's drain outlasts the exit, the failed check and the successor.
+    # An operator's drain outlasts the exit, the check and the successor, whether it is written before or after.
     kvctl(martlet, "service drain web main -m repair")
     scale_to_zero(martlet, "new")
-    Path("down").touch()
-    assert wait_for(lambda: "(critical)" in kvctl(martlet, "service show web"))
-    Path("down").unlink()
-    run(martlet, "last")
     assert drains(martlet) == ["repair"]
+    kvctl(martlet, "service resume web main")
+    run(martlet, "fourth")
+    scale_to_zero(martlet, "fourth")
+    kvctl(martlet, "service drain --node a -m reboot")
+    report("fail")
+    assert wait_for(lambda: "(critical)" in kvctl(martlet, "service show web"))
+    report("pass")
+    run(martlet, "last")
+    assert drains(martlet) == ["reboot"]
+
+    # An agent that starts in an outage could not end the drain, and so does not take it from its cache.
+    kvctl(martlet, "service resume --node a")
+    scale_to_zero(martlet, "last")
+    assert wait_for(lambda: agent.get("/v1/health/service/web?passing").json == [])
+    martlet.stop("a")
+    martlet.stop("store")
+    agent = martlet.start_agent("a", "--consul-api", healthy=False)
+    assert wait_for(lambda: (reply := agent.get("/v1/health/service/web?passing")).status == 200 and reply.json)
 
 
 if __name__ == "__main__":

@@ -84,7 +84,9 @@ def single_turns(martlet: Martlet) -> None:
 def first_starts(martlet: Martlet) -> None:
     """Only a service falls back to its cache file. Any other program may be a job."""
     job = "--check 'test $V != rejected' -- sh -c 'echo ran with $V; test $V = old'"
-    for number, flags in enumerate(["", "--once", "--app shop --once", "--min-uptime 1h", "--as web", "--app shop"]):
+    jobs = ["", "--once", "--app shop --once", "--min-uptime 0"]
+    services = ["--min-uptime 1h", "--as web", "--app shop"]
+    for number, flags in enumerate(jobs + services):
         for change in "put /{}/v fails", "put /{}/v rejected", "del /{}/v":
             prefix = f"{number}-{change.split()[-1][-2:].strip('/')}"
             run = f"run /{prefix}/ --cache {prefix}.cache"
@@ -92,7 +94,7 @@ def first_starts(martlet: Martlet) -> None:
             kvctl(martlet, f"{run} --once {job}")
             kvctl(martlet, change.format(prefix))
             result = martlet.kvctl(*shlex.split(f"{run} {flags.replace('shop', prefix)} {job}"), check=False)
-            is_service = number >= 3
+            is_service = flags in services
             assert (result.returncode == 0, "ran with old" in result.stdout) == (is_service, is_service), result
 
 
