@@ -56,6 +56,6 @@ struct InstanceMatcher {
         guard let id = target.id else { return false }
         let namesNode: Bool =
             id == instance.node || OverrideOwner.plain(id, node: instance.node) != id
-        return namesNode || instance.node.isEmpty || addresses.contains(instance.host)
+        return namesNode || instance.node.isEmpty
     }
 }

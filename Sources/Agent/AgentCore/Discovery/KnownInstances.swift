@@ -43,6 +43,9 @@ struct KnownInstances: Sendable {
     private var retained: TreeDictionary<ServiceDefinition.QualifiedID, Etcd.KeyValue> = [:]
     /// The nodes whose records are retained likewise.
     private var retainedNodes: TreeSet<ExactText> = []
+    /// The store's `ExitDrain`s, by key. They apply only while the view is current, because only the
+    /// store can end them, and an outage would otherwise keep their successors out.
+    private var exitDrains: [Data: Etcd.KeyValue] = [:]
 
     init(keys: InstanceKeys, preferring zone: ZonePreference? = nil) {
         catalog = InstanceCatalog(keys: keys, preferring: zone)
@@ -89,7 +92,7 @@ struct KnownInstances: Sendable {
     ) {
         clusterID = cluster
         lastContact = .now - age
-        // An `ExitDrain` bridges a few seconds, and could not end until the store is back.
+        // This view is not current; see `exitDrains`.
         let lasting: [ServiceInstance] = instances.map {
             $0.override.drainReason == ExitDrain.reason
                 ? $0.applying(InstanceOverride(weight: $0.override.weight)) : $0
@@ -113,11 +116,14 @@ struct KnownInstances: Sendable {
             isAfterOutage = true
             interruption = error
             lastContact = lastContact ?? .now
-            return []
+            guard !exitDrains.isEmpty else { return [] }
+            catalog.apply(.changes(exitDrains.values.map(Self.deletion), revision: revision))
         case .resumed:
             interruption = nil
             lastContact = nil
-            return []
+            guard !exitDrains.isEmpty else { return [] }
+            let puts: [Etcd.Event] = exitDrains.values.map { pair in .with { $0.kv = pair } }
+            catalog.apply(.changes(puts, revision: revision))
         case .state(let pairs, let revision): replace(pairs, at: revision, of: cluster)
         case .changes(let events, _): apply(events)
         }
@@ -161,6 +167,7 @@ struct KnownInstances: Sendable {
         interruption = nil
         clusterID = cluster
         lastContact = nil
+        exitDrains = Dictionary(pairs.filter(ExitDrain.matches).map { ($0.key, $0) }) { $1 }
         var removed: Set<ExactText> = Set(catalog.records.keys).subtracting(retainedNodes)
         for pair in pairs {
             if let name = noteNode(pair, isPresent: true) { removed.remove(name) }
@@ -179,6 +186,7 @@ struct KnownInstances: Sendable {
                 keyCount += 1
             }
             _ = noteNode(event.kv, isPresent: event.type == .put)
+            exitDrains[event.kv.key] = ExitDrain.matches(event.kv) ? event.kv : nil
         }
         let replaced: [Etcd.KeyValue] = events.compactMap { release(String(untrusted: $0.kv.key)) }
         catalog.apply(.changes(replaced.map(Self.deletion) + events, revision: revision))

@@ -14,7 +14,7 @@ package struct CheckHealth: Hashable, Sendable {
     package private(set) var last: CheckResult?
     /// When the first result came. The initial status starts no deregistration timer.
     private(set) var firstResult: ContinuousClock.Instant?
-    /// When the latest result came, unless that is a failure.
+    /// When the latest run began, unless it has failed.
     private(set) var passedAt: ContinuousClock.Instant?
     private var successes = 0
     private var failures = 0
@@ -40,7 +40,7 @@ package struct CheckHealth: Hashable, Sendable {
         let isFirst = last == nil
         last = result
         firstResult = firstResult ?? now
-        passedAt = result.status.isInService ? now : nil
+        passedAt = result.status.isInService ? result.startedAt ?? now : nil
         let next: ServiceInstance.Status?
         if result.status.isInService {
             successes += 1

@@ -14,6 +14,8 @@ package struct CheckResult: Hashable, Sendable {
     package var reason: String
     /// Whether the result bypasses the threshold of consecutive results, as a script timeout does.
     package var bypassesThreshold = false
+    /// When the run began; nil for a report.
+    var startedAt: ContinuousClock.Instant?
 
     /// Creates a result, truncating a long reason.
     package init(

@@ -333,7 +333,8 @@ package actor HealthMonitor {
             try? await Task.sleep(for: pause)
             guard !Task.isCancelled else { return }
             let start = ContinuousClock.now
-            let result = await runner.run(check)
+            var result = await runner.run(check)
+            result.startedAt = start
             guard !Task.isCancelled else { return }
             await record(result, check, of: place)
             if isSpread {

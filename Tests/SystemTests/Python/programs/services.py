@@ -124,14 +124,22 @@ def exits(martlet: Martlet) -> None:
     run(martlet, "last")
     assert drains(martlet) == ["reboot"]
 
-    # An agent that starts in an outage could not end the drain, and so does not take it from its cache.
+    # Nothing could end the drain in an outage, so an agent ignores it then, also after its own restart.
+    def offers(count: int) -> bool:
+        reply = agent.get("/v1/health/service/web?passing")
+        return reply.status == 200 and len(reply.json) == count
+
     kvctl(martlet, "service resume --node a")
     scale_to_zero(martlet, "last")
-    assert wait_for(lambda: agent.get("/v1/health/service/web?passing").json == [])
+    assert wait_for(lambda: offers(0))
+    martlet.stop("store")
+    assert wait_for(lambda: offers(1))
+    martlet.start_store()
+    assert wait_for(lambda: offers(0))
     martlet.stop("a")
     martlet.stop("store")
     agent = martlet.start_agent("a", "--consul-api", healthy=False)
-    assert wait_for(lambda: (reply := agent.get("/v1/health/service/web?passing")).status == 200 and reply.json)
+    assert wait_for(lambda: offers(1))
 
 
 if __name__ == "__main__":
