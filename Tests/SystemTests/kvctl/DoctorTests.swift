@@ -316,7 +316,7 @@ struct DoctorTests {
     func release() async throws {
         let cluster = try await ProcessCluster.started(size: 1, in: doctorDisk)
         let version = ClusterVersionRecord.newestVersion
-        let line = #/all members run release 0\.11\.0.*; the cluster version is (\d+)/#
+        let line = #/all members run release 0\.12\.0.*; the cluster version is (\d+)/#
         try await eventually("the cluster version is raised") {
             try cluster.control("doctor").output.firstMatch(of: line).map { UInt32($0.1) }
                 == version

@@ -284,5 +284,5 @@ def unready_canaries(martlet: Martlet) -> None:
 
 
 if __name__ == "__main__":
-    run_scenario(single_turns, first_starts, applications, hidden_values, undeliverable_values, broken_documents, failed_reloads, excluded_values,
-                 lapsed_instances, permissions, pauses, unready_canaries)
+    run_scenario(single_turns, first_starts, applications, hidden_values, undeliverable_values, broken_documents,
+                 failed_reloads, excluded_values, lapsed_instances, permissions, pauses, unready_canaries)
