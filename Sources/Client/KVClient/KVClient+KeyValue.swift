@@ -135,7 +135,7 @@ extension KVClient {
     ///
     /// - Parameters:
     ///   - revision: the oldest revision that stays readable.
-    ///   - physical: whether the members also remove the discarded values from their files.
+    ///   - physical: whether to wait until the revisions are discarded, which Martlet always does.
     public func compact(
         _ revision: Int64, physical: Bool = false
     ) async throws(KVClientError) -> Etcd.CompactionResponse {

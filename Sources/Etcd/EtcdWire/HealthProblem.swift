@@ -3,7 +3,11 @@
 /// value.
 package enum HealthProblem: String, CaseIterable, Sendable {
     case dataDirectoryMissing = "data_directory_missing"
+    case dataDirectoryUnwritable = "data_directory_unwritable"
+    case filesDamaged = "files_damaged"
+    case diskFull = "disk_full"
     case diskStalled = "disk_stalled"
+    case auditLogUnwritable = "audit_log_unwritable"
     case behind
     case peerCertificate = "peer_certificate"
     case peerUnreachable = "peer_unreachable"
@@ -23,8 +27,19 @@ extension MemberDetails {
         switch problem {
         case .dataDirectoryMissing:
             isDataDirectoryMissing
-                ? "the member's data directory, or a file in it, was deleted or moved, so a restart loses its data"
+                ? "the member's data directory was deleted or moved, so a restart loses its data"
                 : nil
+        case .dataDirectoryUnwritable:
+            dataDirectoryFailure.map {
+                "the member cannot create files in its data directory, and stops when it needs one: \($0)"
+            }
+        case .filesDamaged:
+            isRepairing
+                ? "the member is replacing damaged or missing files, and could not restart before it has finished"
+                : nil
+        case .diskFull: isDiskFull ? "the member's disk is full, so it rejects writes" : nil
+        case .auditLogUnwritable:
+            auditLogFailure.map { "the member cannot write its audit log: \($0)" }
         case .diskStalled: isDiskStalled ? "the member's disk has stalled" : nil
         case .behind: isBehind ? "the member is behind its cluster" : nil
         case .peerCertificate: peerCertificateProblem

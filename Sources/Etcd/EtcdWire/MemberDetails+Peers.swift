@@ -20,6 +20,8 @@ extension MemberDetails {
         public var isHeardByLeader: Bool?
         /// Whether the peer votes. `MemberList` also shows a voter that is still catching up as one.
         public var isVoter: Bool = false
+        /// What the peer has last told this member, which it does once a second.
+        package var erasure: Erasure?
 
         /// Creates a peer with only its member ID set.
         public init(id: UInt64) { self.id = id }
@@ -36,6 +38,7 @@ extension MemberDetails {
                 case 6: lagMicroseconds = try reader.readUInt64(tag)
                 case 7: isHeardByLeader = try reader.readBool(tag)
                 case 8: isVoter = try reader.readBool(tag)
+                case 9: erasure = try Erasure(decoding: try reader.readBytes(tag))
                 default: try reader.skip(tag)
                 }
             }
@@ -54,6 +57,42 @@ extension MemberDetails {
             for case (let field, let number?) in zip(UInt32(3)..., numbers) {
                 WireWriter.appendPresentUInt64(field, number, to: &body)
             }
+            erasure?.append(field: 9, to: &body)
+            WireWriter.appendBytes(field, body[...], to: &message)
+        }
+    }
+
+    /// How far a member has erased purged values from its files.
+    package struct Erasure: Equatable, Sendable {
+        package var appliedIndex: UInt64 = 0
+        /// No purge up to `appliedIndex` and up to this revision has a value left in the files.
+        package var revision: Int64 = 0
+        /// Whether a full disk keeps the member from replacing its files.
+        package var isDiskFull: Bool = false
+
+        package init(appliedIndex: UInt64, revision: Int64, isDiskFull: Bool) {
+            self.appliedIndex = appliedIndex
+            self.revision = revision
+            self.isDiskFull = isDiskFull
+        }
+
+        init(decoding message: ArraySlice<UInt8>) throws(WireError) {
+            var reader = WireReader(message)
+            while let tag = try reader.nextTag() {
+                switch tag.fieldNumber {
+                case 1: appliedIndex = try reader.readUInt64(tag)
+                case 2: revision = try reader.readInt64(tag)
+                case 3: isDiskFull = try reader.readBool(tag)
+                default: try reader.skip(tag)
+                }
+            }
+        }
+
+        func append(field: UInt32, to message: inout [UInt8]) {
+            var body: [UInt8] = []
+            WireWriter.appendPresentUInt64(1, appliedIndex, to: &body)
+            WireWriter.appendInt64(2, revision, to: &body)
+            WireWriter.appendBool(3, isDiskFull, to: &body)
             WireWriter.appendBytes(field, body[...], to: &message)
         }
     }

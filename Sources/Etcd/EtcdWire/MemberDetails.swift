@@ -45,6 +45,16 @@ public struct MemberDetails: Equatable, Sendable {
     public var isBehind: Bool = false
     /// Whether the data directory was deleted or replaced while the member was running.
     public var isDataDirectoryMissing: Bool = false
+    /// Whether the member is replacing files that it has found damaged or missing.
+    package var isRepairing: Bool = false
+    /// Whether the disk is too full for the log, so that the member rejects writes.
+    package var isDiskFull: Bool = false
+    /// Why the member cannot create files in its data directory.
+    package var dataDirectoryFailure: String?
+    /// Why the member cannot write its audit log.
+    package var auditLogFailure: String?
+    /// How far the member has erased purged values.
+    package var erasure: Erasure?
     /// The 90th percentile latency of recent log syncs; nil if the member wrote nothing in the last
     /// 30 seconds.
     public var syncMicroseconds: UInt64?
@@ -159,6 +169,11 @@ public struct MemberDetails: Equatable, Sendable {
         static let acceptsAnyPeer: UInt32 = 1_070
         static let failingLogins: UInt32 = 1_071
         static let certificatesNameUsers: UInt32 = 1_072
+        static let repairing: UInt32 = 1_073
+        static let diskFull: UInt32 = 1_074
+        static let dataDirectoryFailure: UInt32 = 1_075
+        static let auditLogFailure: UInt32 = 1_076
+        static let erasure: UInt32 = 1_077
     }
 
     /// Appends the fields that are set. Zeros are encoded, because they differ from absent fields.
@@ -226,6 +241,12 @@ public struct MemberDetails: Equatable, Sendable {
             WireWriter.appendString(Field.failingLogins, name, to: &message)
         }
         WireWriter.appendBool(Field.certificatesNameUsers, certificatesNameUsers, to: &message)
+        WireWriter.appendBool(Field.repairing, isRepairing, to: &message)
+        WireWriter.appendBool(Field.diskFull, isDiskFull, to: &message)
+        WireWriter.appendString(
+            Field.dataDirectoryFailure, dataDirectoryFailure ?? "", to: &message)
+        WireWriter.appendString(Field.auditLogFailure, auditLogFailure ?? "", to: &message)
+        erasure?.append(field: Field.erasure, to: &message)
     }
 
     /// Decodes the details from a `StatusResponse`, or from the unknown fields that another decoder
@@ -259,6 +280,11 @@ public struct MemberDetails: Equatable, Sendable {
             case Field.diskStalled: isDiskStalled = try reader.readBool(tag)
             case Field.behind: isBehind = try reader.readBool(tag)
             case Field.dataDirectoryMissing: isDataDirectoryMissing = try reader.readBool(tag)
+            case Field.repairing: isRepairing = try reader.readBool(tag)
+            case Field.diskFull: isDiskFull = try reader.readBool(tag)
+            case Field.dataDirectoryFailure: dataDirectoryFailure = try Self.text(&reader, tag)
+            case Field.auditLogFailure: auditLogFailure = try Self.text(&reader, tag)
+            case Field.erasure: erasure = try Erasure(decoding: try reader.readBytes(tag))
             case Field.sync: syncMicroseconds = try reader.readUInt64(tag)
             case Field.openFiles: openFiles = try reader.readUInt64(tag)
             case Field.openFileLimit: openFileLimit = try reader.readUInt64(tag)

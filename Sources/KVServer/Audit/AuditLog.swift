@@ -40,6 +40,20 @@ final class AuditLog {
     private final class Backlog: Sendable {
         let bytes = Atomic(0)
         let droppedLines = Atomic(0)
+        let failure: Mutex<String?> = Mutex(nil)
+
+        /// Runs a write, records its result, and returns whether it has succeeded.
+        func attempt(_ logger: Logger, _ write: () throws(RotatedFile.Failure) -> Void) -> Bool {
+            do throws(RotatedFile.Failure) {
+                try write()
+            } catch {
+                logger.error("cannot write the audit log", metadata: ["error": "\(error)"])
+                failure.withLock { $0 = error.description }
+                return false
+            }
+            failure.withLock { $0 = nil }
+            return true
+        }
     }
 
     /// The lines of consecutive changes.
@@ -76,6 +90,9 @@ final class AuditLog {
         self.logger = logger
     }
 
+    /// Why the last write has failed, or nil if it has not.
+    var failure: String? { backlog.failure.withLock { $0 } }
+
     func add(_ entries: [AuditedEntry]) {
         guard backlog.bytes.load(ordering: .relaxed) < Self.maxBacklogBytes else {
             backlog.droppedLines.add(entries.count, ordering: .relaxed)
@@ -104,15 +121,13 @@ final class AuditLog {
         hasThread = true
         thread.submit { [cluster, logger, backlog] writer in
             defer { backlog.bytes.subtract(Self.typicalLineBytes, ordering: .relaxed) }
-            do throws(RotatedFile.Failure) {
+            _ = backlog.attempt(logger) { () throws(RotatedFile.Failure) in
                 let index: UInt64 = try Self.writtenIndex(of: cluster, &writer)
                 let line: JSON = .object(
                     [("time", .string(time))] + fields + [
                         ("index", .integer(Int64(clamping: index))), ("cluster", .string(cluster)),
                     ])
                 try writer.file.append(Array((line.text + "\n").utf8))
-            } catch {
-                logger.error("cannot write the audit log", metadata: ["error": "\(error)"])
             }
         }
     }
@@ -145,12 +160,10 @@ final class AuditLog {
         thread.submit { [cluster, logger, backlog] writer in
             defer { backlog.bytes.subtract(byteCount, ordering: .relaxed) }
             var lost = backlog.droppedLines.exchange(0, ordering: .relaxed)
-            do throws(RotatedFile.Failure) {
+            let isWritten: Bool = backlog.attempt(logger) { () throws(RotatedFile.Failure) in
                 try Self.write(batch, of: cluster, to: &writer)
-            } catch {
-                lost += batch.lines.count
-                logger.error("cannot write the audit log", metadata: ["error": "\(error)"])
             }
+            if !isWritten { lost += batch.lines.count }
             guard lost > 0 else { return }
             logger.warning(
                 "the audit log is missing changes; look for them in the other members' audit logs",

@@ -103,7 +103,7 @@ struct HealthEndpoints {
             return "ALARM \(alarm.etcdName)"
         }
         if !isLocal, status.isDiskStalled { return "DISK STALLED" }
-        if !isLocal, host.isDirectoryMissing { return "DATA DIRECTORY MISSING" }
+        if !isLocal, host.files.isMissing { return "DATA DIRECTORY MISSING" }
         return isLocal || status.leader != nil ? nil : "RAFT NO LEADER"
     }
 
@@ -181,7 +181,7 @@ struct HealthEndpoints {
             done(
                 replica.status.isDiskStalled
                     ? "a write to the log has stalled; check the disk" : nil)
-        case .dataDirectory: done(host.isDirectoryMissing ? HostMonitor.missingDirectory : nil)
+        case .dataDirectory: done(host.files.isMissing ? DirectoryMonitor.missingDirectory : nil)
         case .serializableRead: call(.probe, for: exchange, done)
         case .linearizableRead where replica.restoreGate.mode != .open:
             done(replica.restoreGate.notice)

@@ -1,13 +1,12 @@
 import EtcdWire
 import Glibc
-import Logging
 import MartletDataDirectory
 import MartletRelease
 import MartletServiceProcess
 import MartletSocketTransport
 import NIOCore
 
-/// Monitors the host's open files, disk space and data directory for probes, status and metrics.
+/// Monitors the host's open files and disk space for probes, status and metrics.
 ///
 /// The loop must not wait for the disk, so a thread takes a sample once a second. If sampling
 /// hangs, no further work queues up, and the last sample stops being reported once it is stale.
@@ -24,25 +23,16 @@ final class HostMonitor: @unchecked Sendable {
 
     private static let sampleInterval = TimeAmount.seconds(1)
     private static let maxSampleAge = TimeAmount.seconds(10)
-    static let missingDirectory: String = """
-        the data directory, or a file in it, was deleted or replaced, so this member loses its data \
-        when it stops; first run `kvctl snapshot save FILE`, then replace the member or restore that file
-        """
 
     let lastBackup: LastBackup
+    let files: DirectoryMonitor
     private let directory: String
     private let openFiles: OpenFiles
     private let loop: SocketLoop
     private let thread: DiskThread
     private let syncMicroseconds: () -> UInt64?
-    private let logger: Logger
-    /// The directory's identity file. It stays open, so that no other file can get its inode.
-    private let identityFile: Int32
-    /// Whether the data directory or a needed file was deleted or replaced. The log then goes on in unlinked files.
-    private(set) var isDirectoryMissing: Bool = false
     private var sample: Sample?
     private var isClosed = false
-    var neededFiles: () -> [String] = { [] }
     var certificates: () -> [CertificateExpiry] = { [] }
     /// Adds the details from other components to a status response.
     var addClusterDetails: (inout MemberDetails) -> Void = { _ in }
@@ -50,37 +40,27 @@ final class HostMonitor: @unchecked Sendable {
     /// - Parameter syncMicroseconds: Returns the recent sync latency; see `SyncTimes`.
     init(
         directory: String, openFiles: OpenFiles, lastBackup: LastBackup, loop: SocketLoop,
-        thread: DiskThread, logger: Logger, syncMicroseconds: @escaping () -> UInt64?
+        thread: DiskThread, files: DirectoryMonitor, syncMicroseconds: @escaping () -> UInt64?
     ) {
         self.lastBackup = lastBackup
         self.directory = directory
         self.openFiles = openFiles
         self.loop = loop
         self.thread = thread
-        self.logger = logger
-        identityFile = open(directory + "/identity", O_RDONLY | O_CLOEXEC)
+        self.files = files
         self.syncMicroseconds = syncMicroseconds
     }
 
     /// Takes a sample now and schedules the next.
     func start() {
         guard !isClosed else { return }
-        thread.submit { [self, directory, needed = neededFiles()] disk in
+        thread.submit { [self, directory] disk in
             Allocator.releaseUnusedPages()
             let found = Sample(
                 time: .now(), openFiles: Self.openFileCount(),
                 dataBytes: Self.byteCount(of: directory, &disk),
                 freeDiskBytes: Self.freeBytes(directory))
-            let hasLostIdentity: Bool = hasLostIdentityFile()
-            let absent: [String] = needed.filter {
-                access("\(directory)/\($0)", F_OK) != 0 && errno == ENOENT
-            }
             loop.execute { [self] in
-                // The member itself may have removed a file meanwhile.
-                let isMissing: Bool =
-                    hasLostIdentity || absent.contains(where: neededFiles().contains)
-                if isMissing, !isDirectoryMissing { logger.critical("\(Self.missingDirectory)") }
-                isDirectoryMissing = isMissing
                 sample = found
                 loop.scheduleTask(in: Self.sampleInterval) { [weak self] in self?.start() }
             }
@@ -101,7 +81,8 @@ final class HostMonitor: @unchecked Sendable {
         report.dataDirectory = directory
         report.lastBackupSeconds = lastBackup.seconds
         report.supervisor = MemberSupervisor.current
-        report.isDataDirectoryMissing = isDirectoryMissing
+        report.isDataDirectoryMissing = files.isMissing
+        report.dataDirectoryFailure = files.writeFailure
         report.memoryLimitBytes = MemoryLimit.current.bytes
         if let sample, sample.time + Self.maxSampleAge >= .now() {
             report.openFiles = sample.openFiles
@@ -116,15 +97,6 @@ final class HostMonitor: @unchecked Sendable {
     }
 
     // MARK: - Sampling, on the thread
-
-    private func hasLostIdentityFile() -> Bool {
-        var held: stat = stat()
-        var named: stat = stat()
-        guard fstat(identityFile, &held) == 0 else { return false }
-        let path: String = directory + "/identity"
-        guard stat(path, &named) == 0 else { return errno == ENOENT || errno == ENOTDIR }
-        return (held.st_dev, held.st_ino) != (named.st_dev, named.st_ino)
-    }
 
     private static func openFileCount() -> UInt64? {
         let path = "/proc/self/fd"

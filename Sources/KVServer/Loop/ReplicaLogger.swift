@@ -90,11 +90,13 @@ final class ReplicaLogger {
     func repairing(_ error: LogError) {
         logger.error(
             """
-            a file of the data directory is damaged or missing, and a new snapshot will replace it; \
-            do not stop this member until that is written. Exclude the data directory from clean-up \
-            jobs, and check the disk
+            a file of the data directory is damaged or missing, so this member writes its state \
+            again; do not stop it until it has repaired the directory. Exclude the data directory from \
+            clean-up jobs, and check the disk
             """, metadata: ["cause": "\(error.cause)"])
     }
+
+    func repaired() { logger.notice("repaired the data directory") }
 
     func compacting(_ compaction: Compaction) {
         let metadata: Logger.Metadata = [

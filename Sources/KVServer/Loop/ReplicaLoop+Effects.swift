@@ -67,6 +67,7 @@ extension ReplicaLoop {
             peers.sendSnapshot(file, term: term, to: peer)
         case .cancelSnapshot(let peer): peers.cancelSnapshot(to: peer)
         case .repairing(let error): logger.repairing(error)
+        case .repaired: logger.repaired()
         case .leaderChanged(let leader, let term):
             logger.leaderChanged(leader, term: term)
             peers.store.leaderChanged(to: leader)

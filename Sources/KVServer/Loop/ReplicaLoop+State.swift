@@ -26,7 +26,9 @@ extension ReplicaLoop {
 
     var identity: DirectoryIdentity { replica.identity }
     var hasAppliedMembership: Bool { replica.hasAppliedMembership }
-    var neededFiles: [String] { replica.neededFiles }
+    var neededFiles: [NeededFile] { replica.neededFiles }
+    var isRepairing: Bool { replica.isRepairing }
+    var erasureProgress: MemberDetails.Erasure { replica.erasureProgress }
     var isLogSealed: Bool { replica.isLogSealed }
     var isOnlyVoter: Bool { replica.isOnlyVoter }
     var mayHaveClientData: Bool { replica.mayHaveClientData }

@@ -158,6 +158,7 @@ struct MemberMetrics {
             (["problem": $0.rawValue], details.describe($0) == nil ? 0 : 1)
         }
         text.add(.healthProblem, samples)
+        text.add(.repairs, replica.counts.repairs)
     }
 
     private func addPlacement(to text: inout MetricsText) {

@@ -193,6 +193,10 @@ extension Metric {
     static let healthProblem = Metric(
         .gauge, "martlet_health_problem",
         "Whether this member has the labelled problem, which also fails kvctl's health checks.")
+    static let repairs = Metric(
+        .counter, "martlet_repairs_total",
+        "Times that this member has found damaged or missing files, and has written its state again."
+    )
     static let lastSnapshotSent = Metric(
         .gauge, "martlet_snapshot_sent_timestamp_seconds",
         "When this process last sent a client a whole snapshot, in seconds since 1970, or 0.")

@@ -1,3 +1,4 @@
+import EtcdWire
 import KVCore
 import Logging
 import MartletRaftCore
@@ -57,6 +58,7 @@ final class PeerLink {
     /// Builds the hello for each new connection, because its content changes over time.
     private let hello: () -> PeerHello
     private let storeID: () -> UInt64?
+    private let erasure: () -> MemberDetails.Erasure?
     private var logger: Logger
     private let report: (Report) -> Void
 
@@ -82,7 +84,8 @@ final class PeerLink {
 
     init(
         peer: MemberID, endpoints: [Endpoint], dialer: PeerDialer, hello: @escaping () -> PeerHello,
-        storeID: @escaping () -> UInt64?, logger: Logger,
+        storeID: @escaping () -> UInt64?, erasure: @escaping () -> MemberDetails.Erasure?,
+        logger: Logger,
         report: @escaping (Report) -> Void
     ) {
         self.peer = peer
@@ -91,6 +94,7 @@ final class PeerLink {
         self.dialer = dialer
         self.hello = hello
         self.storeID = storeID
+        self.erasure = erasure
         self.report = report
         var logger = logger
         logger[metadataKey: "peer"] = "\(String(peer, radix: 16))"
@@ -192,10 +196,13 @@ final class PeerLink {
     /// Counts a frame received from the peer on its inbound connection.
     func countReceived(byteCount: Int) { meter.receivedBytes &+= UInt64(byteCount) }
 
+    func noteErasure(_ erasure: MemberDetails.Erasure) { meter.erasure = erasure }
+
     /// Sends an echo request. Unless `sendEcho` awaits its response, that is not timed.
     func announceStoreID() {
         guard isEstablished else { return }
         send(PeerEcho.request(storeID: storeID()))
+        if let own = erasure() { send(PeerEcho.report(own)) }
         flush()
     }
 

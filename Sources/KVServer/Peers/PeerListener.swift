@@ -1,3 +1,4 @@
+import EtcdWire
 import KVCore
 import Logging
 import MartletRaftCore
@@ -28,6 +29,8 @@ final class PeerListener {
         var heardMembers: () -> [MemberID]?
         /// Called with the store ID that a member announces.
         var storeID: (MemberID, UInt64) -> Void
+        /// Called with a member's report of its erasure.
+        var erasure: (MemberID, MemberDetails.Erasure) -> Void
         var frame: (MemberID, [UInt8]) -> Void
         /// Returns the receiver for the frames of a snapshot connection, or nil to reject it.
         var snapshot: (Channel, MemberID) -> SnapshotReceiver?
@@ -155,6 +158,7 @@ final class PeerListener {
             receiver.received(frame)
         } else if let sender = connection.sender {
             if PeerEcho.isEcho(frame) {
+                if let own = PeerEcho.erasure(in: frame) { return callbacks.erasure(sender, own) }
                 if let id = PeerEcho.storeID(in: frame) { callbacks.storeID(sender, id) }
                 let response: [UInt8] = PeerEcho.response(heard: callbacks.heardMembers())
                 channel.writeAndFlush(PeerFraming.frame(response), promise: nil)

@@ -1,3 +1,4 @@
+import EtcdWire
 import MartletByteCoding
 import MartletRaftCore
 
@@ -14,6 +15,8 @@ struct PeerMeter {
     var recentMicroseconds: [UInt64] = []
     /// The members that the peer heard at its latest echo on this connection, if it was the leader.
     var heardMembers: [MemberID]?
+    /// The peer's latest report of its erasure.
+    var erasure: MemberDetails.Erasure?
 
     private static let recentCount: ClosedRange<Int> = 3...8
 
@@ -34,6 +37,9 @@ struct PeerMeter {
 /// has one. A leader's response ends with the members that it hears (count u32, IDs × u64), so that
 /// any member can tell an operator.
 ///
+/// For the same reason, a report of the sender's erasure follows each request: the tag, applied index
+/// u64, revision i64, full disk u8. It gets no response, except that 0.11.0 takes it for a request.
+///
 /// The kernel's own round-trip estimate is unsuitable: on a one-way connection it includes up to 40
 /// ms of delayed acknowledgement.
 enum PeerEcho {
@@ -50,6 +56,22 @@ enum PeerEcho {
 
     static func storeID(in request: [UInt8]) -> UInt64? {
         try? request.dropFirst().parsed { reader throws(MalformedBytes) in try reader.integer() }
+    }
+
+    static func report(_ erasure: MemberDetails.Erasure) -> [UInt8] {
+        var bytes: [UInt8] = [tag]
+        bytes.append(littleEndian: erasure.appliedIndex)
+        bytes.append(littleEndian: erasure.revision)
+        bytes.append(erasure.isDiskFull ? 1 : 0)
+        return bytes
+    }
+
+    static func erasure(in report: [UInt8]) -> MemberDetails.Erasure? {
+        try? report.dropFirst().parsed { reader throws(MalformedBytes) in
+            MemberDetails.Erasure(
+                appliedIndex: try reader.integer(), revision: try reader.integer(),
+                isDiskFull: try reader.integer(UInt8.self) != 0)
+        }
     }
 
     static func response(heard members: [MemberID]?) -> [UInt8] {

@@ -1,3 +1,4 @@
+import EtcdWire
 import KVCore
 import Logging
 import MartletDurableLog
@@ -61,6 +62,7 @@ final class PeerNetwork {
     var refusedTLS: () -> Void = {}
     /// Returns the members that this one hears, if it is the leader.
     var heardMembers: () -> [MemberID]? = { nil }
+    var ownErasure: () -> MemberDetails.Erasure? = { nil }
     /// Set if the cluster began with a restore for several members.
     var restore: RestoreCoordinator?
     var origin: OriginExchange?
@@ -112,6 +114,8 @@ final class PeerNetwork {
                 refusedTLS: { [weak self] in self?.refusedTLS() },
                 heardMembers: { [weak self] in self?.heardMembers() },
                 storeID: { [weak self] peer, id in self?.store.receive(id, from: peer) },
+                erasure: { [weak self] peer, erasure in self?.link(to: peer)?.noteErasure(erasure)
+                },
                 frame: { [weak self] peer, frame in self?.received(frame, from: peer) },
                 snapshot: { [weak self] channel, peer in self?.receiver(on: channel, from: peer) }
             ))
@@ -227,7 +231,8 @@ final class PeerNetwork {
             let link = PeerLink(
                 peer: peer, endpoints: member.endpoints, dialer: security.dialer,
                 hello: { [unowned self] in hello(.main, to: peer) },
-                storeID: { [store] in store.id }, logger: logger
+                storeID: { [store] in store.id }, erasure: { [weak self] in self?.ownErasure() },
+                logger: logger
             ) { [weak self] report in
                 switch report {
                 case .connected(let profile, let incarnation, let record):

@@ -24,6 +24,7 @@ extension MemberDetails {
             peer.roundTripMicroseconds = meter.roundTripMicroseconds
             peer.lagEntries = lags[id]?.entries
             peer.lagMicroseconds = lags[id]?.microseconds
+            peer.erasure = meter.erasure
             peer.isHeardByLeader = heard?.contains(id)
             peer.isVoter = status.members.contains { $0.id == id && $0.role == .voter }
             return peer

@@ -23,6 +23,7 @@ final class Node: @unchecked Sendable {
     private let peers: PeerNetwork
     private let replica: ReplicaLoop
     private let host: HostMonitor
+    private let scrubber: Scrubber
     private let requestObserver: RequestObserver
     private let clients: ClientListener
     private let fenceReceiver: FenceReceiver
@@ -74,13 +75,18 @@ final class Node: @unchecked Sendable {
             if case .log = failure { applyRecord.recordOrderlyStop() }
             exit.set(ExitStatus(failure).rawValue)
         }
+        let files = DirectoryMonitor(
+            directory: directory, replica: replica, loop: loop, thread: backgroundDisk,
+            logger: logger)
+        scrubber = Scrubber(
+            directory: directory, replica: replica, monitor: files, loop: loop,
+            thread: snapshotDisk, logger: logger)
         host = HostMonitor(
             directory: directory, openFiles: openFiles,
             lastBackup: LastBackup(
                 of: identity, directory: directory, thread: backgroundDisk, logger: logger),
-            loop: loop, thread: backgroundDisk, logger: logger
+            loop: loop, thread: backgroundDisk, files: files
         ) { [logWriter] in logWriter.syncTimes.microseconds() }
-        host.neededFiles = { [replica] in replica.neededFiles }
         host.certificates = { security.expiries }
         requestObserver = RequestObserver(
             counts: replica.requestCounts, slowCall: configuration.slowRequestThreshold,
@@ -103,7 +109,12 @@ final class Node: @unchecked Sendable {
         certificates = PeerCertificateMonitor(security) { [replica] in replica.status }
         peers.fence = fenceReceiver.respond
         host.addClusterDetails = { [unowned self] details in
-            details.isDiskStalled = self.replica.status.isDiskStalled
+            let status: MemberStatus = self.replica.status
+            details.isDiskStalled = status.isDiskStalled
+            details.isDiskFull = status.isDiskFull
+            details.isRepairing = self.replica.isRepairing
+            details.erasure = self.replica.erasureProgress
+            details.auditLogFailure = audit?.failure
             details.duplicateBootstrap = duplicateBootstrapDetector?.notice
             details.isDialedWithTLS = duplicateBootstrapDetector?.isDialedWithTLS ?? false
             details.restoreMinority = peers.restore?.minorityWarning
@@ -137,6 +148,7 @@ final class Node: @unchecked Sendable {
             (replica.directoryID(of: member), replica.status.leader != nil)
         }
         peers.heardMembers = { replica.heardMembers }
+        peers.ownErasure = { replica.erasureProgress }
         replica.foundStaleDirectory = { [unowned self] in
             keepStopped(
                 .directory(
@@ -220,6 +232,8 @@ final class Node: @unchecked Sendable {
         replica.submit(.start)
         peers.restore?.start()
         host.start()
+        host.files.start()
+        scrubber.start()
         certificates.start()
         try peers.start(listeningOn: configuration.listenPeers, status: replica.status)
     }
@@ -257,6 +271,8 @@ final class Node: @unchecked Sendable {
         clients.close()
         requestObserver.tracer?.export()
         host.close()
+        host.files.close()
+        scrubber.close()
         certificates.close()
         fenceSender?.close()
         peers.close()

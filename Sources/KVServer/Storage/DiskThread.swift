@@ -9,13 +9,13 @@ extension WorkThread where State == PosixDisk {
     /// - Parameters:
     ///   - isBulk: Whether the thread writes enough to slow down other work. It then runs at low
     ///     priority and pauses after each sync.
-    ///   - writesDirectly: See `PosixDisk`.
-    convenience init(directory: String, isBulk: Bool = false, writesDirectly: Bool = false) {
+    ///   - bypassesCache: See `PosixDisk`.
+    convenience init(directory: String, isBulk: Bool = false, bypassesCache: Bool = false) {
         self.init(
             niceness: isBulk ? Node.bulkNiceness : 0,
             makeState: {
                 PosixDisk(
-                    directory: directory, isBulk: isBulk, writesDirectly: writesDirectly)
+                    directory: directory, isBulk: isBulk, bypassesCache: bypassesCache)
             },
             finish: { $0.closeAll() })
     }

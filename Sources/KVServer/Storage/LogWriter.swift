@@ -47,7 +47,7 @@ final class LogWriter: @unchecked Sendable {
         self.directory = directory
         self.loop = loop
         self.logger = logger
-        thread = DiskThread(directory: directory, writesDirectly: true)
+        thread = DiskThread(directory: directory, bypassesCache: true)
         modificationTime = ModificationTimeUpdater(loop: loop, thread: thread)
         do throws(KernelWriter.Unavailable) {
             kernel = try KernelWriter(loop: loop) { [unowned self] in collect() }

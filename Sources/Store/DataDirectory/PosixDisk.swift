@@ -21,7 +21,7 @@ package struct PosixDisk: Disk {
     /// The path of the data directory.
     package let directory: String
     private let isBulk: Bool
-    private var writesDirectly: Bool
+    private var bypassesCache: Bool
     private let isReadOnly: Bool
     private var open: [(file: String, descriptor: Int32)] = []
 
@@ -31,17 +31,17 @@ package struct PosixDisk: Disk {
     ///   - isBulk: Whether to throttle large work to a quarter of the disk's time, by sleeping
     ///     after each sync and removing files in steps. Next to a thread that syncs continuously,
     ///     the slowest of 2,000 small syncs took 54–79 ms; next to a throttled one, 4–15 ms.
-    ///   - writesDirectly: Whether to bypass the page cache, which allows only whole-sector writes
-    ///     and no reads. Falls back to buffered writes if the file system has no direct I/O.
+    ///   - bypassesCache: Whether to use direct I/O, which allows only whole-sector writes. Falls
+    ///     back to the page cache if the file system has none.
     ///   - isReadOnly: Whether to open files read-only, so that no write access is needed.
     package init(
-        directory: String, isBulk: Bool = false, writesDirectly: Bool = false,
+        directory: String, isBulk: Bool = false, bypassesCache: Bool = false,
         isReadOnly: Bool = false
     ) {
         self.directory = directory
         self.isReadOnly = isReadOnly
         self.isBulk = isBulk
-        self.writesDirectly = writesDirectly
+        self.bypassesCache = bypassesCache
     }
 
     private func path(_ file: String) -> String { directory + "/" + file }
@@ -56,10 +56,10 @@ package struct PosixDisk: Disk {
         }
         let access = isReadOnly ? O_RDONLY : O_RDWR
         let flags = access | O_CLOEXEC | (creating ? O_CREAT : 0)
-        let direct = writesDirectly ? martlet_open_directly : 0
+        let direct = bypassesCache ? martlet_open_directly : 0
         var descriptor = uninterrupted { Glibc.open(path(file), flags | direct, 0o600) }
-        if descriptor < 0, errno == EINVAL, writesDirectly {
-            writesDirectly = false
+        if descriptor < 0, errno == EINVAL, bypassesCache {
+            bypassesCache = false
             descriptor = uninterrupted { Glibc.open(path(file), flags, 0o600) }
         }
         guard descriptor >= 0 else { throw failure("open", file) }
@@ -122,6 +122,7 @@ package struct PosixDisk: Disk {
         -> [UInt8]
     {
         let descriptor = try descriptor(file, creating: false)
+        if bypassesCache { return try readDirectly(offset..<offset + byteCount, descriptor, file) }
         var outcome = ReadOutcome.whole
         let bytes = [UInt8](unsafeUninitializedCapacity: byteCount) { buffer, count in
             outcome = Self.fill(UnsafeMutableRawBufferPointer(buffer), from: descriptor, at: offset)
@@ -142,6 +143,20 @@ package struct PosixDisk: Disk {
         try check(outcome, of: file)
     }
 
+    /// Reads the aligned blocks that contain a range. The file may end within the last of them.
+    private func readDirectly(_ range: Range<Int>, _ descriptor: Int32, _ file: String)
+        throws(DiskError) -> [UInt8]
+    {
+        let block: Int = Self.directAlignment
+        let start: Int = range.lowerBound / block * block
+        let needed: Int = range.upperBound - start
+        let aligned = UnsafeMutableRawBufferPointer.allocate(
+            byteCount: (needed + block - 1) / block * block, alignment: block)
+        defer { aligned.deallocate() }
+        try check(Self.fill(aligned, from: descriptor, at: start, atLeast: needed), of: file)
+        return [UInt8](aligned[range.lowerBound - start..<needed])
+    }
+
     private enum ReadOutcome {
         case whole
         case ended(at: Int)
@@ -149,12 +164,13 @@ package struct PosixDisk: Disk {
     }
 
     private static func fill(
-        _ buffer: UnsafeMutableRawBufferPointer, from descriptor: Int32, at offset: Int
+        _ buffer: UnsafeMutableRawBufferPointer, from descriptor: Int32, at offset: Int,
+        atLeast needed: Int? = nil
     ) -> ReadOutcome {
         var count = 0
         // The kernel writes at most `buffer.count - count` bytes, and a non-empty buffer has a base
         // address.
-        while count < buffer.count {
+        while count < needed ?? buffer.count {
             let result = pread(
                 descriptor, buffer.baseAddress! + count, buffer.count - count, offset + count)
             if result < 0, errno == EINTR { continue }
@@ -264,7 +280,7 @@ package struct PosixDisk: Disk {
     }
 
     package mutating func write(_ file: String, offset: Int, bytes: [UInt8]) throws(DiskError) {
-        if writesDirectly { return try writeDirectly(file, offset: offset, bytes) }
+        if bypassesCache { return try writeDirectly(file, offset: offset, bytes) }
         let descriptor = try descriptor(file, writingAt: offset)
         let code = bytes.withUnsafeBytes { Self.writeAll(descriptor, at: offset, $0) }
         try check(write: code, file)

@@ -13,7 +13,8 @@ struct BatchLocation: Equatable, Sendable {
 /// earlier entries and needs all of them.
 struct BatchIndex {
     private struct Segment {
-        var number: UInt64
+        var stored: StoredSegment
+        var number: UInt64 { stored.number }
         /// The highest entry written to the segment, even if truncated later; 0 if recovery needs
         /// none of its entries.
         var highestEntry: UInt64
@@ -22,6 +23,9 @@ struct BatchIndex {
     private var segments: [Segment] = []
     /// The number of segments that recovery needs, including the active one.
     var segmentCount: Int { segments.count }
+
+    /// Those segments, in ascending order.
+    var storedSegments: [StoredSegment] { segments.map(\.stored) }
 
     /// Whether recovery needs a segment that has been written.
     func holds(segment number: UInt64) -> Bool { number >= segments.first?.number ?? .max }
@@ -40,11 +44,19 @@ struct BatchIndex {
     ///
     /// - Parameter highestEntry: The batch's highest entry, or 0 if it has none.
     mutating func noteWrite(segment number: UInt64, highestEntry: UInt64) {
-        if let last = segments.last, last.number == number {
-            segments[segments.count - 1].highestEntry = max(last.highestEntry, highestEntry)
+        // Avoid `segments.last`, which would copy the segment.
+        if let last = segments.indices.last, segments[last].number == number {
+            segments[last].highestEntry = max(segments[last].highestEntry, highestEntry)
         } else {
-            segments.append(Segment(number: number, highestEntry: highestEntry))
+            segments.append(
+                Segment(stored: StoredSegment(number: number), highestEntry: highestEntry))
         }
+    }
+
+    /// Records that the batch of the last `noteWrite` is on disk, at this range of its segment.
+    mutating func noteSynced(_ batch: Range<Int>, fileByteCount: Int?) {
+        segments[segments.count - 1].stored.add(batch: batch)
+        if let fileByteCount { segments[segments.count - 1].stored.byteCount = fileByteCount }
     }
 
     /// Records that a reset was written. Once it is durable, no earlier entry is needed.

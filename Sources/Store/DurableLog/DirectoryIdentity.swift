@@ -39,7 +39,7 @@ public struct DirectoryIdentity: Equatable, Sendable {
         self.directoryID = directoryID
     }
 
-    static let file = "identity"
+    package static let file: String = "identity"
     private static let magic: [UInt8] = Array("MARTDIR\n".utf8)
 
     func encoded() -> [UInt8] {
@@ -79,14 +79,5 @@ public struct DirectoryIdentity: Equatable, Sendable {
     public static func load(from disk: inout some Disk) throws(LogError) -> DirectoryIdentity? {
         guard let bytes = try disk.contents(of: file) else { return nil }
         return try parse(bytes)
-    }
-
-    /// Returns the steps that write the identity file atomically and durably.
-    func recordingSteps() -> [DiskStep] {
-        let temporary = Self.file + ".tmp"
-        return [
-            .remove(file: temporary), .write(file: temporary, offset: 0, bytes: encoded()),
-            .sync(file: temporary), .rename(file: temporary, to: Self.file), .syncDirectory,
-        ]
     }
 }

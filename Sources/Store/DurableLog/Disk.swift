@@ -102,6 +102,15 @@ public enum DiskStep: Equatable, Sendable {
     case syncDirectory
     /// Removes the snapshots up to an index, whichever the directory has, apart from some.
     case removeSnapshots(through: UInt64, except: [UInt64])
+
+    /// Returns the steps that replace a small file atomically and durably.
+    package static func replacing(_ file: String, with bytes: [UInt8]) -> [DiskStep] {
+        let temporary: String = file + ".tmp"
+        return [
+            .remove(file: temporary), .write(file: temporary, offset: 0, bytes: bytes),
+            .sync(file: temporary), .rename(file: temporary, to: file), .syncDirectory,
+        ]
+    }
 }
 
 /// A queue for disk operations. Operations in one lane run in order; lanes run concurrently.
@@ -177,6 +186,13 @@ public struct DiskCompletion: Equatable, Sendable {
 }
 
 extension Disk {
+    /// Replaces a small file atomically and durably.
+    mutating func replace(_ file: String, with bytes: [UInt8]) throws(LogError) {
+        let replacing = DiskOperation(
+            id: 0, lane: .log, steps: DiskStep.replacing(file, with: bytes))
+        if case .failure(let error) = replacing.perform(on: &self).result { throw .disk(error) }
+    }
+
     /// Reads all of a small file, or returns nil if it does not exist.
     package mutating func contents(of file: String) throws(LogError) -> [UInt8]? {
         do throws(DiskError) {

@@ -19,8 +19,8 @@ import MartletBounds
 //   active segment still has space, and the segment that failed holds no acknowledged data. See
 //   `allocationError`.
 // - A condemned segment leaves the log with the next compaction that covers it, and its file is
-//   removed. A segment is condemned if it turns out to be damaged when it is read back, or by
-//   `condemnEarlierRecords`. See `lastCondemnedEntry`.
+//   removed. A segment is condemned if it turns out to be damaged when it is read back, by
+//   `replace(segment:)` or by `condemnEarlierRecords`. See `lastCondemnedEntry`.
 //
 // Non-goals
 // - The log does not interpret entries; their bytes and the configuration are opaque.
@@ -69,7 +69,7 @@ public enum LogOutput: Equatable, Sendable {
     case entries(request: UInt64, [LogEntry])
     /// The entries that `read` requested are unavailable, because they were compacted meanwhile.
     case entriesGone(request: UInt64)
-    /// Synced entries cannot be read back; see `DurableLog.lastCondemnedEntry`.
+    /// A segment is damaged or missing, and the log replaces it; see `DurableLog.lastCondemnedEntry`.
     case damaged(LogError)
     /// The disk has become too full for another segment, or has space again; see
     /// `DurableLog.allocationError`.
@@ -143,8 +143,7 @@ public struct DurableLog: ~Copyable {
         }
     }
     // The active segment's file name and checksum seed, cached because every batch needs them.
-    /// The name of the segment that is being written.
-    package private(set) var segmentFile: String
+    private var segmentFile: String
     private var segmentSeed: UInt32
     private var offset: Int
     /// The sync watermark of the next batch: the end of the previous batch or, after a restart, the
@@ -173,6 +172,10 @@ public struct DurableLog: ~Copyable {
     private var inFlight: [UInt64: Purpose] = [:]
     private var isWriting = false
     private var writingTokens: [UInt64] = []
+    /// Where the batch that is being written starts.
+    private var writingOffset: Int = 0
+    /// That batch's steps, if it is the first of a segment, whose file may turn out to be gone.
+    private var openingSteps: [DiskStep]?
     private var hasUnmarkedBatch = false
     /// The capacity to reserve for the next batch, estimated from the previous one. A growing
     /// buffer would be copied repeatedly.
@@ -438,11 +441,36 @@ public struct DurableLog: ~Copyable {
             purpose: .read(request: request, range: range, expected: found))
     }
 
+    // MARK: - Replacing segments
+
+    /// The segments that recovery would read, apart from those that are being replaced.
+    package var neededSegments: [StoredSegment] {
+        let successor = StoredSegment(number: segment + 1, byteCount: settings.segmentByteCount)
+        return (locations.storedSegments + (supply.isReady ? [successor] : []))
+            .filter { $0.number > min(condemnedSegment ?? 0, segment) }
+    }
+
+    /// Whether a condemned record or a damaged segment may still be on disk.
+    public var isReplacingSegments: Bool {
+        condemnedSegment != nil || supply.isChangingFiles || queue.contains { $0.condemnsEarlier }
+    }
+
+    /// Takes a damaged segment out of the log, with all earlier ones.
+    public mutating func replace(segment damaged: UInt64) {
+        guard !hasFailed else { return }
+        // Whatever has damaged the active segment may have hit the one that takes its place.
+        if damaged >= segment { supply.distrustSuccessor() }
+        guard damaged <= segment else { return }
+        condemn(through: damaged)
+        // Segments are released when a batch is synced, and the log may be compacted already.
+        if queue.isEmpty { queue.append(OpenBatch(frame: BatchFrame())) }
+    }
+
     /// The last entry of the condemned segments, or nil if the log has none. The owner must compact the
     /// log through this entry. Until then, recovery would refuse a damaged log.
     public var lastCondemnedEntry: UInt64? {
         guard let condemnedSegment else { return nil }
-        return locations.highestEntry(through: condemnedSegment)
+        return min(locations.highestEntry(through: condemnedSegment), writtenLastIndex)
     }
 
     /// Whether the active segment is condemned and about to be left, so that `lastCondemnedEntry` may
@@ -473,7 +501,13 @@ public struct DurableLog: ~Copyable {
         guard !hasFailed else { return }
         switch (purpose, completion.result) {
         case (.batch(let removableThrough), .success): batchSynced(removableThrough)
-        case (.batch, .failure(let error)): fail(error)
+        case (.batch, .failure(let error)):
+            // Nothing was written if the file was missing, so this is no retry of a failed write.
+            guard error.kind == .missing, let steps = openingSteps.take() else {
+                return fail(error)
+            }
+            outputs.append(.damaged(.disk(error)))
+            begin(supply.recreation(of: segment) + steps, lane: .log, purpose: purpose)
         case (.supply(let task), let result):
             let wasDiskFull: Bool = isDiskFull
             do throws(DiskError) { try supply.completed(task, result) } catch { return fail(error) }
@@ -494,6 +528,10 @@ public struct DurableLog: ~Copyable {
     private mutating func batchSynced(_ removableThrough: UInt64?) {
         isWriting = false
         isSegmentSynced = true
+        openingSteps = nil
+        locations.noteSynced(
+            writingOffset..<offset,
+            fileByteCount: segment >= firstOwnSegment ? settings.segmentByteCount : nil)
         // A condemned segment may still have been the active one when its compaction was synced.
         if let index = removableThrough ?? (condemnedSegment == nil ? nil : writtenBase.index) {
             releaseSegments(through: index)
@@ -509,7 +547,7 @@ public struct DurableLog: ~Copyable {
         if locations.holds(segment: expected[0].segment), let last = expected.last?.segment,
             last > condemnedSegment ?? 0
         {
-            condemn(through: last)
+            replace(segment: last)
             outputs.append(.damaged(error))
         }
         outputs.append(.entriesGone(request: request))
@@ -630,16 +668,21 @@ public struct DurableLog: ~Copyable {
         syncWatermark = (segment, offset)
         isWriting = true
         writingTokens = batch.tokens
+        writingOffset = start
         let file = segmentFile
-        begin(
-            [.write(file: file, offset: start, bytes: frame), .sync(file: file)], lane: .log,
-            purpose: .batch(removableThrough: batch.removableThrough))
+        let steps: [DiskStep] = [
+            .write(file: file, offset: start, bytes: frame), .sync(file: file),
+        ]
+        if !isSegmentSynced, segment >= firstOwnSegment { openingSteps = steps }
+        begin(steps, lane: .log, purpose: .batch(removableThrough: batch.removableThrough))
     }
 
     /// Releases the segments whose entries are all at or before `index`, once the base that makes
     /// them obsolete is durable.
     private mutating func releaseSegments(through index: UInt64) {
-        supply.release(locations.removeSegments(through: index, keeping: segment))
+        // Any higher entry has been truncated, and an idle log may never reach its index again.
+        let covered: UInt64 = index >= writtenLastIndex ? .max : index
+        supply.release(locations.removeSegments(through: covered, keeping: segment))
         if let last = condemnedSegment, !locations.holds(segment: last) { condemnedSegment = nil }
     }
 }

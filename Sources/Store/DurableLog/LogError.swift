@@ -16,6 +16,11 @@ public enum LogError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The file, the cause and the remedy.
     public var description: String { "\(cause); \(remedy)" }
 
+    /// Whether a read with this error shows that a file is damaged or gone.
+    public var isLossOfData: Bool {
+        if case .disk(let error) = self { error.isLossOfData } else { true }
+    }
+
     /// The file and what is wrong with it.
     public var cause: String {
         switch self {

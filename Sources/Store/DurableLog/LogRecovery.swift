@@ -76,8 +76,7 @@ public enum LogRecovery {
         } catch {
             throw .disk(error)
         }
-        let recording = DiskOperation(id: 0, lane: .log, steps: identity.recordingSteps())
-        if case .failure(let error) = recording.perform(on: &disk).result { throw .disk(error) }
+        try disk.replace(DirectoryIdentity.file, with: identity.encoded())
     }
 
     /// Throws if a directory without an identity file has data: a snapshot, or more of a log than
@@ -448,6 +447,7 @@ private struct Scan {
         for number in emptySegments { locations.noteWrite(segment: number, highestEntry: 0) }
         emptySegments.removeAll()
         locations.noteWrite(segment: segment, highestEntry: highestEntry)
+        locations.noteSynced(offset..<offset + batch.byteCount, fileByteCount: bytes.count)
         commitIndex = max(commitIndex, batch.commitIndex)
         epoch = batch.epoch
         nextBatchNumber = batch.batchNumber + 1

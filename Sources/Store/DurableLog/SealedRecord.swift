@@ -37,16 +37,7 @@ extension SealedRecord {
 
     /// Replaces the file atomically and durably.
     package func save(to disk: inout some Disk) throws(LogError) {
-        let temporary: String = Self.file + ".tmp"
-        do throws(DiskError) {
-            try disk.remove(temporary)
-            try disk.write(temporary, offset: 0, bytes: encoded())
-            try disk.sync(temporary)
-            try disk.rename(temporary, to: Self.file)
-            try disk.syncDirectory()
-        } catch {
-            throw .disk(error)
-        }
+        try disk.replace(Self.file, with: encoded())
     }
 }
 

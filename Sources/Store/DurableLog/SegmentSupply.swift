@@ -31,6 +31,8 @@ struct SegmentSupply {
     private(set) var isReady: Bool = false
     /// Whether that successor has, or is about to get, the stale contents of an obsolete segment.
     private(set) var isSuccessorRecycled: Bool = false
+    /// Whether the successor's file must be removed and prepared again.
+    private var isSuccessorSuspect: Bool = false
     /// See `DurableLog.allocationError`.
     private(set) var allocationError: DiskError?
     /// Whether to retry allocating a segment although the last attempt found the disk full.
@@ -46,7 +48,7 @@ struct SegmentSupply {
     private var expectedSegments: Int = 0
     /// Earlier segments are not recycled, because they may have another size or be condemned.
     private var firstReusable: UInt64
-    /// The steps that precede the first preparation after a start.
+    /// The steps that precede the next preparation.
     private var cleanUp: [DiskStep]
 
     init(
@@ -73,6 +75,9 @@ struct SegmentSupply {
         !isBusy && (!isReady || hasSegmentsToRetire)
     }
 
+    /// Whether a file may still be removed or rewritten.
+    var isChangingFiles: Bool { isBusy || hasSegmentsToRetire || isSuccessorSuspect }
+
     private var hasSegmentsToRetire: Bool {
         !obsolete.isEmpty || reserve.count > reserveCapacity
             || reserve.hasAny(before: firstReusable)
@@ -96,6 +101,12 @@ struct SegmentSupply {
         self.isWritingInBulk = isWritingInBulk
     }
 
+    /// Prepares the successor again, because something may have damaged it.
+    mutating func distrustSuccessor() {
+        isReady = false
+        isSuccessorSuspect = true
+    }
+
     /// Takes over the log's oldest segments. Some are recycled, because zero-filling every new
     /// segment takes as much disk bandwidth as the log itself.
     mutating func release(_ segments: [UInt64]) { obsolete += segments }
@@ -107,6 +118,10 @@ struct SegmentSupply {
     /// Returns the next operation, if one can start.
     mutating func nextTask(active: UInt64, _ state: ActiveState) -> ([DiskStep], Task)? {
         guard !isBusy else { return nil }
+        if exchange(&isSuccessorSuspect, with: false) {
+            // Without the removal, the disk could write through a descriptor of a deleted file.
+            cleanUp += [.remove(file: SegmentName.file(active + 1)), .syncDirectory]
+        }
         // Recycling needs no free disk space, and an obsolete segment is about to allow it.
         let mayAllocate: Bool = obsolete.isEmpty && (!isDiskFull || shouldRetryAllocation)
         if !isReady, state != .awaitsFirstBatch, !reserve.hasAny(before: firstReusable),
@@ -129,18 +144,30 @@ struct SegmentSupply {
         return (steps, .retire(obsolete: obsolete, kept: kept))
     }
 
-    private mutating func prepare(_ number: UInt64) -> ([DiskStep], Task) {
+    /// Returns the steps that create a prepared segment again, after something has deleted it.
+    func recreation(of number: UInt64) -> [DiskStep] {
+        [.create(file: SegmentName.file(number), byteCount: settings.segmentByteCount)]
+            + heading(number)
+    }
+
+    private func heading(_ number: UInt64) -> [DiskStep] {
         let file: String = SegmentName.file(number)
-        let size: Int = settings.segmentByteCount
         let header = SegmentHeader(
-            number: number, epoch: epoch, identity: identity, byteCount: UInt64(size))
+            number: number, epoch: epoch, identity: identity,
+            byteCount: UInt64(settings.segmentByteCount))
         // Sync the rename before writing the header. Otherwise a crash could leave a recycled file
         // with its old name and the new segment's header. Sync the header before the first batch:
         // if that batch's sync fails, it is written again, and recovery needs the header to find it.
-        let heading: [DiskStep] = [
+        return [
             .syncDirectory, .write(file: file, offset: 0, bytes: header.encoded()),
             .sync(file: file),
         ]
+    }
+
+    private mutating func prepare(_ number: UInt64) -> ([DiskStep], Task) {
+        let file: String = SegmentName.file(number)
+        let size: Int = settings.segmentByteCount
+        let heading: [DiskStep] = heading(number)
         isSuccessorRecycled = !reserve.isEmpty
         guard reserve.isEmpty else {
             // The read fails if something has shortened the temporary file.
@@ -162,7 +189,7 @@ struct SegmentSupply {
         isBusy = false
         switch (task, result) {
         case (.allocate, .success), (.recycle, .success):
-            isReady = true
+            isReady = !isSuccessorSuspect
             allocationError = nil
             cleanUp = []
         case (.retire(_, let kept), .success):

@@ -163,6 +163,8 @@ public enum ReplicaEvent: Sendable {
     case peerProcessGone(MemberID)
     /// A disk operation completed.
     case diskCompleted(DiskCompletion)
+    /// A check of the data directory has found a needed file damaged or missing.
+    indirect case fileDamaged(FileDamage)
     /// Writing a snapshot of this member's state succeeded or failed.
     case snapshotWritten(SnapshotOutcome)
     /// The transfer that `sendSnapshot` began in this term has ended.
@@ -248,8 +250,10 @@ public enum ReplicaEffect: Sendable {
     case sendSnapshot(to: MemberID, file: String, term: Term)
     /// End the transfer to this peer. Its result need not be reported.
     case cancelSnapshot(to: MemberID)
-    /// A file of the data directory is damaged, and a new snapshot will replace it.
+    /// A file of the data directory is damaged or missing, and the member replaces it.
     indirect case repairing(LogError)
+    /// The member has replaced all files that it has found damaged.
+    case repaired
     /// Close the link and log it, because the peer's release does not support the cluster version.
     case peerTooOld(MemberID)
     /// The leader has changed, or is now unknown.

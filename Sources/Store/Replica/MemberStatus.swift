@@ -83,6 +83,8 @@ public struct MemberCounts: Sendable {
     public var slowWatches: Int
     /// The lease renewals that this member has granted as the leader.
     public var leaseRenewals: UInt64
+    /// The times that this process has found damaged files, and has begun to replace them.
+    public var repairs: UInt64
     /// The changes that this member has applied.
     public var activity: StoreActivity
 }

@@ -55,6 +55,9 @@ struct NodeState: ~Copyable {
     var isBehind: Bool = false
     /// Set by `LagMonitor` once this member has been behind for long.
     var refusesRenewals: Bool = false
+    /// Whether a damaged file is being replaced, and how often this process has begun that.
+    var isRepairing: Bool = false
+    var repairCount: UInt64 = 0
     private(set) var isStopping: Bool = false
 
     var effects: [ReplicaEffect] = []

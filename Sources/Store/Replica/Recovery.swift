@@ -19,7 +19,10 @@ public struct RecoveredReplica: Sendable {
     let snapshot: LoadedSnapshot?
     let limits: StoreLimits
     let membership: MembershipRecord
+    let purges: PurgeRecord?
     private(set) var starts: StartHistory
+    /// The small files that a start reads, as `begin` has left them.
+    private(set) var fixedRecords: [NeededFile] = []
     /// Whether another process ran on the directory before the one that called `begin`.
     private(set) var isRestart: Bool = false
 
@@ -60,10 +63,12 @@ public struct RecoveredReplica: Sendable {
             &disk, positions: positions, identity: identity, limits: limits, pieces: pieces,
             preloaded: preloaded)
         let starts = try StartHistory(from: &disk)
+        let purges: PurgeRecord? = try? PurgeRecord.read(from: &disk)
         try settle(&disk, on: snapshot)
         return RecoveredReplica(
             identity: identity, logBox: TransferBox(log), metadata: metadata, snapshot: snapshot,
-            limits: limits, membership: membership, starts: starts)
+            limits: limits, membership: membership,
+            purges: purges?.directory == identity.directoryID ? purges : nil, starts: starts)
     }
 
     /// Records a new process in the directory, before it contacts any peer. On a full disk nothing
@@ -79,6 +84,11 @@ public struct RecoveredReplica: Sendable {
             starts = record
         } catch {
             guard case .disk(let cause) = error, cause.kind == .noSpace else { throw error }
+        }
+        for name in [DirectoryIdentity.file, StartRecord.file, StartIndexes.file] {
+            guard let bytes = try disk.contents(of: name) else { continue }
+            fixedRecords.append(
+                NeededFile(name: name, byteCount: bytes.count, content: .record(bytes)))
         }
     }
 
@@ -206,14 +216,6 @@ public struct RecoveredReplica: Sendable {
                 envelope.kind == .configuration
             else { return nil }
             return (entry.index, Array(envelope.body))
-        }
-    }
-
-    /// Whether the log still has a request for an `Erasure` that is not applied again.
-    var hasUnfinishedErasure: Bool {
-        let covered: LogIndex = snapshot?.base.index ?? 0
-        return log.entries.prefix { $0.index <= covered }.contains {
-            (try? Envelope(decoding: $0.bytes)).map(Erasure.isRequested) == true
         }
     }
 

@@ -121,10 +121,8 @@ extension Replica {
         switch result.outcome {
         case .compact:
             writes.compactor.compactionApplied()
-            erasure.review(after: envelope, &node)
-        case .purged: erasure.review(after: envelope, &node)
-        case .failure(let error) where envelope.kind == .compact && error == .compacted:
-            erasure.review(after: envelope, &node)
+            erasure.beginIfReached(&node)
+        case .purged: erasure.purgeApplied(&node)
         case .leaseGrant(let lease): leases.expirer.leaseGranted(lease, node)
         case .leaseRevoke(let lease): leases.expirer.leaseEnded(lease)
         case .leaseExpiry(let ids): for lease in ids { leases.expirer.leaseEnded(lease) }
@@ -227,6 +225,7 @@ extension Replica {
     /// Replaces this member's state with that of the snapshot that was just received.
     private mutating func adopt(_ mark: SnapshotMark) {
         snapshots.installIncoming(mark, &node)
+        erasure.snapshotInstalled(&node)
         if node.backgroundApply.isRunning { applyObserver?.end() }
         node.backgroundApply.end()
         writes.snapshotInstalled(&node)

@@ -15,10 +15,14 @@ extension Replica {
     public var id: MemberID { node.id }
     package var restoreGate: RestoreGate { node.restoreGate }
 
-    /// The active segment and the newest snapshot, which a restart needs.
-    package var neededFiles: [String] {
-        let index: LogIndex = node.core.snapshot.position.index
-        return [node.log.segmentFile] + (index > 0 ? [SnapshotName.file(index)] : [])
+    /// Whether the member is replacing a damaged file.
+    package var isRepairing: Bool { node.isRepairing }
+
+    /// How far the member has erased purged values from its files.
+    package var erasureProgress: MemberDetails.Erasure {
+        MemberDetails.Erasure(
+            appliedIndex: node.store.appliedIndex, revision: erasure.erasedRevision(node),
+            isDiskFull: node.log.isDiskFull)
     }
 
     /// The profile that this member sends to its peers.
@@ -66,7 +70,8 @@ extension Replica {
             keys: node.store.liveKeyCount, leases: node.store.leaseCount,
             watches: watches.watcherCount, compactedRevision: node.store.compactedRevision,
             authRevision: node.store.auth.revision, slowWatches: watches.unsyncedCount,
-            leaseRenewals: leases.renewalCount, activity: node.store.activity)
+            leaseRenewals: leases.renewalCount, repairs: node.repairCount,
+            activity: node.store.activity)
     }
 
     /// The highest cluster version that all members' settings allow; nil if none limits it.

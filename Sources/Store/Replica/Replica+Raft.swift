@@ -16,6 +16,7 @@ extension Replica {
             hasDecided = executeRaftEffects()
             if !hasDecided { hasDecided = runDeferredWork() }
             if membership.reviewHeldChange(&node, &writes) { hasDecided = true }
+            erasure.review(&node, snapshots, &records)
             snapshots.compactCondemnedLog(&node)
             drainLog()
         } while hasDecided || !logOutputs.isEmpty || !node.forwards.isEmpty
@@ -24,6 +25,8 @@ extension Replica {
         snapshots.sendRequestedSnapshots(&node, corruption)
         snapshots.takeSnapshotIfDue(&node, corruption)
         snapshots.removeObsoleteSnapshots(&node, corruption)
+        records.beginIfDue(&node)
+        endRepairIfDone()
         node.trimTail()
     }
 
@@ -73,7 +76,7 @@ extension Replica {
                 replicator.becameDurable(token, &node)
             case .entries(let request, let entries): logRead(request, entries: entries)
             case .entriesGone(let request): logRead(request, entries: [])
-            case .damaged(let error): node.effects.append(.repairing(error))
+            case .damaged(let error): node.beginRepair(error)
             case .diskSpaceChanged:
                 diskSpace.spaceChanged(&node)
                 if !node.log.isDiskFull { snapshots.diskSpaceReturned() }

@@ -54,7 +54,10 @@ public struct Replica: ~Copyable {
     var staleDirectoryCheck: StaleDirectoryCheck
     var replicator: Replicator
     var snapshots: SnapshotManager
-    var erasure: Erasure = Erasure()
+    var erasure: Erasure
+    var records: RecordWriter = RecordWriter()
+    /// The small files that a start reads. They do not change while the member runs.
+    private(set) var fixedRecords: [NeededFile]
     private var retention = ChangeRetention()
 
     /// It never changes. With a `let`, Swift 6.2 rejects the mutating call in the initializer.
@@ -111,11 +114,11 @@ public struct Replica: ~Copyable {
                 ? core.configuration.members.filter { $0 != recovered.identity.memberID } : [],
             deadline: now + settings.raft.electionTimeoutMicroseconds)
         snapshots = SnapshotManager(recovered, mark: core.snapshot)
-        let hasUnfinishedErasure: Bool = recovered.hasUnfinishedErasure
+        fixedRecords = recovered.fixedRecords
         var node = NodeState(
             recovered: recovered, settings: settings, boot: boot, core: core, random: random,
             now: now)
-        if hasUnfinishedErasure { node.log.condemnEarlierRecords() }
+        erasure = Erasure(recovered.purges, &node)
         watches = WatchManager(node)
         self.node = node
         replayLog()
@@ -194,11 +197,14 @@ public struct Replica: ~Copyable {
         case .peerProcessGone(let peer):
             peerProcessGone(peer)
         case .diskCompleted(let completion):
-            if completion.operation < SnapshotRemover.operationBase {
+            if completion.operation < RecordWriter.operation {
                 node.log.completed(completion)
+            } else if completion.operation == RecordWriter.operation {
+                records.completed(completion, node)
             } else {
                 snapshots.remover.completed(completion, node)
             }
+        case .fileDamaged(let damage): repair(damage)
         case .snapshotWritten(let outcome):
             snapshots.snapshotWritten(outcome, &node)
         case .snapshotSent(let peer, let term, let delivery):

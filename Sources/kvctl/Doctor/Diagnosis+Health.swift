@@ -27,7 +27,34 @@ extension Diagnosis {
     ) -> Finding {
         switch problem {
         case .dataDirectoryMissing: missingDirectory(of: member, response)
+        case .dataDirectoryUnwritable:
+            Finding(
+                check: .disks, verdict: .wrong, member: member.name, text: text,
+                remedies: [
+                    Remedy(
+                        "sudo ls -ld \(Self.directory(response)); findmnt --target \(Self.directory(response))",
+                        on: member.host, if: "shows its owner and mode, and whether it is read-only"
+                    )
+                ])
+        case .filesDamaged:
+            Finding(
+                check: .disks, verdict: .wrong, member: member.name,
+                text: "\(text); do not stop it",
+                remedies: [
+                    Remedy("kvctl doctor --watch", if: "until it has finished"),
+                    Remedy("kvctl snapshot save backup.snap", if: "if it does not finish"),
+                    control(member).remedy(.showLog),
+                ])
+        case .diskFull:
+            Finding(
+                check: .disks, verdict: .wrong, member: member.name, text: text,
+                remedies: [largeFiles(of: member, response)])
         case .diskStalled: stalledDisk(of: member)
+        case .auditLogUnwritable:
+            Finding(
+                check: .disks, verdict: .wrong, member: member.name,
+                text: "\(text); once that is corrected, the next audited change ends this report",
+                remedies: [control(member).remedy(.showLog)])
         case .behind: lag(of: member, response)
         case .peerCertificate: badCertificate(of: member, expiry(response, within: 0) ?? text)
         case .peerUnreachable:
@@ -43,8 +70,11 @@ extension Diagnosis {
 
     private func lag(of member: MemberState, _ response: MemberResponse) -> Finding {
         let behind: String = "is behind its cluster, and sends its clients elsewhere"
-        // `disks` has the remedies for these, and a restart would lose a deleted directory.
-        guard !response.report.isDiskStalled, !response.report.isDataDirectoryMissing else {
+        let report: MemberDetails = response.report
+        // `disks` has the remedies for these, and a restart would lose deleted or damaged files.
+        guard !report.isDiskStalled, !report.isDataDirectoryMissing, !report.isRepairing,
+            !report.isDiskFull
+        else {
             return Finding(
                 check: .progress, verdict: .wrong, member: member.name,
                 text: "\(behind); see its disk")
@@ -57,6 +87,16 @@ extension Diagnosis {
             ])
     }
 
+    private static func directory(_ response: MemberResponse) -> String {
+        (response.report.dataDirectory ?? ".").shellQuoted
+    }
+
+    func largeFiles(of member: MemberState, _ response: MemberResponse) -> Remedy {
+        Remedy(
+            "sudo du -xh \"$(stat -c %m \(Self.directory(response)))\" | sort -h | tail -n 20",
+            on: member.host, if: "lists large files; do not remove Martlet's")
+    }
+
     /// The process may hold the only copy of the data, so it is saved before anything stops it.
     private func missingDirectory(of member: MemberState, _ response: MemberResponse) -> Finding {
         let intact: Int = responding.count {
@@ -67,7 +107,7 @@ extension Diagnosis {
         return Finding(
             check: .disks, verdict: .wrong, member: member.name,
             text:
-                "its data directory\(path), or a file in it, was deleted or moved; its data is lost when it stops",
+                "its data directory\(path) was deleted or moved; its data is lost when it stops",
             remedies: [
                 Remedy("kvctl snapshot save backup.snap", if: "first, while it still runs"),
                 hasMajority

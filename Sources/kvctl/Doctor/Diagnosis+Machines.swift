@@ -104,7 +104,6 @@ extension Diagnosis {
             }
             let needed: UInt64 = Self.neededFreeBytes(response)
             if let free = response.report.freeDiskBytes, free < needed {
-                let directory = (response.report.dataDirectory ?? ".").shellQuoted
                 wrong.append(
                     Finding(
                         check: .disks, verdict: .wrong, member: member.name,
@@ -112,12 +111,7 @@ extension Diagnosis {
                             has \(Printer.size(Int64(clamping: free))) of free disk space, but may need \
                             \(Printer.size(Int64(clamping: needed))) for its log and snapshots
                             """,
-                        remedies: [
-                            Remedy(
-                                "sudo du -xh \"$(stat -c %m \(directory))\" | sort -h | tail -n 20",
-                                on: member.host, if: "lists large files; do not remove Martlet's"
-                            )
-                        ]))
+                        remedies: [largeFiles(of: member, response)]))
             }
         }
         let silent = responding.filter { $0.response.report.freeDiskBytes == nil }.map(\.state)

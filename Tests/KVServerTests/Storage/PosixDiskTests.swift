@@ -64,9 +64,9 @@ struct PosixDiskTests {
     }
 
     @Test("a file that is deleted between two writes is not recreated", arguments: [false, true])
-    func deleted(writesDirectly: Bool) throws {
+    func deleted(bypassesCache: Bool) throws {
         try withDirectory { directory in
-            var disk = PosixDisk(directory: directory, writesDirectly: writesDirectly)
+            var disk = PosixDisk(directory: directory, bypassesCache: bypassesCache)
             let block = [UInt8](repeating: 7, count: 4_096)
             try disk.write("a.tmp", offset: 0, bytes: block)
             try FileManager.default.removeItem(atPath: directory + "/a.tmp")
@@ -80,7 +80,7 @@ struct PosixDiskTests {
     @Test("asynchronous writes use a descriptor that makes them durable")
     func durableDescriptor() throws {
         try withDirectory { directory in
-            var disk = PosixDisk(directory: directory, writesDirectly: true)
+            var disk = PosixDisk(directory: directory, bypassesCache: true)
             defer { disk.closeAll() }
             // No device takes this directly.
             try disk.write("log", offset: 0, bytes: [1, 2, 3])

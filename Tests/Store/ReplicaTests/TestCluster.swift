@@ -37,6 +37,8 @@ final class TestCluster {
         var tooOld: [MemberID] = []
         /// The damage that the member has found while it ran.
         var repairs: [LogError] = []
+        /// The snapshots that the member has begun to write.
+        var snapshotCount = 0
 
         init(identity: DirectoryIdentity) { self.identity = identity }
 
@@ -240,6 +242,7 @@ final class TestCluster {
             watchMessages[stream, default: []].append(message.bytes)
         case .watchFailed(let stream, let error): watchErrors[stream] = error
         case .writeSnapshot(let job):
+            node.snapshotCount += 1
             schedule(.snapshot(node: position, boot: node.boot, job), at: now + 3_000)
         case .runStoreJob(let job):
             schedule(.job(node: position, boot: node.boot, job), at: now + jobMicroseconds)
@@ -253,6 +256,7 @@ final class TestCluster {
         // A cancelled transfer goes on, as if its last bytes were on their way.
         case .cancelSnapshot: cancelledStreamCount += 1
         case .repairing(let error): node.repairs.append(error)
+        case .repaired: break
         case .revalidate(let request):
             schedule(.event(node: position, boot: node.boot, .requests([request])), at: now)
         case .validate(let request):

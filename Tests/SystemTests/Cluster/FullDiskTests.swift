@@ -70,6 +70,26 @@ struct FullDiskTests {
         await client.connection.close()
     }
 
+    @Test("a read-only data directory fails the health check until it is writable again")
+    func readOnly() async throws {
+        let cluster = try ProcessCluster(size: 1)
+        let directory = cluster.dataDirectory(0)
+        defer { cluster.kill9(0) }
+        try await cluster.startAllAndWait()
+        // The member would stop if it still had to prepare its next segment.
+        try await eventually("the second segment") {
+            let segment = FileManager.default.contents(atPath: directory + "/log-0000000000000002")
+            return segment?.starts(with: "MARTLOG".utf8) == true
+        }
+        try #require(try run("mount", ["--bind", "-o", "ro", directory, directory]).code == 0)
+        defer { _ = try? run("umount", ["--lazy", directory]) }
+        try await eventually("the problem") {
+            try cluster.control("endpoint", "health").errors.contains("Read-only file system")
+        }
+        try #require(try run("umount", [directory]).code == 0)
+        try await eventually("its end") { try cluster.control("endpoint", "health").code == 0 }
+    }
+
     @Test("a full disk leaves only complete lines in the audit file")
     func auditLines() throws {
         let cluster = try ProcessCluster(size: 1)
@@ -116,6 +136,8 @@ struct FullDiskTests {
         let health = "http://\(cluster.endpoints)/health"
         #expect(try run("curl", ["-s", health]).output.contains("ALARM NOSPACE"))
         #expect(try run("curl", ["-sf", health + "?exclude=NOSPACE"]).code == 0)
+        let gate = try cluster.control("endpoint", "health")
+        #expect(gate.code == 1 && gate.errors.contains("disk is full"), "\(gate.errors)")
         disk.fill()
         let backup = cluster.directory.appendingPathComponent("backup").path
         for command in ["save", "status"] {

@@ -87,7 +87,7 @@ struct ReplicaDriver: ~Copyable {
                 handle(.snapshotSent(to: to, term: term, .failed("there is no peer")))
             case .leaderChanged, .membersChanged, .diskSpaceChanged, .peerTooOld, .compacting,
                 .corruptionAlarmChanged, .audit, .revalidate, .validate, .diskStalled,
-                .behindChanged, .cancelSnapshot, .repairing,
+                .behindChanged, .cancelSnapshot, .repairing, .repaired,
                 .transferringToPreferred:
                 break
             case .stop(let reason): failure = failure ?? reason

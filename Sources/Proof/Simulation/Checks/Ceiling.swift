@@ -26,7 +26,7 @@ extension Exemption {
             .timeForLargeResponse, .timeForDelayedFrames, .timeForQuotaRetries,
             .timeForLaggingWatch:
             5
-        case .splitWithJoiners: 15
+        case .splitWithJoiners, .transferOutrunByWrites: 15
         case .roundTripOfFirstVersion: 20
         case .commitUnderEarlierConfiguration, .earlyExpiryWithClockJumps: 25
         case .failoverWithClockJumps, .restorationWithCorruption: 40

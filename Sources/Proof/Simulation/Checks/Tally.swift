@@ -11,7 +11,7 @@ public enum Check: Int, CaseIterable, Sendable {
     case quorumDurability, durableIndexAccuracy, logPrefixValidity, syncedDataDurability, powerProbe
     case staleDirectoryExclusion, stateAgreement, timestampMonotonicity, snapshotRoundTrip
     case applyProgress, overtakenFork, membershipWhileApplyLags, silenceAfterRestart, corruptHeader
-    case damagedFile, repairedFiles, singleSnapshot, singleTransfer
+    case damagedFile, repairedFiles, singleSnapshot, singleTransfer, boundedTransfers, erasure
     // Responses.
     case writes, reads, rejections, permissions, denials, leaseExpiry, leaseKeys, watchResponses
     case watchCompleteness, orderSearch, purges, extensionPermissions, cancellation, backups
@@ -47,7 +47,7 @@ public enum Exemption: Int, CaseIterable, Sendable {
     case restorationWithCorruption, splitOfDifferentSources, splitWithoutWaiting
     case splitWithJoiners, splitWithAssumedWrites, timeForLargeResponse
     case lockKeyInDoubt, lockKeyPossiblyGranted, readUnderEarlierConfiguration, timeForDelayedFrames
-    case timeForQuotaRetries, timeForLaggingWatch
+    case timeForQuotaRetries, timeForLaggingWatch, transferOutrunByWrites
 
     /// Returns the condition, and counts the exemption if it holds.
     @discardableResult

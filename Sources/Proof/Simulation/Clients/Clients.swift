@@ -39,6 +39,15 @@ struct Clients {
         case committed(denial: EtcdError?)
     }
     var purges: [RequestID: Purge] = [:]
+    /// A purge's entry, and the store's revision at it.
+    struct PurgeEntry {
+        let index: LogIndex
+        let revision: Int64
+        let body: ArraySlice<UInt8>
+    }
+    var purgeEntries: [RequestID: PurgeEntry] = [:]
+    /// The purges that clients have seen succeed.
+    var succeededPurges: [PurgeEntry] = []
     struct ExtensionRead {
         let kind: ExtensionRequest
         let caller: Principal?

@@ -28,6 +28,7 @@ enum FaultKind: CaseIterable {
     case backup
     case brokenForward
     case forbiddenRequest
+    case rot
 }
 
 /// Draws the times of faults.
@@ -67,6 +68,7 @@ struct Faults {
         case .filling, .cleanUp: mean = scenario.disk.fillsEveryMicroseconds
         case .upgrade: mean = scenario.machine.upgradeEveryMicroseconds
         case .purge: mean = scenario.work.purgeEveryMicroseconds
+        case .rot: mean = scenario.disk.rotsEveryMicroseconds
         case .hungDisk: mean = scenario.disk.hangsEveryMicroseconds
         case .memoryPressure: mean = scenario.work.pressureEveryMicroseconds
         }
@@ -109,6 +111,7 @@ extension SimulationRun {
         case .cleanUp: deleteTemporaryFiles()
         case .upgrade: changeRelease()
         case .hungDisk: hangDisk()
+        case .rot: rotFiles()
         case .purge: purgeHistory()
         case .extensionRead: readExtension()
         case .forbiddenRequest: sendForbiddenRequest()

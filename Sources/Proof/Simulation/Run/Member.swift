@@ -22,6 +22,14 @@ final class Member {
         /// The last transfer that has connected to it.
         weak var incomingTransfer: SnapshotTransfer?
 
+        var boundedTransfers: BoundedTransfers = BoundedTransfers()
+
+        var scrubPass: ScrubPass?
+        /// Whether its files have been damaged since a restart was last tried.
+        var awaitsRestart: Bool = false
+        /// The last purge that `checkErasure` has seen it erase.
+        var erasedPurge: LogIndex = 0
+
         var isMemoryFull: Bool = false
         var pausedClients: Set<ClientID> = []
         var lastSnapshotReceived: Microseconds = 0

@@ -7,15 +7,18 @@ extension Scenario {
         case lostForwards, failedTransfers, splitStateChecks, resyncs, roleChanges, watchCatchUp
         case membershipDuringApply, removalOfLeader, resetsOfStalledLog
         case slowTransfers, damagedFiles, overtakenSnapshots
+        case rottenFiles, rottenFilesOfSoleMember, compactionsDuringTransfers
 
-        /// About one seed in four has a focus. None of them is steady, single-key or has many keys.
+        /// About one seed in three has a focus. None of them is steady, single-key or has many keys.
         init?(seed: UInt64) {
             if seed % 20 == 3 {
                 self = seed % 40 == 3 ? .slowTransfers : .damagedFiles
             } else if seed % 40 == 18 {
                 self = .overtakenSnapshots
+            } else if seed % 20 == 8 {
+                self = Self.allCases[Self.allCases.count - 1 - Int(seed / 20 % 3)]
             } else if seed % 5 == 2 {
-                let others: [Focus] = Self.allCases.dropLast(3)
+                let others: [Focus] = Self.allCases.dropLast(6)
                 self = others[Int(seed / 5 % UInt64(others.count))]
             } else {
                 return nil
@@ -111,6 +114,23 @@ extension Scenario {
             settings.snapshotChunkSizes.readBytes = 200
             disk.damagePermille = 300
             disk.probePermille = 0
+        case .rottenFiles, .rottenFilesOfSoleMember:
+            // A member restarts only after it has repaired its files.
+            leaveFollowersBehind()
+            if focus == .rottenFilesOfSoleMember { members = 1 }
+            settings.retainedEntries = 20
+            settings.snapshotEntries = 150
+            disk.rotsEveryMicroseconds = 700_000
+            disk.probePermille = 0
+        case .compactionsDuringTransfers:
+            // Several physical compactions fall into each transfer.
+            leaveFollowersBehind()
+            settings.snapshotEntries = 10
+            settings.snapshotLogBytes = 128 << 20
+            network.faultEveryMicroseconds = 5_000_000
+            network.snapshotMicroseconds = 600_000...1_200_000
+            work.weights.compact = 40
+            work.purgeEveryMicroseconds = 0
         }
     }
 

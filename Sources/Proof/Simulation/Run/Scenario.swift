@@ -110,6 +110,10 @@ public struct Scenario: Sendable {
         public var corruptsSectors = false
         /// The number of reads per thousand whose file is damaged first, while its member runs.
         var damagePermille: UInt64 = 0
+        /// Mean time until files of a running member are damaged, unread; 0 for never.
+        var rotsEveryMicroseconds: Microseconds = 0
+        /// Whether anything damages the files of running members.
+        var damagesFiles: Bool { damagePermille > 0 || rotsEveryMicroseconds > 0 }
         /// The unit that a power failure garbles, or nil for the one that the log is told.
         var physicalSectorBytes: Int?
     }

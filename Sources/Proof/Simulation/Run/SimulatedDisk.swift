@@ -28,6 +28,8 @@ struct SimulatedDisk: Disk {
     private var durableNames: [String: Int] = [:]
     /// The directory changes since the last directory sync, in order.
     private var unsyncedNames: [NameChange] = []
+    /// The deleted files that the process still writes through an open descriptor.
+    private var unlinked: Set<String> = []
     private var nextFile = 0
     private var random: RandomStream
 
@@ -152,6 +154,10 @@ struct SimulatedDisk: Disk {
     mutating func write(_ file: String, offset: Int, bytes: [UInt8]) throws(DiskError) {
         try call("write", file)
         if names[file] == nil {
+            if unlinked.contains(file) { return }
+            guard offset == 0 else {
+                throw DiskError(kind: .missing, call: "open", file: file, reason: "no such file")
+            }
             nextFile += 1
             files[nextFile] = File()
             link(file, nextFile)
@@ -191,6 +197,7 @@ struct SimulatedDisk: Disk {
 
     mutating func sync(_ file: String) throws(DiskError) {
         guard let id = names[file] else {
+            if unlinked.contains(file) { return }
             throw DiskError(kind: .missing, call: "sync", file: file, reason: "no such file")
         }
         do throws(DiskError) {
@@ -223,6 +230,7 @@ struct SimulatedDisk: Disk {
 
     mutating func remove(_ file: String) throws(DiskError) {
         try call("remove", file)
+        unlinked.remove(file)
         guard names.removeValue(forKey: file) != nil else { return }
         unsyncedNames.append(.unlink(file))
         try checkPower("remove", file)
@@ -302,11 +310,14 @@ struct SimulatedDisk: Disk {
     }
 
     /// Damages a file as another process would.
-    mutating func damage(_ file: String, _ damage: Damage) {
+    ///
+    /// - Parameter isOpen: Whether the process is writing it.
+    mutating func damage(_ file: String, _ damage: Damage, isOpen: Bool = false) {
         guard let id = names[file] else { return }
         let size: Int = files[id]!.bytes.count
         switch damage {
         case .deleted:
+            if isOpen { unlinked.insert(file) }
             names[file] = nil
             unsyncedNames.append(.unlink(file))
         case .emptied: files[id]!.bytes = []

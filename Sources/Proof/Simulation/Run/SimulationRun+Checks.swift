@@ -37,7 +37,7 @@ extension SimulationRun {
                     try checkUpgraded(replica.configuration.members, rules)
                 }
                 if envelope.kind == .auth { clients.lastAuthIndex = position.index }
-                if envelope.kind == .purge { try purgeCommitted(envelope) }
+                if envelope.kind == .purge { try purgeCommitted(envelope, at: position.index) }
                 if envelope.kind == .leaseCheckpoint {
                     injectTargetedFaults(at: .checkpointsLeases, on: leadingMember)
                 }

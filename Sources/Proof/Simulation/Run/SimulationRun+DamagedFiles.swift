@@ -44,8 +44,8 @@ extension SimulationRun {
 
     // MARK: - A running member
 
-    // Each of these damages a file just before the member reads it. Other damage stays unnoticed
-    // until the next start.
+    // Each of these damages a file just before the member reads it. For other damage, see
+    // `rotFiles`.
 
     func damageSegment(readBy operation: DiskOperation, of member: Member) {
         guard case .read(let file, _, _) = operation.steps.first else { return }
@@ -68,13 +68,13 @@ extension SimulationRun {
             faults.random.chance(scenario.disk.damagePermille), let kind = faults.random.pick(kinds)
         else { return }
         log("n\(member.id)'s \(file) is \(kind)")
-        member.disk.damage(file, kind)
+        member.disk.damage(file, kind, isOpen: file == member.lastBatch.file)
     }
 
     func repairs(_ error: LogError, of member: Member) {
         log("n\(member.id) repairs its directory: \(error.cause)")
         // A leader's snapshot can replace a file of corrupt state while it is read.
-        guard scenario.disk.damagePermille == 0, !member.isDamaged, !member.wasCorrupt else {
+        guard !scenario.disk.damagesFiles, !member.isDamaged, !member.wasCorrupt else {
             return
         }
         report("NoFalseAlarms", "\(member.id) repairs an intact directory: \(error.cause)")
@@ -96,7 +96,10 @@ extension SimulationRun {
             guard others.isEmpty else {
                 return report("SingleSnapshot", "\(member.id) keeps \(others) beside \(needed[0])")
             }
-            if scenario.disk.damagePermille > 0 {
+            if process.replica.isRepairing {
+                return report("RepairedFiles", "\(member.id) has not finished its repair")
+            }
+            if scenario.disk.damagesFiles {
                 Check.repairedFiles.decided()
                 probePower(of: member)
             }

@@ -72,6 +72,9 @@ extension SimulationRun {
                 member.disk.failsAtCall = member.disk.callCount + 1
             }
             let completion = single.perform(on: &member.disk)
+            if case .failure(let error) = completion.result, error.kind == .missing {
+                return completion
+            }
             if let batch { noteWritten(batch, of: member) }
             if batch != nil, case .write(let file, let offset, let bytes) = step {
                 if file != member.lastBatch.file {

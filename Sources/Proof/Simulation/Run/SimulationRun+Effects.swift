@@ -70,6 +70,7 @@ extension SimulationRun {
             sendSnapshot(file, term: term, from: member, to: members[Int(peer) - 1])
         case .cancelSnapshot(let peer): member.process?.transfers[peer] = nil
         case .repairing(let error): repairs(error, of: member)
+        case .repaired: log("n\(member.id) has repaired its directory")
         case .peerTooOld(let peer):
             log("n\(member.id) reports that n\(peer) needs an upgrade")
             if phase == .faults { upgrade(members[Int(peer) - 1]) }

@@ -2,6 +2,7 @@ import EtcdMessages
 import EtcdWire
 import Foundation
 import KVCore
+import MartletDurableLog
 import MartletRaftCore
 import MartletReplica
 
@@ -92,13 +93,35 @@ extension SimulationRun {
         return ClientRequest(id: id, kind: .extensionRequest(.purge), body: body, principal: caller)
     }
 
-    func purgeCommitted(_ envelope: Envelope) throws(Violation) {
+    func purgeCommitted(_ envelope: Envelope, at index: LogIndex) throws(Violation) {
         guard let id = SimulatedRequest.id(inBody: envelope.body) else { return }
         guard clients.purges[id] == .sent else {
             throw Violation("Purges", "request \(id) committed twice")
         }
         clients.purges[id] = .committed(
             denial: clients.oracle.model.users.denial(of: [.root], by: envelope.caller))
+        clients.purgeEntries[id] = Clients.PurgeEntry(
+            index: index, revision: clients.oracle.model.revision, body: envelope.body)
+    }
+
+    /// Checks the newest purge that a member claims to have erased. A compaction must have reached it,
+    /// and no file may have its entry, which is newer than any of its values.
+    func checkErasure(of member: Member) {
+        guard let process = member.process, member.isTrustworthy, !member.wasCorrupt else { return }
+        let claim: MemberDetails.Erasure = process.replica.erasureProgress
+        guard
+            let purge = clients.succeededPurges.last(where: {
+                $0.index <= claim.appliedIndex && $0.revision <= claim.revision
+            }), purge.index != process.erasedPurge
+        else { return }
+        process.erasedPurge = purge.index
+        Check.erasure.decided()
+        let keeping: [String] = ((try? member.disk.list()) ?? []).filter { file in
+            SnapshotName.index(file).map { $0 < purge.index }
+                ?? ((try? member.disk.contents(of: file))?.firstRange(of: purge.body) != nil)
+        }
+        guard !keeping.isEmpty || clients.oracle.model.compacted < purge.revision else { return }
+        report("Erasure", "\(member.id) has not erased the purge at \(purge.index): \(keeping)")
     }
 
     func checkPurge(_ request: RequestID, _ result: Result<[UInt8], RequestFailure>)
@@ -112,7 +135,8 @@ extension SimulationRun {
         case .failure(let failure)
         where failure.error.isAuthError && state == .committed(denial: nil):
             throw Violation("Purges", "root's request \(request) was denied")
-        case .success, .failure: break
+        case .success: clients.succeededPurges += [clients.purgeEntries[request]].compactMap { $0 }
+        case .failure: break
         }
     }
 }

@@ -102,6 +102,7 @@ extension SimulationRun {
         log("n\(member.id) starts with \(count) entries\(torn)")
         deliver(wallClock(of: member), to: member)
         deliver(.start, to: member)
+        scheduleFileCheck(of: member)
         for peer in members where peer !== member {
             // Connect within less than an election timeout on the fastest clock.
             let pause = faults.random.chance(500) ? 0 : faults.random.draw(UInt64(0)...50_000)

@@ -51,6 +51,7 @@ extension SimulationRun {
             return report(
                 "SingleTransfer", "\(sender.id) sends \(receiver.id) two snapshots at once")
         }
+        checkTransferCount(file, term: term, from: process, to: receiver.id)
         let transfer = SnapshotTransfer(
             file, term: term, from: sender, to: receiver,
             pieceBytes: scenario.settings.snapshotChunkSizes.readBytes)
@@ -59,6 +60,34 @@ extension SimulationRun {
         let duration: Microseconds = random.draw(profile.snapshotMicroseconds)
         schedule(.transferBegins(transfer), in: duration / 16)
         schedule(.transferEnds(transfer), in: duration)
+    }
+
+    private func checkTransferCount(
+        _ file: String, term: Term, from leader: Member.Process, to peer: MemberID
+    ) {
+        // Freeing a full disk, or replacing a damaged file, matters more than a peer's entries.
+        guard scenario.disk.fillsEveryMicroseconds == 0, scenario.disk.failuresPerMillion == 0,
+            !scenario.disk.damagesFiles, let index = SnapshotName.index(file)
+        else { return }
+        var isWasted: Bool = false
+        if let last = leader.boundedTransfers.delivered(to: peer, term: term),
+            leader.replica.position(at: last) == nil,
+            leader.replica.peerMatches.contains(where: { $0.member == peer && $0.match <= last })
+        {
+            isWasted = !Exemption.transferOutrunByWrites.applies(
+                if: maxLogBytes(after: last) / 2 > scenario.settings.snapshotLogBytes)
+        }
+        guarded { () throws(Violation) in
+            try leader.boundedTransfers.began(
+                index, to: peer, term: term, isLastWasted: isWasted, purges: clients.purges.count)
+        }
+    }
+
+    /// The disk space of the entries after an index, if each has a batch of its own.
+    private func maxLogBytes(after index: LogIndex) -> Int {
+        let padding: Int = 2 * scenario.settings.log.sectorByteCount
+        return writtenEntries.dropFirst(Int(index - scenario.genesis.position.index)).joined()
+            .reduce(0) { $0 + $1.bytes.count + padding }
     }
 
     /// Connects to the receiver, which ends the transfer that it was receiving.
@@ -99,6 +128,7 @@ extension SimulationRun {
                 if receive(arrival, at: to), arrival == snapshot { delivery = .delivered }
             }
         }
+        if delivery == .delivered { from.process?.boundedTransfers.arrived(at: to.id) }
         deliver(.snapshotSent(to: to.id, term: snapshot.term, delivery), to: from)
     }
 

@@ -140,6 +140,7 @@ public final class SimulationRun {
         awaitDelayedFrames()
         awaitQuotaRetries()
         checkRecovery()
+        finishScrubbing()
         beginQuiescence()
         runUntilQuiet()
         checkConvergence()

@@ -1,28 +1,121 @@
-import EtcdWire
 import KVCore
+import MartletByteCoding
+import MartletDurableLog
+import MartletRaftCore
 
 /// Decides when a member replaces all its files, so that none keeps a purged value.
 ///
-/// The member condemns its log. That brings about a snapshot, which has no compacted values, and the
-/// removal of the earlier segments and snapshots.
+/// A purged value stays in the revision history until a compaction reaches the purge. The member then
+/// condemns its log. That brings about a snapshot, which has no compacted values, and the removal of
+/// the earlier segments and snapshots. It also discards the entries that a lagging peer needs, so
+/// nothing but a purge causes it.
 ///
-/// It does so at the first compaction that reaches a purge. A snapshot does not record that purge, so
-/// a restart can forget it. The compaction that kvctl advises is therefore a physical one, which
-/// always has this effect. A member that skips entries by installing a snapshot condemns its log too.
-struct Erasure {
-    /// The revision of the last purge that no compaction has reached.
-    private var purgedRevision: Int64?
+/// A snapshot does not show which purges it covers. `PurgeRecord` does that for the member's own.
+/// For any other, such as a leader's, the member assumes a purge at the snapshot's revision.
+struct Erasure: ~Copyable {
+    /// The revisions of the purges whose erasure has not begun.
+    private var pending: Set<Int64> = []
+    /// The compacted revision when the erasure in progress began.
+    private var running: Int64?
+    /// See `erasedRevision`; nil if no purge is left.
+    private var erased: Int64?
+    /// The index of the newest `PurgeRecord`, or nil if the purges have changed since.
+    private var recordedIndex: LogIndex?
 
-    static func isRequested(by envelope: Envelope) -> Bool {
-        envelope.kind == .compact
-            && (try? CompactionRequest(decoding: envelope.body))?.physical == true
+    /// Call it before the log is replayed.
+    init(_ record: PurgeRecord?, _ node: inout NodeState) {
+        let index: LogIndex = record?.index ?? 0
+        recordedIndex = index
+        pending = Set(record?.revisions ?? [])
+        beginIfReached(&node)
+        // A restore leaves neither revisions nor entries from before its snapshot.
+        let holdsEarlierData: Bool =
+            node.store.compactedRevision < node.store.revision
+            || node.core.firstIndex <= node.store.appliedIndex
+        if index < node.store.appliedIndex, holdsEarlierData { pending.insert(node.store.revision) }
+        if running != nil || !pending.isEmpty { erased = 0 }
     }
 
-    /// Call it after a purge or a compaction, also one whose revision was compacted already.
-    mutating func review(after envelope: Envelope, _ node: inout NodeState) {
-        if envelope.kind == .purge { purgedRevision = node.store.revision }
-        let hasReachedPurge: Bool = node.store.compactedRevision >= purgedRevision ?? .max
-        if hasReachedPurge { purgedRevision = nil }
-        if hasReachedPurge || Self.isRequested(by: envelope) { node.log.condemnEarlierRecords() }
+    /// The files hold no value that an applied purge at or before this revision has removed.
+    func erasedRevision(_ node: borrowing NodeState) -> Int64 { erased ?? node.store.revision }
+
+    mutating func purgeApplied(_ node: inout NodeState) {
+        pending.insert(node.store.revision)
+        erased = min(erased ?? .max, node.store.revision - 1)
+        recordedIndex = nil
+        beginIfReached(&node)
+    }
+
+    /// Call it before the log records the reset. The skipped entries may have purged any value in the
+    /// earlier files, or in the snapshot's revision history.
+    mutating func snapshotInstalled(_ node: inout NodeState) {
+        pending.insert(node.store.revision)
+        erased = 0
+        begin(&node)
+    }
+
+    /// Call it after a compaction. Purges that arrive during an erasure share the next one.
+    mutating func beginIfReached(_ node: inout NodeState) {
+        let compacted: Int64 = node.store.compactedRevision
+        if running == nil, pending.contains(where: { $0 <= compacted }) { begin(&node) }
+    }
+
+    private mutating func begin(_ node: inout NodeState) {
+        let compacted: Int64 = node.store.compactedRevision
+        pending = pending.filter { $0 > compacted }
+        running = compacted
+        recordedIndex = nil
+        node.log.condemnEarlierRecords()
+    }
+
+    /// Ends the erasure once the earlier files are gone, and keeps the record current.
+    mutating func review(
+        _ node: inout NodeState, _ snapshots: borrowing SnapshotManager,
+        _ records: inout RecordWriter
+    ) {
+        if let compacted = running, !snapshots.isReplacingFiles(node), !snapshots.usesOlderFile {
+            running = nil
+            erased = pending.min().map { min(compacted, $0 - 1) }
+            recordedIndex = nil
+            beginIfReached(&node)
+        }
+        if let recordedIndex, recordedIndex >= snapshots.newestIndex { return }
+        recordedIndex = node.store.appliedIndex
+        let record = PurgeRecord(
+            directory: node.identity.directoryID, index: node.store.appliedIndex,
+            revisions: (pending + [running].compactMap { $0 }).sorted())
+        records.write(record.encoded(), to: PurgeRecord.file)
+    }
+}
+
+/// The file `purges`: the purges up to a log index that may still have values in the directory.
+///
+/// It needs no order among other writes. If it is older than the snapshot, damaged or missing, the
+/// member only erases once more than it has to.
+///
+/// Body, little-endian: directory ID 2 × u64, index u64, count u32, revisions × i64.
+struct PurgeRecord: Sendable {
+    /// The file may outlive the other files of the directory, but must not apply to their successors.
+    let directory: DirectoryID
+    let index: LogIndex
+    let revisions: [Int64]
+}
+
+extension PurgeRecord: SealedRecord {
+    static let file: String = "purges"
+    static let magic: [UInt8] = Array("MARTPRG\n".utf8)
+
+    init(from reader: inout ByteReader) throws(MalformedBytes) {
+        directory = DirectoryID(high: try reader.integer(), low: try reader.integer())
+        index = try reader.integer()
+        revisions = try reader.list(elementBytes: 8) { reader throws(MalformedBytes) in
+            try reader.integer(Int64.self)
+        }
+    }
+
+    func appendBody(to bytes: inout [UInt8]) {
+        for number in [directory.high, directory.low, index] { bytes.append(littleEndian: number) }
+        bytes.append(littleEndian: UInt32(revisions.count))
+        for revision in revisions { bytes.append(littleEndian: revision) }
     }
 }

@@ -47,11 +47,7 @@ struct Replicator: ~Copyable {
     ) {
         lastLogActivity = node.now
         if let truncation = persist.truncation { node.tail.truncate(to: truncation) }
-        if let reset = persist.reset {
-            node.tail.reset(firstIndex: reset.position.index + 1)
-            // The entries that this member skips may have purged a value; see `Erasure`.
-            node.log.condemnEarlierRecords()
-        }
+        if let reset = persist.reset { node.tail.reset(firstIndex: reset.position.index + 1) }
         var append = DurableLog.Append(
             vote: persist.hardState.map { RecordedVote(term: $0.term, vote: $0.vote ?? 0) },
             reset: persist.reset.map { snapshots.base(at: $0.position) },

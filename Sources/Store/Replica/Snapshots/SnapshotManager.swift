@@ -16,7 +16,7 @@ struct SnapshotManager: ~Copyable {
     private var logBytes: Int
     /// The log's `writtenByteCount` when the newest snapshot began, and when the one in progress did.
     private var logPosition: (newest: Int, writing: Int)
-    /// Whether the newest snapshot's file could not be read for a peer.
+    /// Whether the newest snapshot's file is damaged or missing.
     private var isDamaged: Bool = false
     /// The most data that the files are known to hold: the newest snapshot's, or the live data since.
     /// It omits the revision history in the log, which returns after each compaction.
@@ -95,6 +95,35 @@ struct SnapshotManager: ~Copyable {
         while memberships.count > 1, memberships[1].index <= index { memberships.removeFirst() }
     }
 
+    var newestIndex: LogIndex { mark.position.index }
+
+    // MARK: - Replacing files
+
+    /// The newest snapshot, unless there is none or it is being replaced.
+    var neededFile: NeededFile? {
+        guard newestIndex > 0, !isDamaged else { return nil }
+        return NeededFile(
+            name: SnapshotName.file(newestIndex), byteCount: byteCount, content: .snapshot)
+    }
+
+    mutating func replaceNewest() { isDamaged = true }
+
+    /// Whether a condemned segment, or a damaged or obsolete snapshot, may still be on disk.
+    func isReplacingFiles(_ node: borrowing NodeState) -> Bool {
+        isDamaged || !remover.isDone || node.log.isReplacingSegments
+    }
+
+    /// Whether a snapshot before the newest is still being written or sent.
+    var usesOlderFile: Bool {
+        writingIndex ?? .max < newestIndex || transfers.running.contains { $0.index < newestIndex }
+    }
+
+    /// Whether a snapshot is needed to release the condemned segments, and one now would do it.
+    private func coversCondemnedLog(_ node: borrowing NodeState) -> Bool {
+        guard let last = node.log.lastCondemnedEntry else { return false }
+        return last > newestIndex && last <= node.store.appliedIndex && !node.log.isLeavingSegment
+    }
+
     // MARK: - Writing
 
     mutating func noteLogged(byteCount: Int) { logBytes += byteCount }
@@ -144,8 +173,7 @@ struct SnapshotManager: ~Copyable {
         // resync.
         guard entries > 0 || isDamaged, !corruption.isAlarmed || !requested.isEmpty,
             hasEnoughLog(node) || hasEnoughEntries(node) || hasShrunk(node) || isDamaged
-                || (node.log.lastCondemnedEntry ?? 0 > mark.position.index
-                    && !node.log.isLeavingSegment)
+                || coversCondemnedLog(node)
                 || (node.log.isDiskFull && node.log.hasOlderSegments) || isRequested,
             node.now >= pausedUntil
         else { return }
@@ -178,10 +206,12 @@ struct SnapshotManager: ~Copyable {
         case .failed(_, .disk(let error)) where error.kind == .noSpace:
             node.log.expectGrowth(byteCount: 0)
             backOff(now: node.now)
-        case .failed(_, .disk(let error)) where error.kind != .missing && error.kind != .tooShort:
+        case .failed(_, .disk(let error))
+        where error.kind != .missing && error.kind != .tooShort && !node.isRepairing:
             node.stop(.log(.disk(error)))
         case .failed:
-            // Something has deleted or damaged the temporary file. The log still has every entry.
+            // Something has deleted or damaged the temporary file, and the log still has every entry.
+            // Or only memory has the data, which a stop would lose.
             backOff(now: node.now)
         case .written(let index, let byteCount):
             backoffMicroseconds = Self.initialBackoffMicroseconds
@@ -283,8 +313,8 @@ struct SnapshotManager: ~Copyable {
         if index != mark.position.index {
             remover.review()
         } else if case .damaged(let error) = delivery, !isDamaged {
-            isDamaged = true
-            node.effects.append(.repairing(error))
+            replaceNewest()
+            node.beginRepair(error)
         }
     }
 

@@ -21,6 +21,9 @@ struct SnapshotRemover: ~Copyable {
     /// The single files that are being removed.
     private var removing: [LogIndex] = []
 
+    /// Whether no unnecessary file up to the applied index is left.
+    var isDone: Bool { !isOutdated && sweep == nil }
+
     /// Records that a file may have become unnecessary.
     mutating func review() { isOutdated = true }
 

@@ -13,11 +13,7 @@ public enum SnapshotDelivery: Equatable, Sendable {
 
     /// Creates the result of a transfer that could not read its file.
     public init(_ error: LogError) {
-        if case .disk(let cause) = error, !cause.isLossOfData {
-            self = .failed(error.cause)
-        } else {
-            self = .damaged(error)
-        }
+        self = error.isLossOfData ? .damaged(error) : .failed(error.cause)
     }
 }
 
