@@ -12,7 +12,10 @@ struct CompactionCommand: AsyncParsableCommand {
     @Argument(help: "The oldest revision to keep.")
     var revision: Int64
 
-    @Flag(help: "Also make each member replace its files, so that none keeps a discarded value.")
+    @Flag(
+        help:
+            "Wait until the revisions are discarded, as Martlet always does. To erase a secret, use history purge."
+    )
     var physical = false
 
     @OptionGroup var globals: GlobalOptions
@@ -20,14 +23,8 @@ struct CompactionCommand: AsyncParsableCommand {
     func run() async throws {
         let client = try globals.makeClient()
         let header = try await writing(check: "kvctl get x --rev \(max(revision, 2) - 1)") {
-            () throws(KVClientError) -> Etcd.ResponseHeader in
-            do throws(KVClientError) {
-                return try await client.compact(revision, physical: physical).header
-            } catch {
-                // The members replace their files in this case too, as after a second purge.
-                guard physical, error.matches(.compacted) else { throw error }
-                return try await client.range(.keys(.key([0]))).header
-            }
+            () throws(KVClientError) in
+            try await client.compact(revision, physical: physical).header
         }
         switch globals.writeOut {
         case .simple, .table: Output.write("compacted revision \(revision)\n")

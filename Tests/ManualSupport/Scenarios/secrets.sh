@@ -12,9 +12,7 @@ scenario() {
 
     grep -rq first-password n1
     example purge
-    [ "$(block compact)" = "$(grep -o 'kvctl compaction.*' logs/purge | sed 's/[0-9]\+/REVISION/')" ]
-    example compact "s/REVISION/$(grep -oP 'compaction \K\d+' logs/purge)/"
-    eventually fails grep -rq first-password n1
+    fails grep -rq first-password n1
     has_value /shop/db/password second-password
 
     example backup

@@ -82,8 +82,7 @@ struct UndoTests {
         let purged = try harness.kvctl("--user=root:pw", "history", "purge", "db", "-m", "leak")
         #expect(purged.output == "purged 1 retained value of db\n")
         #expect(purged.errors.contains("the current value") && purged.errors.contains("backups"))
-        let revision = try #require(purged.errors.firstMatch(of: /compaction (\d+)/)).1
-        #expect(try harness.kvctl("--user=root:pw", "compaction", String(revision)).code == 0)
+        #expect(purged.code == 0)
         for member in 0..<3 {
             let history = try harness.cluster.control("--user=root:pw", "history", "db", on: member)
             #expect(history.output.contains("harmless") && !history.output.contains("hunter2"))

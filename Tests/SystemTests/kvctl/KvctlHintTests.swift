@@ -65,7 +65,7 @@ struct KvctlHintTests {
         _ = try harness.kvctl("role", "add", "reader")
         for (command, advice, code) in [
             ("get /shop", "add --prefix", 1), ("get shop/", "add --prefix", 1),
-            ("del /shop/", "add --prefix", 0), ("history purge /shop", "purge each one", 1),
+            ("del /shop/", "add --prefix", 0), ("history purge /shop", "add --prefix", 1),
             ("rules set /shop --exact json --dry-run", "use --dir", 0),
             ("rollout start /shop 1 --to 1%", "use --from", 0),
             ("role grant-permission reader read /shop/", "add --prefix", 0),

@@ -13,6 +13,7 @@ import stat
 import urllib.request
 from pathlib import Path
 
+from harness import HANG_SECONDS
 from harness.gateway import Gateway
 from harness.martlet import Martlet, run_scenario
 from harness.processes import wait_for
@@ -102,12 +103,10 @@ def planted_value(martlet):
     assert reveals(kvctl(martlet, "--user=alice:p get /shop/db/app.yaml"))
 
     kvctl(martlet, f"{ROOT} del /shop/db/app.yaml")
-    for key in "pin", "app.yaml":
-        seen[key] = kvctl(martlet, f"{ROOT} history purge /shop/db/{key}")
-    kvctl(martlet, f"{ROOT} " + re.search(r"compaction \d+ --physical", seen["app.yaml"])[0])
+    seen["purge"] = kvctl(martlet, f"{ROOT} history purge /shop/db/pin /shop/db/app.yaml")
     seen |= {"metrics": metrics(martlet), "member": martlet.log("store"), "reader": martlet.log("reader")}
     assert not {name: text for name, text in seen.items() if reveals(text)}
-    assert wait_for(lambda: not files_with(PLANTED, "store"))
+    assert not files_with(PLANTED, "store")
 
 
 def marks(martlet):
@@ -221,20 +220,26 @@ def modes(martlet):
 
 
 def purge(single):
-    """One member is down during the purge."""
+    """One member is down during the purge, and kvctl has the address of only one."""
     with Martlet(single.programs, members=("a", "b", "c")) as martlet:
         martlet.start_store()
-        for value in PLANTED, "new":
-            kvctl(martlet, f"put /shop/password {value}")
+        martlet.endpoint = martlet.members["a"].url
+        for key in "password", "deleted", "later":
+            for value in PLANTED, "new":
+                kvctl(martlet, f"put /shop/{key} {value}")
+        kvctl(martlet, "del /shop/deleted")
         assert wait_for(lambda: all(files_with(PLANTED, name) for name in "abc"))
+        for mistake, code in ("shop/ --prefix", 1), ("/shop/password /shop", 1), ("'' --prefix", 2):
+            kvctl(martlet, f"history purge {mistake}", code=code)
+        assert "kvctl compaction" in kvctl(martlet, "history purge /shop/later --no-compact")
+        assert reveals(kvctl(martlet, "get /shop/password --rev 2"))
+
         martlet.stop("c")
-        compaction = re.search(r"compaction \d+ --physical", kvctl(martlet, "history purge /shop/password"))[0]
-        # Another compaction has come first.
-        kvctl(martlet, compaction.removesuffix("--physical"))
+        assert re.search(r"- c: it", kvctl(martlet, "history purge /shop/ --prefix --timeout 1s", code=4))
         assert wait_for(lambda: not files_with(PLANTED, "a", "b"))
-        kvctl(martlet, compaction)
         martlet.start_member("c")
-        assert wait_for(lambda: not files_with(PLANTED, "c"))
+        kvctl(martlet, f"history purge /shop/password --timeout {HANG_SECONDS}s")
+        assert not files_with(PLANTED, *"abc")
         for name in "abc":
             martlet.stop(name)
         martlet.start_store()

@@ -108,7 +108,7 @@ def sources(martlet: Martlet) -> None:
     Path("new.refuses").write_text("1")
     newcomer("1 2")
     Path("new.refuses").unlink()
-    martlet.kvctl("history", "purge", "app/v")
+    martlet.kvctl("history", "purge", "app/v", "--no-compact")
     compact()
     assert "no longer has the proven values" in newcomer("2")
     assert wait_for(Path("cache").exists)

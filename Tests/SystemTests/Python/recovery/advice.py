@@ -164,7 +164,7 @@ TABLE = {
         Row("UndoCommand", [*HALF_UNDONE, "undo {p}k1"], UNDO, HALF | {"k1": "new"}),
         Row("UndoCommand", [IMPORT, "undo {p}k1"], UNDO, OLD),
         Row("ImportCommand", [IMPORT], UNDO, OLD),
-        Row("PurgeCommand", ["put {p}k1 new", "history purge {p}k1"], r"compaction \d+", K1),
+        Row("PurgeCommand", ["put {p}k1 new", "history purge {p}k1 --no-compact"], r"compaction \d+", K1),
         Row("ServiceCommand", [registration, "service drain {name} one"], r"service resume \w+ one", OLD),
     ],
     "space": [
