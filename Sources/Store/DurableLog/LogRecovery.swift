@@ -195,6 +195,8 @@ private struct Scan {
     /// The number of sectors between the last valid batch and the current segment.
     private var skippedSectors = 0
     private var tornTail: String?
+    /// The epoch of the last segment's first batch, if a release up to 0.10.0 wrote that.
+    private var oldReleaseEpoch: UInt64?
 
     init(identity: DirectoryIdentity, segments: ClosedRange<UInt64>) {
         self.identity = identity
@@ -340,20 +342,25 @@ private struct Scan {
     /// Checks that a segment without a valid header has never been used, although it has a successor.
     ///
     /// `SegmentSupply` leaves no such segment. Releases up to 0.10.0 kept several unused ones, and
-    /// prepared them again after a start; the successor is then older than the log's last batch.
+    /// prepared them again after a start; the successor is then older than the log's last batch,
+    /// unless that start wrote no batch. Only such a release can then continue, but it takes a lost
+    /// segment for an unused one. The error therefore names it only if a single run of it began the
+    /// last segment, wrote the last batch and prepared the successor, which is still empty.
     func expectUnused(_ number: UInt64, successor: [UInt8]) throws(LogError) {
-        if case .header(let header) = SegmentHeader.parse(successor), header.number == number + 1,
-            header.epoch < epoch
-        {
-            return
+        var reason = "it has lost its header, which was synced before the next segment was created"
+        if case .header(let header) = SegmentHeader.parse(successor), header.number == number + 1 {
+            if header.epoch < epoch { return }
+            let seed = LogFormat.seed(segment: number + 1, directory: identity.directoryID)
+            if header.epoch == epoch, oldReleaseEpoch == epoch,
+                BatchFrame.parse(successor, at: LogFormat.sectorByteCount, seed: seed) == nil
+            {
+                reason += """
+                     (if 0.10.0 was stopped just after its start, and nobody has touched the file, \
+                    the data is whole: run 0.10.0 until it answers a request, and upgrade again)
+                    """
+            }
         }
-        throw .corrupt(
-            file: SegmentName.file(number), offset: 0,
-            reason: """
-                it has lost its header, which was synced before the next segment was created (if \
-                0.10.0 was stopped just after its start, and nobody has touched the file, the data is \
-                whole: run 0.10.0 until it answers a request, and upgrade again)
-                """)
+        throw .corrupt(file: SegmentName.file(number), offset: 0, reason: reason)
     }
 
     /// Throws if a valid batch in this region proves that the preceding invalid data had been
@@ -392,6 +399,11 @@ private struct Scan {
             records.allSatisfy({ $0.largestNumber <= LogFormat.maxNumber })
         else {
             throw .corrupt(file: file, offset: offset, reason: "the batch has a malformed record")
+        }
+        if offset == LogFormat.sectorByteCount {
+            // Later releases follow the vote and the base with a truncation; see `prependState`.
+            oldReleaseEpoch = batch.epoch
+            if records.count > 2, case .truncation = records[2] { oldReleaseEpoch = nil }
         }
         var range: ClosedRange<UInt64>?
         var highestEntry: UInt64 = 0

@@ -34,6 +34,25 @@ struct LostSegmentTests {
         #expect(refusal(of: driver.disk).hasPrefix(second))
     }
 
+    @Test("the refusal names release 0.10.0 only if that has written the last batch")
+    func advice() throws {
+        for last: UInt64 in 2...3 {
+            var driver = try driver(on: freshDisk())
+            try driver.fill(untilBatchIn: SegmentName.file(last))
+            driver.disk.cut(SegmentName.file(last), to: 0)
+            let cause: String = refusal(of: driver.disk)
+            #expect(cause.contains("lost its header") && !cause.contains("0.10.0"), "\(cause)")
+        }
+        // Like that release, the initialization begins a segment without a truncation.
+        var disk = try freshDisk()
+        let size = smallSettings.segmentByteCount
+        for number: UInt64 in 2...3 { try disk.create(SegmentName.file(number), byteCount: size) }
+        let header = SegmentHeader(
+            number: 3, epoch: 1, identity: testIdentity, byteCount: UInt64(size))
+        try disk.write(SegmentName.file(3), offset: 0, bytes: header.encoded())
+        #expect(refusal(of: disk).contains("run 0.10.0"))
+    }
+
     @Test("a deleted segment is missed although the next one has no entry")
     func beforeMarker() throws {
         var driver = try driver(on: freshDisk())
