@@ -5,7 +5,7 @@ import MartletReplica
 /// The tightest limit on this process's memory: its cgroup's, an rlimit, or the machine's RAM.
 struct MemoryLimit: Equatable, Sendable {
     /// The memory reserved for the program, thread stacks, the log's tail and peer buffers.
-    private static let reservedBytes: UInt64 = 128 << 20
+    private var reservedBytes: UInt64 { min(128 << 20, residentBytes / 2) }
     /// The memory needed per byte of the space quota: about 1.4 for small keys, twice that during a
     /// snapshot, and 0.1 for the change history.
     private static let bytesPerDataByte: UInt64 = 3
@@ -45,24 +45,23 @@ struct MemoryLimit: Equatable, Sendable {
 
     /// Returns the largest space quota that fits in addition to the client memory budget.
     func dataBytes(beside clientBytes: Int) -> UInt64 {
-        let rest: UInt64 = residentBytes - min(Self.reservedBytes, residentBytes / 2)
+        let rest: UInt64 = residentBytes - reservedBytes
         // A budget that does not fit must not make every write compact the history.
         return (rest - min(UInt64(clientBytes), rest * 7 / 8)) / Self.bytesPerDataByte
     }
 
     /// Returns the resident memory that a member needs apart from `connectionBytes`, or nil if the
     /// quota sets no bound.
-    static func requirement(quotaBytes: UInt64, clientBytes: Int) -> UInt64? {
+    func requirement(quotaBytes: UInt64, clientBytes: Int) -> UInt64? {
         guard quotaBytes < 1 << 60 else { return nil }
-        return quotaBytes * bytesPerDataByte + reservedBytes + UInt64(clientBytes)
+        return quotaBytes * Self.bytesPerDataByte + reservedBytes + UInt64(clientBytes)
     }
 
-    /// Returns the settings adjusted so that the history is compacted before this limit is reached.
+    /// Returns the settings adjusted to this limit, and logs how their quota relates to it.
     func applied(to settings: ReplicaSettings, clientBytes: Int, logger: Logger) -> ReplicaSettings
     {
-        let dataBytes: UInt64 = dataBytes(beside: clientBytes)
+        let dataBytes: UInt64 = settings.history.memoryBudgetBytes
         var settings = settings
-        settings.history.memoryBudgetBytes = dataBytes
         // The memory budget bounds the pending requests, and a count would reject any client's.
         settings.maxPendingRequests = .max
         let keptBytes: Int = MemoryBudget.keptBytes(of: clientBytes)
@@ -74,17 +73,21 @@ struct MemoryLimit: Equatable, Sendable {
         settings.workLimits.watches.sentBytes = settings.workLimits.watches.streamBytes
         // A restart reads the log since the last snapshot into memory.
         settings.snapshotLogBytes = min(settings.snapshotLogBytes, Int(clamping: dataBytes / 2))
-        if settings.store.quotaBytes > dataBytes {
+        let metadata: Logger.Metadata = [
+            "limit": "\(bytes)", "source": "\(source)",
+            "quota": "\(settings.announcedQuotaBytes)", "clientMemory": "\(clientBytes)",
+        ]
+        if settings.announcedQuotaBytes > dataBytes {
             logger.warning(
                 """
                 the memory limit is too low for the space quota: history is compacted early, but \
                 live keys can exhaust memory; raise the limit, lower --client-memory-bytes, or \
                 set --quota-backend-bytes=\(dataBytes)
-                """,
-                metadata: [
-                    "limit": "\(bytes)", "source": "\(source)",
-                    "quota": "\(settings.store.quotaBytes)", "clientMemory": "\(clientBytes)",
-                ])
+                """, metadata: metadata)
+        } else if settings.announcedQuotaBytes < settings.store.quotaBytes {
+            logger.info(
+                "the space quota is what fits the memory limit; raise the limit to store more",
+                metadata: metadata)
         }
         return settings
     }

@@ -71,12 +71,12 @@ enum FlagTable {
                 confirmations.
                 """)),
         Flag(
-            "quota-backend-bytes", .member, .number, defaultValue: "2147483648",
+            "quota-backend-bytes", .member, .number, defaultValue: "0",
             .supported(
                 """
                 Space quota: the logical size in bytes at which writes are rejected. The smallest \
-                value among voters applies. 0 selects the default; a negative value disables the \
-                quota.
+                value among voters applies. 0 chooses what fits the memory limit, up to 2 GiB; a \
+                negative value disables the quota.
                 """)),
         Flag(
             "max-request-bytes", .member, .number, defaultValue: "1572864",

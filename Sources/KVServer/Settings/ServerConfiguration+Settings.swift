@@ -97,6 +97,7 @@ extension ServerConfiguration {
         rateLimits.connection = try Self.rate("connection-rate-limit", settings)
         rateLimits.user = try Self.rate("user-rate-limit", settings)
         clientMemoryBytes = try Self.clientMemoryBytes(settings) ?? clientMemoryBytes
+        replica.history.memoryBudgetBytes = MemoryLimit.current.dataBytes(beside: clientMemoryBytes)
         waitsForMembers = settings.bool(FlagTable.initialClusterWait)
         servesJSON = settings.bool("enable-grpc-gateway")
         sendsEtcdSnapshots = settings.text("snapshot-format") == "etcd"
@@ -213,7 +214,7 @@ extension ServerConfiguration {
         if versionLimit > 0 { replica.versionLimit = UInt8(versionLimit) }
         replica.maxTxnOperations = Int(try settings.number("max-txn-ops", in: 1...Int64.max))
         switch settings.number("quota-backend-bytes") {
-        case 0: break
+        case 0: replica.fitsQuotaToMemory = true
         case let bytes: replica.store.quotaBytes = UInt64(bytes < 0 ? .max : bytes)
         }
         replica.watchProgressMicroseconds = try watchProgressMicroseconds(settings)

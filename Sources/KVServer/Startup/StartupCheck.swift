@@ -146,9 +146,9 @@ struct StartupCheck {
     }
 
     private mutating func describeMemory() {
-        let needed: UInt64? = MemoryLimit.requirement(
-            quotaBytes: configuration.replica.store.quotaBytes,
-            clientBytes: configuration.clientMemoryBytes)
+        let quota: UInt64 = configuration.replica.announcedQuotaBytes
+        let needed: UInt64? = MemoryLimit.current.requirement(
+            quotaBytes: quota, clientBytes: configuration.clientMemoryBytes)
         guard let needed else { return }
         let limit: UInt64 = MemoryLimit.current.residentBytes
         let (plaintext, tls): (Int, Int) = MemoryLimit.connectionBytes
@@ -156,8 +156,8 @@ struct StartupCheck {
         add(
             "memory",
             """
-            needs \(needed >> 20) MiB at its full quota, and \(each >> 10) KiB per client \
-            connection; the limit is \(limit >> 20) MiB
+            needs \(needed >> 20) MiB at its full quota of \(quota >> 20) MiB, and \(each >> 10) \
+            KiB per client connection; the limit is \(limit >> 20) MiB
             """)
     }
 

@@ -10,6 +10,8 @@ public struct ReplicaSettings: Sendable {
     public var log = DurableLogSettings()
     /// The store's quota and limits.
     public var store = StoreLimits()
+    /// Whether the member announces no larger quota than its memory budget, as it does by default.
+    public var fitsQuotaToMemory: Bool = false
     /// The limits on the work of one step in the store.
     public var workLimits = WorkLimits()
     /// The chunk sizes for reading and writing snapshots.
@@ -84,10 +86,16 @@ public struct ReplicaSettings: Sendable {
     /// Creates the default settings.
     public init() {}
 
+    /// The quota that this member asks of the cluster. Entries from before the replicated quota are
+    /// applied with `store.quotaBytes`, so that their outcome does not depend on today's memory.
+    public var announcedQuotaBytes: UInt64 {
+        min(store.quotaBytes, fitsQuotaToMemory ? history.memoryBudgetBytes : .max)
+    }
+
     /// The profile that a member with these settings sends to its peers.
     public var profile: PeerProfile {
         PeerProfile(
-            clusterVersion: supportedVersion, quotaBytes: store.quotaBytes,
+            clusterVersion: supportedVersion, quotaBytes: announcedQuotaBytes,
             versionLimit: versionLimit)
     }
 

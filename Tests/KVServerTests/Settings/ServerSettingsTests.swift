@@ -184,6 +184,10 @@ struct ServerSettingsTests {
     func numbers() throws {
         let usual = try configuration(["--quota-backend-bytes=0", "--snapshot-count=0"]).replica
         #expect(usual.store.quotaBytes == 2 << 30 && usual.snapshotEntries == .max)
+        #expect(usual.announcedQuotaBytes == min(2 << 30, usual.history.memoryBudgetBytes))
+        var explicit = try configuration(["--quota-backend-bytes=2147483648"]).replica
+        explicit.history.memoryBudgetBytes = 1
+        #expect(explicit.profile.quotaBytes == 2 << 30)
         #expect(
             try configuration(["--quota-backend-bytes=-1"]).replica.store.quotaBytes
                 == UInt64(Int64.max))

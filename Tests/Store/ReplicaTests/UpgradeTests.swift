@@ -103,6 +103,20 @@ struct UpgradeTests {
         for node in cluster.nodes { #expect(node.status?.quotaBytes == 10_000) }
     }
 
+    @Test("a voter that has not reported its quota keeps it from rising, but not from falling")
+    func quotaWithAbsentVoter() throws {
+        let cluster = try cluster(seed: 6) { $0.quotaBytes = 10_000 }
+        cluster.crash(2)
+        for (configured, expected) in [(20_000, 10_000), (5_000, 5_000)] as [(UInt64, UInt64)] {
+            for position in 0..<2 {
+                cluster.nodes[position].quotaBytes = configured
+                try upgrade(position, of: cluster)
+            }
+            cluster.run(microseconds: 5_000_000)
+            #expect(cluster.nodes[0].status?.quotaBytes == expected)
+        }
+    }
+
     @Test("entries get the leader's timestamp, which does not decrease after a leader change")
     func time() throws {
         let cluster = try cluster(seed: 7) { _ in }

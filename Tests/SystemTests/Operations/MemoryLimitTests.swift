@@ -6,6 +6,26 @@ import Testing
 
 @Suite("A memory limit below the quota")
 struct MemoryLimitTests {
+    /// The default would fit the limit.
+    private static let quota: String = "--quota-backend-bytes=2147483648"
+
+    @Test("lowers the default quota", .needs(.python3), arguments: ["full", "larger"])
+    func defaultQuota(scenario: String) throws {
+        try PythonScript.check("cluster/memory.py", [scenario, PythonScript.programs])
+    }
+
+    @Test("holds the quota that it is said to fit", arguments: [UInt64(128), 256, 512, 4_096])
+    func requirement(mebibytes: UInt64) throws {
+        for limitsMappings in [false, true] {
+            let limit = MemoryLimit(
+                bytes: mebibytes << 20, source: "test", limitsMappings: limitsMappings)
+            let clients: Int = limit.defaultClientBytes
+            let needed: UInt64? = limit.requirement(
+                quotaBytes: limit.dataBytes(beside: clients), clientBytes: clients)
+            #expect(try #require(needed) <= limit.residentBytes)
+        }
+    }
+
     @Test(
         "is found in cgroup files",
         arguments: [
@@ -30,7 +50,7 @@ struct MemoryLimitTests {
         let cluster = try ProcessCluster(size: 2, launcher: ["/bin/bash", "-c", limit, "bash"])
         try cluster.start(0)
         // The long election timeout keeps this member a follower.
-        try cluster.start(1, cluster.arguments(1) + ["--election-timeout=30000"])
+        try cluster.start(1, cluster.arguments(1) + ["--election-timeout=30000", Self.quota])
         try await cluster.waitUntilServing()
         let client = try await cluster.connect(1)
         let value = [UInt8](repeating: 7, count: 1_000_000)
@@ -46,8 +66,9 @@ struct MemoryLimitTests {
 
     @Test("is reported, and history is compacted before it is reached, also across a restart")
     func rlimit() async throws {
+        let limit: String = #"ulimit -d 400000 && exec "$@" "# + Self.quota
         let cluster = try await ProcessCluster.started(
-            size: 1, launcher: ["/bin/bash", "-c", #"ulimit -d 400000 && exec "$@""#, "bash"])
+            size: 1, launcher: ["/bin/bash", "-c", limit, "bash"])
         #expect(cluster.log(0).contains("the memory limit is too low for the space quota"))
         let doctor = try run(
             ProcessCluster.program("kvctl").path, ["doctor", "--endpoints", cluster.endpoints])

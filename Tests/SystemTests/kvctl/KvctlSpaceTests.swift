@@ -1,5 +1,6 @@
 import EtcdWire
 import Foundation
+import KVClient
 import KVCore
 import MartletProcessSupport
 import Testing
@@ -33,7 +34,8 @@ struct KvctlSpaceTests {
         let status = try await client.status()
         #expect(status.dbSize == status.dbSizeInUse)
         #expect(Int(status.dbSize) == before["inUse"] as? Int)
-        #expect(status.dbSizeQuota == 2 << 30)
+        let fitting: UInt64 = try #require(status.report.memoryBudgetBytes)
+        #expect(status.dbSizeQuota == Int64(min(2 << 30, fitting)))
 
         let prefixes = try #require(before["prefixes"] as? [[String: Any]])
         #expect(prefixes.map { ($0["prefix"] ?? $0["key"]) as? String } == ["image", "logs/"])

@@ -53,17 +53,16 @@ struct ClusterVersionManager: ~Copyable {
         return max(common, current)
     }
 
-    /// Returns the smallest configured quota among the voters, because each voter must hold all
-    /// data. The quota stays unchanged until every voter has reported its own.
+    /// Returns the smallest announced quota among the voters, because each voter must hold all
+    /// data. The quota does not rise until every voter has reported its own.
     ///
     /// A voter with a small quota, such as one started without the flag, cannot block writes: the
-    /// quota never falls below 125% of the bytes in use.
+    /// quota never falls below 125% of the bytes in use. That floor never raises it.
     private func commonQuota(_ node: borrowing NodeState) -> UInt64 {
         let current = node.store.versionRecord.quotaBytes
-        var smallest = node.settings.store.quotaBytes
+        var smallest = node.settings.announcedQuotaBytes
         for voter in node.core.configuration.voters where voter != node.id {
-            guard let quota = node.peerProfiles[voter]?.quotaBytes else { return current }
-            smallest = min(smallest, quota)
+            smallest = min(smallest, node.peerProfiles[voter]?.quotaBytes ?? current)
         }
         guard smallest < current else { return smallest }
         let used = node.store.logicalBytes

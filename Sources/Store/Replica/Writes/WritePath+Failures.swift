@@ -1,3 +1,4 @@
+import KVCore
 import MartletDurableLog
 import MartletRaftCore
 
@@ -74,5 +75,17 @@ extension WritePath {
                 outcome
                 """
         )
+    }
+}
+
+extension NodeState {
+    /// Why apply has rejected a write for lack of space, and the remedy.
+    var noSpaceDetail: String {
+        guard store.isFull else { return "the NOSPACE alarm is raised; run `kvctl doctor`" }
+        return """
+            the write does not fit the space quota of \(store.versionRecord.quotaBytes) bytes; \
+            delete keys (see `kvctl space`), or raise the quota on all voters: it is \
+            --quota-backend-bytes or, without that flag, what fits the memory limit, up to 2 GiB
+            """
     }
 }

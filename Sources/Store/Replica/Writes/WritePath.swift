@@ -236,10 +236,21 @@ extension NodeState {
         _ kind: EntryKind, sequence: UInt64 = 0, by principal: Principal? = nil,
         extras: [UInt8] = [], _ body: ArraySlice<UInt8>
     ) -> [UInt8] {
+        makeEntry(
+            kind, for: Origin(member: id, boot: boot, sequence: sequence), by: principal,
+            extras: extras, body)
+    }
+
+    /// Encodes an entry for a request that any member may have received.
+    @inline(__always)
+    mutating func makeEntry(
+        _ kind: EntryKind, for origin: Origin, by principal: Principal?, extras: [UInt8],
+        _ body: ArraySlice<UInt8>
+    ) -> [UInt8] {
         let isTimed = store.versionRecord.clusterVersion > ClusterVersionRecord.firstVersion
         let time = isTimed && core.isLeader ? entryClock.next(now: now) : 0
         return Envelope.encode(
-            kind: kind, origin: Origin(member: id, boot: boot, sequence: sequence),
+            kind: kind, origin: origin,
             authRevision: principal?.authRevision ?? 0,
             time: isTimed ? time : nil,
             user: principal?.name[...] ?? [], extras: isTimed ? extras[...] : [], body: body)
@@ -312,7 +323,8 @@ extension WritePath {
         var message: [UInt8] = []
         switch result.encodeResponse(node.responseHeader, into: &message) {
         case .encoded: node.respond(write.request, message)
-        case .failed(let error): node.fail(write.request, error, detail: "")
+        case .failed(let error):
+            node.fail(write.request, error, detail: error == .noSpace ? node.noSpaceDetail : "")
         case .large: node.respond(write.request, inSteps: result.largeResponse(node.responseHeader))
         case .noResponse: node.respond(write.request, [])
         }
