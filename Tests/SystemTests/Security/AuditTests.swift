@@ -29,6 +29,11 @@ struct AuditTests {
             }
     }
 
+    @Test("a change of the members has its user and time, through any member", .needs(.python3))
+    func membershipChanges() throws {
+        try PythonScript.check("cluster/authors.py", ["members", PythonScript.programs])
+    }
+
     @Test(
         "every member records each change once, with its user and without secrets", .needs(.etcdctl)
     )

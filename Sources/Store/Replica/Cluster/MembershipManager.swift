@@ -78,9 +78,11 @@ struct MembershipManager: ~Copyable {
             try MembershipChange(kind, decoding: request.body[...])
         }
         let sequence = writes.pending.nextSequence
+        let author = ChangeAuthor(
+            origin: Origin(member: node.id, boot: node.boot, sequence: sequence),
+            user: request.principal?.name ?? [], extras: request.extras)
         if node.core.isLeader {
-            try propose(
-                change, for: Origin(member: node.id, boot: node.boot, sequence: sequence), &node)
+            try propose(change, by: author, &node)
         } else {
             guard !node.isBehind else { throw node.lagRefusal }
             guard let leader = node.core.leader, node.canForward else {
@@ -89,7 +91,8 @@ struct MembershipManager: ~Copyable {
                     detail: "a membership change needs a leader; check that a majority is running")
             }
             let call = PeerMessage.MemberRequest(
-                boot: node.boot, sequence: sequence, kind: kind, body: request.body)
+                boot: node.boot, sequence: sequence, kind: kind,
+                body: author.appended(to: request.body))
             node.effects.append(
                 .sendPeer(to: leader, frame: PeerCodec.encode(.memberRequest(call))))
         }
@@ -109,7 +112,10 @@ struct MembershipManager: ~Copyable {
             let change = try parse { () throws(WireError) in
                 try MembershipChange(call.kind, decoding: call.body[...])
             }
-            try propose(change, for: origin, &node)
+            let author = try parse { () throws(WireError) in
+                try ChangeAuthor(origin: origin, forwarded: call.body[...])
+            }
+            try propose(change, by: author, &node)
         } catch {
             rejectChange(for: origin, error, &node, &writes)
         }
@@ -139,14 +145,14 @@ struct MembershipManager: ~Copyable {
     }
 
     private mutating func propose(
-        _ change: MembershipChange, for origin: Origin, _ node: inout NodeState
+        _ change: MembershipChange, by author: ChangeAuthor, _ node: inout NodeState
     ) throws(RequestFailure) {
         guard quorumChange == nil else { throw busy }
-        let record = try record(after: change, for: origin, in: membershipView(node), &node)
+        let record = try record(after: change, for: author.origin, in: membershipView(node), &node)
         guard record.configuration.voters != node.core.configuration.voters else {
-            return try append(record, for: origin, &node)
+            return try append(record, by: author, &node)
         }
-        quorumChange = QuorumChange(change, for: origin, core: &node.core, now: node.now)
+        quorumChange = QuorumChange(change, by: author, core: &node.core, now: node.now)
     }
 
     /// Proposes or rejects the held change. Returns false if there is none or it keeps waiting.
@@ -156,12 +162,13 @@ struct MembershipManager: ~Copyable {
         do throws(RequestFailure) {
             guard isLeading else { throw RequestFailure(.leaderChanged) }
             let record = try record(
-                after: waiting.change, for: waiting.origin, in: membershipView(for: waiting, node),
+                after: waiting.change, for: waiting.author.origin,
+                in: membershipView(for: waiting, node),
                 &node)
-            try append(record, for: waiting.origin, &node)
+            try append(record, by: waiting.author, &node)
         } catch {
             if isLeading, node.now < waiting.deadline { return false }
-            rejectChange(for: waiting.origin, error, &node, &writes)
+            rejectChange(for: waiting.author.origin, error, &node, &writes)
         }
         quorumChange = nil
         return true
@@ -201,9 +208,12 @@ struct MembershipManager: ~Copyable {
     }
 
     private func append(
-        _ record: MembershipRecord, for origin: Origin, _ node: inout NodeState
+        _ record: MembershipRecord, by author: ChangeAuthor, _ node: inout NodeState
     ) throws(RequestFailure) {
-        let entry = Envelope.encode(kind: .configuration, origin: origin, body: record.encode())
+        // Apply does not authorize this kind of entry, so it needs no auth revision.
+        let entry = node.makeEntry(
+            .configuration, for: author.origin, by: Principal(name: author.user, authRevision: 0),
+            extras: author.extras, record.encode()[...])
         switch node.proposeHere(entry, configuration: record.configuration) {
         case .accepted: return
         case .full:
@@ -252,9 +262,8 @@ struct MembershipManager: ~Copyable {
             && node.store.members.contains(where: { $0.id == state.member && $0.role == .staging })
         {
             // A rejected promotion is retried at the next heartbeat.
-            try? propose(
-                .promote(id: state.member),
-                for: Origin(member: node.id, boot: node.boot, sequence: 0), &node)
+            let origin = Origin(member: node.id, boot: node.boot, sequence: 0)
+            try? propose(.promote(id: state.member), by: ChangeAuthor(origin: origin), &node)
         }
     }
 }

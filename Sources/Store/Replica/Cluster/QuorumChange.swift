@@ -5,8 +5,7 @@ import MartletRaftCore
 /// contact and caught up. Earlier contact proves neither: the member may have stopped since.
 final class QuorumChange {
     let change: MembershipChange
-    /// The origin of the request. Sequence 0 marks the leader's own promotion of a staging member.
-    let origin: Origin
+    let author: ChangeAuthor
     let term: Term
     /// Members must echo this round, which began after the request.
     let round: UInt64
@@ -14,9 +13,9 @@ final class QuorumChange {
     let index: LogIndex
     let deadline: Microseconds
 
-    init(_ change: MembershipChange, for origin: Origin, core: inout Raft, now: Microseconds) {
+    init(_ change: MembershipChange, by author: ChangeAuthor, core: inout Raft, now: Microseconds) {
         self.change = change
-        self.origin = origin
+        self.author = author
         term = core.term
         round = core.probePeers(now: now)
         index = max(core.commitIndex, 1)
