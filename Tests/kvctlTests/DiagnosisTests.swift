@@ -415,6 +415,38 @@ struct DiagnosisTests {
         #expect(wrong(cluster).map { $0.remedies.map(\.command) } == [commands, commands])
     }
 
+    @Test("a peer URL on loopback is reported only for a member that serves other machines")
+    func loopbackPeerURL() {
+        func ports(_ cluster: ClusterState) -> [Finding] {
+            Diagnosis(cluster: cluster).findings.filter { $0.check == .ports && $0.verdict != .ok }
+        }
+        var cluster: ClusterState = Self.healthy
+        cluster.members[0].member.peerUrls = ["http://localhost:2380"]
+        #expect(ports(cluster).map(\.verdict) == [.wrong])
+        for index in 1...2 {
+            cluster.members[index].member.peerUrls = ["http://127.0.0.1:\(index)"]
+        }
+        #expect(ports(cluster).isEmpty)
+        cluster.members.removeLast(2)
+        #expect(ports(cluster).map(\.verdict) == [.warning])
+        let command: String? = ports(cluster).first?.remedies.first?.command
+        #expect(command == "kvctl member update 1 --peer-urls=http://10.0.0.1:2380")
+        cluster.members[0].member.clientUrls = ["http://localhost:2379"]
+        #expect(ports(cluster).isEmpty)
+    }
+
+    @Test("the memory check advises no flag that could not lower the quota")
+    func ineffectiveFlag() {
+        var (large, learner): (ClusterState, ClusterState) = (Self.healthy, Self.healthy)
+        large.members[1].response?.report.memoryBudgetBytes = 1_200
+        learner.members[1].response?.report.memoryBudgetBytes = 9_999
+        learner.members[1].member.isLearner = true
+        for cluster in [large, learner] {
+            let remedy: Remedy? = wrong(cluster).first { $0.check == .memory }?.remedies.first
+            #expect(remedy?.condition == "after raising its memory limit")
+        }
+    }
+
     @Test("the memory check names the client memory budget of a member that has one")
     func clientMemory() {
         var cluster: ClusterState = Self.healthy

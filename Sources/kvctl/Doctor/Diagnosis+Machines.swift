@@ -42,7 +42,23 @@ extension Diagnosis {
         return Finding(
             check: .space, verdict: .wrong, text: text + share,
             remedies: [Remedy("kvctl space", if: "lists the deletions that free the most space")]
-                + (report.historyBytes == nil ? [compaction] : []))
+                + (report.historyBytes == nil ? [compaction] : []) + memoryRemedies)
+    }
+
+    /// The voters whose memory limit sets the quota, because no larger one fits.
+    private var votersAtMemoryLimit: [MemberState] {
+        responding.filter { member, response in
+            guard !member.member.isLearner, let budget = response.report.memoryBudgetBytes
+            else { return false }
+            return SpaceReport(response.status).quotaBytes == Int64(clamping: budget)
+        }.map(\.state)
+    }
+
+    private var memoryRemedies: [Remedy] {
+        votersAtMemoryLimit.map {
+            control($0).remedy(
+                .restart, if: "after raising the memory limit of \($0.name), which sets the quota")
+        }
     }
 
     var alarms: [Finding] {
@@ -175,6 +191,20 @@ extension Diagnosis {
             let change: String =
                 "set quota-backend-bytes: \(budget)"
                 + (clients == nil ? "" : " or lower client-memory-bytes,")
+            var remedies: [Remedy] = [
+                control(member).remedy(
+                    .editSettings, if: "\(change) and restart, or raise the limit")
+            ]
+            // A learner's flag does not count, and no flag lowers the quota below this size.
+            let used: Int64 = SpaceReport(response.status).usedBytes
+            let isTooLarge: Bool = used + used / 4 > budget
+            if member.member.isLearner || isTooLarge {
+                remedies = [control(member).remedy(.restart, if: "after raising its memory limit")]
+            }
+            if isTooLarge {
+                remedies.append(
+                    Remedy("kvctl space", if: "the quota stays a quarter above the data in use"))
+            }
             return Finding(
                 check: .memory, verdict: quota == nil ? .warning : .wrong, member: member.name,
                 text: """
@@ -182,16 +212,15 @@ extension Diagnosis {
                     \(Printer.size(Int64(clamping: budget))) of data\(clients ?? ""), \
                     but \(quota.map { "the quota is \(Printer.size($0))" } ?? "there is no quota")
                     """,
-                remedies: [
-                    control(member).remedy(
-                        .editSettings,
-                        if: "\(change) and restart, or raise the limit")
-                ])
+                remedies: remedies)
         }
+        let names: String = votersAtMemoryLimit.map(\.name).joined(separator: ", ")
         return summary(
             .memory, wrong,
             silent: responding.filter { $0.response.report.memoryLimitBytes == nil }.map(\.state),
-            "no quota exceeds a memory limit")
+            names.isEmpty
+                ? "no quota exceeds a memory limit"
+                : "the quota is what fits the memory limit of \(names)")
     }
 
     var clocks: [Finding] {

@@ -146,12 +146,51 @@ struct Diagnosis {
                             )
                         ]))
             }
+            if let finding = loopbackRegistration(of: member) {
+                found.append(finding)
+                continue
+            }
             // If the member is up to date, its peers can reach the port even though this machine
             // cannot.
             let keepsUp = response.status.leader != 0 && !response.report.isBehind
             for port in member.closedPeerURLs { found.append(closed(port, of: member, keepsUp)) }
         }
         return found.isEmpty ? [ok(.ports, "all client and peer ports are open")] : found
+    }
+
+    /// Reports a member that serves other machines, but is registered at a loopback address.
+    /// Several members that are all registered there are a cluster on one machine.
+    private func loopbackRegistration(of member: MemberState) -> Finding? {
+        guard member.isRegisteredAtLoopback,
+            cluster.members.count == 1 || !cluster.members.allSatisfy(\.isRegisteredAtLoopback),
+            let host = member.member.clientUrls.lazy.compactMap(Self.remoteHost).first,
+            let registered = member.member.peerUrls.first
+        else { return nil }
+        let port: Int = (try? ServerAddress(registered))?.port ?? 2_380
+        let url: String =
+            "\(registered.isPlaintextURL ? "http" : "https")://"
+            + "\(host.contains(":") ? "[\(host)]" : host):\(port)"
+        let id = String(member.member.id, radix: 16)
+        return Finding(
+            check: .ports, verdict: cluster.members.count == 1 ? .warning : .wrong,
+            member: member.name,
+            text: """
+                serves clients at \(host), but its peer URL is \(registered), where no member on \
+                another machine can reach it
+                """,
+            remedies: [
+                Remedy(
+                    "kvctl member update \(id) --peer-urls=\(url.shellQuoted)",
+                    if: "if it listens for peers there; see its listen-peer-urls")
+            ])
+    }
+
+    /// Returns the host of a URL, unless it leads every machine to itself.
+    fileprivate static func remoteHost(of url: String) -> String? {
+        guard let host = (try? ServerAddress(url))?.host.lowercased() else { return nil }
+        let isOwn: Bool =
+            ["localhost", "::1", "::", "0.0.0.0"].contains(host) || host.hasPrefix("127.")
+        return isOwn ? nil : host
     }
 
     private func tlsCaller(of member: MemberState) -> Finding {
@@ -165,20 +204,29 @@ struct Diagnosis {
     }
 
     private func closed(_ port: ClosedPort, of member: MemberState, _ keepsUp: Bool) -> Finding {
+        let id = String(member.member.id, radix: 16)
+        let update = Remedy(
+            "kvctl member update \(id) --peer-urls=\(peerURLTemplate)",
+            if: "if it listens at another address")
+        guard cluster.members.count > 1 else {
+            return Finding(
+                check: .ports, verdict: .unknown, member: member.name,
+                text: """
+                    its peer URL \(port.url) is unreachable from here (\(port.cause)); a second \
+                    member would need it
+                    """, remedies: [update])
+        }
         guard !keepsUp else {
             return Finding(
                 check: .ports, verdict: .unknown, member: member.name,
                 text: "\(port.url) is unreachable from here (\(port.cause)), but its peers reach it"
             )
         }
-        let id = String(member.member.id, radix: 16)
         return Finding(
             check: .ports, verdict: .wrong, member: member.name,
             text: "its peers cannot reach it at \(port.url): \(port.cause)",
             remedies: [
-                Remedy(
-                    "kvctl member update \(id) --peer-urls=\(peerURLTemplate)",
-                    if: "if it listens at another address"),
+                update,
                 control(member).remedy(
                     .editSettings,
                     if: "if listen-peer-urls is wrong"),
@@ -240,6 +288,10 @@ extension MemberState {
     var host: String? {
         let url = member.peerUrls.first ?? member.clientUrls.first
         return url.flatMap { (try? ServerAddress($0))?.host }
+    }
+
+    fileprivate var isRegisteredAtLoopback: Bool {
+        member.peerUrls.allSatisfy { Diagnosis.remoteHost(of: $0) == nil }
     }
 
     var isLeader: Bool { response.map { $0.status.leader == member.id } ?? false }
