@@ -62,15 +62,18 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: {{ $value }} leader changes in 15 minutes."
 
-      # A waiter's deadline only means that another client holds the lock.
+      # A waiter's deadline only means that another client holds the lock. The alerts on requests need more than two
+      # a minute, because a single one can be all the traffic of its method.
       - alert: MartletCallsFail
         expr: |
-          100 * sum by (job, instance, grpc_service, grpc_method) (
-            rate(grpc_server_handled_total{
-              job=~".*(martlet|etcd).*",
-              grpc_code=~"Unknown|ResourceExhausted|FailedPrecondition|Internal|Unavailable|DataLoss|DeadlineExceeded"
-            }[5m])
-            unless rate(grpc_server_handled_total{grpc_method=~"Lock|Campaign", grpc_code="DeadlineExceeded"}[5m])
+          100 * (
+            sum by (job, instance, grpc_service, grpc_method) (
+              rate(grpc_server_handled_total{
+                job=~".*(martlet|etcd).*",
+                grpc_code=~"Unknown|ResourceExhausted|FailedPrecondition|Internal|Unavailable|DataLoss|DeadlineExceeded"
+              }[5m])
+              unless rate(grpc_server_handled_total{grpc_method=~"Lock|Campaign", grpc_code="DeadlineExceeded"}[5m])
+            ) > 2 / 60
           )
           / sum by (job, instance, grpc_service, grpc_method) (
             rate(grpc_server_handled_total{job=~".*(martlet|etcd).*"}[5m])
@@ -81,14 +84,20 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: {{ $value }} % of {{ $labels.grpc_method }} requests fail on {{ $labels.instance }}."
 
+      # An administrator's failed precondition, such as a role that already exists, is no outage at any rate.
       - alert: MartletManyCallsFail
         expr: |
-          100 * sum by (job, instance, grpc_service, grpc_method) (
-            rate(grpc_server_handled_total{
-              job=~".*(martlet|etcd).*",
-              grpc_code=~"Unknown|ResourceExhausted|FailedPrecondition|Internal|Unavailable|DataLoss|DeadlineExceeded"
-            }[5m])
-            unless rate(grpc_server_handled_total{grpc_method=~"Lock|Campaign", grpc_code="DeadlineExceeded"}[5m])
+          100 * (
+            sum by (job, instance, grpc_service, grpc_method) (
+              rate(grpc_server_handled_total{
+                job=~".*(martlet|etcd).*",
+                grpc_code=~"Unknown|ResourceExhausted|FailedPrecondition|Internal|Unavailable|DataLoss|DeadlineExceeded"
+              }[5m])
+              unless rate(grpc_server_handled_total{grpc_method=~"Lock|Campaign", grpc_code="DeadlineExceeded"}[5m])
+              unless rate(grpc_server_handled_total{
+                grpc_service=~"etcdserverpb.(Auth|Cluster|Maintenance)", grpc_code="FailedPrecondition"
+              }[5m])
+            ) > 2 / 60
           )
           / sum by (job, instance, grpc_service, grpc_method) (
             rate(grpc_server_handled_total{job=~".*(martlet|etcd).*"}[5m])
@@ -110,6 +119,9 @@ groups:
               }[5m])
             )
           ) > 0.15
+          and sum by (job, instance, grpc_service, grpc_method) (
+            rate(grpc_server_handling_seconds_bucket{job=~".*(martlet|etcd).*", le="+Inf"}[5m])
+          ) > 2 / 60
         for: 10m
         labels:
           severity: critical
@@ -174,6 +186,15 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} is unhealthy: {{ $labels.problem }}."
 
+      # increase() extrapolates, so its result is seldom whole. The counter starts at 0 with each process.
+      - alert: MartletRepeatedRepairs
+        expr: round(increase(martlet_repairs_total{job=~".*(martlet|etcd).*"}[7d])) >= 2
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }}: {{ $labels.instance }} has repaired its files repeatedly within 7 days. Check its disk."
+
       # A full budget stays above 7/8, or falls to 3/4 each time that connections are closed.
       - alert: MartletClientMemoryFull
         expr: |
@@ -211,7 +232,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} will reach its quota within 4 hours, not counting history."
 
-      # The alarm can be active far below the quota, for a large write or a full disk.
+      # The alarm can be active far below the quota, for a large write. A full disk fires MartletMemberUnhealthy.
       - alert: MartletNoSpace
         expr: max by (job) (martlet_alarm_active{job=~".*(martlet|etcd).*", kind="nospace"}) == 1
         for: 2m

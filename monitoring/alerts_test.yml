@@ -146,6 +146,61 @@ tests:
           - exp_labels: {job: martlet, instance: a, severity: warning}
             exp_annotations: {summary: "martlet: 9 proposals per second fail on a."}
 
+  - name: an administrator's refused and slow requests are not critical
+    interval: 1m
+    input_series:
+      - series: grpc_server_handled_total{job="martlet", instance="a", grpc_service="etcdserverpb.Auth", grpc_method="UserDelete", grpc_code="FailedPrecondition"}
+        values: 0x9 1 2x30
+      - series: grpc_server_handled_total{job="martlet", instance="a", grpc_service="etcdserverpb.Cluster", grpc_method="MemberRemove", grpc_code="Unavailable"}
+        values: 0+1x40
+      - series: grpc_server_handled_total{job="martlet", instance="a", grpc_service="etcdserverpb.Auth", grpc_method="RoleAdd", grpc_code="FailedPrecondition"}
+        values: 0+60x40
+      - series: grpc_server_handling_seconds_bucket{job="martlet", instance="a", grpc_type="unary", grpc_service="etcdserverpb.Cluster", grpc_method="MemberPromote", le="1"}
+        values: 0x40
+      - series: grpc_server_handling_seconds_bucket{job="martlet", instance="a", grpc_type="unary", grpc_service="etcdserverpb.Cluster", grpc_method="MemberPromote", le="2.5"}
+        values: 0+1x40
+      - series: grpc_server_handling_seconds_bucket{job="martlet", instance="a", grpc_type="unary", grpc_service="etcdserverpb.Cluster", grpc_method="MemberPromote", le="+Inf"}
+        values: 0+1x40
+    promql_expr_test:
+      - expr: count by (alertname, grpc_method) (last_over_time(ALERTS[40m]))
+        eval_time: 40m
+        exp_samples:
+          # Pending, and then firing.
+          - {labels: '{alertname="MartletCallsFail", grpc_method="RoleAdd"}', value: 2}
+
+  - name: failures at a low rate are critical, also those of logins
+    interval: 1m
+    input_series:
+      - series: grpc_server_handled_total{job="martlet", instance="a", grpc_service="etcdserverpb.KV", grpc_method="Put", grpc_code="ResourceExhausted"}
+        values: 0+3x40
+      - series: grpc_server_handled_total{job="martlet", instance="a", grpc_service="etcdserverpb.Auth", grpc_method="Authenticate", grpc_code="Unavailable"}
+        values: 0+3x40
+      - series: grpc_server_handled_total{job="martlet", instance="a", grpc_service="etcdserverpb.KV", grpc_method="Range", grpc_code="FailedPrecondition"}
+        values: 0+3x40
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="MartletManyCallsFail", alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: "{}", value: 3}
+
+  - name: a second repair within a week, also after a restart
+    interval: 1h
+    input_series:
+      - series: martlet_repairs_total{job="martlet", instance="once"}
+        values: 0 1x220
+      - series: martlet_repairs_total{job="martlet", instance="twice"}
+        values: 0x9 1x9 0x9 1x190
+    alert_rule_test:
+      - eval_time: 20h
+        alertname: MartletRepeatedRepairs
+      - eval_time: 31h
+        alertname: MartletRepeatedRepairs
+        exp_alerts:
+          - exp_labels: {job: martlet, instance: twice, severity: warning}
+            exp_annotations: {summary: "martlet: twice has repaired its files repeatedly within 7 days. Check its disk."}
+      - eval_time: 180h
+        alertname: MartletRepeatedRepairs
+
   - name: a member that falls behind
     interval: 1m
     input_series:
