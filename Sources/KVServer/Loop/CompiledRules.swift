@@ -8,7 +8,8 @@ struct CompiledRules {
     private static let maximumRules: Int = 1_000
 
     private var rules = RuleSet()
-    private var secrets: SecretMarks = SecretMarks()
+    /// The marks for the keys of the current job, whose values a rejection must not quote.
+    var secrets: SecretMarks = SecretMarks()
     /// The compiled rules by their source text, so that a reload compiles only new rules.
     private var compiled: [[UInt8]: ValidationRule] = [:]
     /// The revision of the most recent change to a rule.
@@ -34,7 +35,6 @@ struct CompiledRules {
         }
         self.rules = RuleSet(rules)
         revision = stored.revision
-        secrets = stored.secrets
         return faults
     }
 

@@ -88,9 +88,14 @@ extension ReplicaLoop {
         return call
     }
 
+    private func secretMarks(for keys: [ArraySlice<UInt8>]) -> SecretMarks {
+        replica.secretMarks(for: keys.compactMap { CompiledRules.ruleLookupKey(of: $0) })
+    }
+
     func validate(_ request: ClientRequest) {
         guard pendingRequests[request.id] != nil else { return }
-        validator.validate(request) { [unowned self] result in
+        let secrets: SecretMarks = secretMarks(for: request.newValues.map(\.key))
+        validator.validate(request, secrets: secrets) { [unowned self] result in
             switch result {
             case .success(let validated): submit(validated)
             case .failure(let failure):
@@ -108,7 +113,8 @@ extension ReplicaLoop {
             if let refusal = authorizationError(of: call.principal, writing: values.puts) {
                 throw refusal
             }
-            validator.check(values, header: replica.status.header(), for: call)
+            let secrets: SecretMarks = secretMarks(for: values.pairs.map(\.key))
+            validator.check(values, secrets: secrets, header: replica.status.header(), for: call)
         } catch {
             call.fail(error)
         }

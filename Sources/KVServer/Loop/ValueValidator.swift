@@ -57,17 +57,18 @@ final class ValueValidator: @unchecked Sendable {
         revision = rules.revision
         stored.withLock { $0 = (rules, ($0?.generation ?? 0) + 1) }
         guard !prefixes.isEmpty else { return }
-        submit(for: 0, unless: Cancellation(), { _ in }, finish: { _ in })
+        submit(for: 0, secrets: SecretMarks(), unless: Cancellation(), { _ in }, finish: { _ in })
     }
 
     /// Validates a request's values. There is no result after `cancel`.
     func validate(
-        _ request: ClientRequest, _ take: @escaping (Result<ClientRequest, RequestFailure>) -> Void
+        _ request: ClientRequest, secrets: SecretMarks,
+        _ take: @escaping (Result<ClientRequest, RequestFailure>) -> Void
     ) {
         let cancellation = Cancellation()
         validations[request.id] = cancellation
         func step(_ values: ArraySlice<PutRequest>?, firstRevision: Int64?) {
-            submit(for: request.client, unless: cancellation) { checker in
+            submit(for: request.client, secrets: secrets, unless: cancellation) { checker in
                 Self.validate(values ?? request.newValues[...], with: checker)
             } finish: { [self] outcome in
                 guard let outcome, !cancellation.isCancelled else { return }
@@ -103,10 +104,14 @@ final class ValueValidator: @unchecked Sendable {
     }
 
     /// Responds to `CheckValues` with the invalid values among those checked within `checkTime`.
-    func check(_ values: ValueCheckRequest, header: [UInt8], for call: DeferredRequest) {
+    func check(
+        _ values: ValueCheckRequest, secrets: SecretMarks, header: [UInt8],
+        for call: DeferredRequest
+    ) {
         let (cancellation, endJob) = call.beginJob(
             byteCount: values.pairs.reduce(0) { $0 + $1.key.count + $1.value.count })
-        submit(for: call.session.account.id, unless: cancellation) { checker -> [UInt8] in
+        submit(for: call.session.account.id, secrets: secrets, unless: cancellation) {
+            checker -> [UInt8] in
             let end: NIODeadline = .now() + Self.checkTime
             var response = ValueCheckResponse(header: header)
             for pair in values.pairs {
@@ -128,7 +133,7 @@ final class ValueValidator: @unchecked Sendable {
 
     /// Runs `work` on the worker thread with the newest rules.
     private func submit<Output: Sendable>(
-        for client: ClientID, unless cancellation: Cancellation,
+        for client: ClientID, secrets: SecretMarks, unless cancellation: Cancellation,
         _ work: @escaping @Sendable (CompiledRules) -> Output, finish: @escaping (Output?) -> Void
     ) {
         let job = { @Sendable [self] (checker: inout CompiledRules) -> Output in
@@ -139,6 +144,7 @@ final class ValueValidator: @unchecked Sendable {
                         "ignoring an invalid validation rule: \(fault)")
                 }
             }
+            checker.secrets = secrets
             return work(checker)
         }
         worker.submit(for: [client], unless: cancellation, job, finish: finish)

@@ -158,6 +158,11 @@ extension Replica {
         node.store.storedValidationRules()
     }
 
+    /// Returns the secret marks that can cover these keys.
+    package func secretMarks(for keys: [ArraySlice<UInt8>]) -> SecretMarks {
+        node.store.secretMarks(for: keys)
+    }
+
     /// Whether a user has permission for every operation of a transaction, according to this
     /// member's state.
     public func allows(_ transaction: TxnRequest, to principal: Principal?) -> Bool {

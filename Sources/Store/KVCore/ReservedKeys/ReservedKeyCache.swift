@@ -17,12 +17,10 @@ struct ReservedKeyCache {
 }
 
 extension ExtensionState {
-    /// Invalidates the cache if the changed key is a validation rule, a secret mark or a retention setting.
+    /// Invalidates the cache if the changed key is a validation rule or a retention setting.
     @inline(never) func noteReservedKey(_ version: VersionStorage) {
         version.withKey { key in
-            if key.starts(with: ReservedKeys.rules) || key.starts(with: ReservedKeys.history)
-                || key.starts(with: ReservedKeys.secrets)
-            {
+            if key.starts(with: ReservedKeys.rules) || key.starts(with: ReservedKeys.history) {
                 reservedKeys.isOutdated = true
             }
         }

@@ -15,8 +15,6 @@ public struct StoredValidationRules: Sendable {
     public var rules: [(prefix: [UInt8], text: [UInt8])] = []
     /// The revision at which a rule was last changed or deleted.
     public var revision: Int64 = 0
-    /// The keys whose values a rejection must not quote.
-    package var secrets: SecretMarks = SecretMarks()
 }
 
 extension Store {
@@ -78,12 +76,36 @@ extension Store {
             stored.rules.append((prefix, version.withValue { [UInt8]($0) }))
             stored.revision = max(stored.revision, version.modRevision)
         }
-        var marks: [SecretMarks.Mark] = []
-        visit(below: ReservedKeys.secrets) { prefix, version in
-            marks.append(version.withValue { SecretMarks.Mark(prefix: prefix, text: $0) })
-        }
-        stored.secrets = SecretMarks(marks)
         return stored
+    }
+
+    /// Returns the secret marks that can cover these keys. It seeks from each prefix of a key to
+    /// the next one that may have a mark, so it does not read the other marks.
+    package func secretMarks(for keys: [ArraySlice<UInt8>]) -> SecretMarks {
+        let start: Int = ReservedKeys.secrets.count
+        var marks: [SecretMarks.Mark] = []
+        for key in keys {
+            let isStaged: Bool = key.starts(with: ReservedKeys.newValues)
+            var end: [UInt8] = ReservedKeys.secrets
+            end += key.dropFirst(isStaged ? ReservedKeys.newValues.count : 0)
+            end.append(0)
+            var length: Int = start
+            while length < end.count {
+                let range = KeyRange(key: end[..<length], rangeEnd: end[...])
+                length = end.count
+                reader.visit(range, at: .max) { version in
+                    let name: [UInt8] = version.withKey { Array($0) }
+                    let shared: Int = zip(name, end).prefix { $0.0 == $0.1 }.count
+                    if shared == name.count {
+                        let text: [UInt8] = version.withValue { Array($0) }
+                        marks.append(SecretMarks.Mark(prefix: name[start...], text: text))
+                    }
+                    length = shared + 1
+                    return false
+                }
+            }
+        }
+        return SecretMarks(marks)
     }
 
     /// Fails if the key's validation rule is newer than the rules that the receiving member checked
