@@ -56,9 +56,11 @@ final class DirectoryMonitor: @unchecked Sendable {
     func start() {
         guard !isClosed else { return }
         let earlier: [FileDamage] = Array(unconfirmed.values)
-        thread.submit { [self, needed = replica.neededFiles] disk in
+        thread.submit { [self, needed = replica.neededFiles, wasMissing = isMissing] disk in
             let found: [FileDamage] = needed.compactMap { $0.visibleDamage(on: &disk) }
-            let isOwn: Bool = ownsDirectory(hasAnyFile: found.count < max(needed.count, 1))
+            // A new snapshot does not make an emptied directory this member's again.
+            let hasAnyFile: Bool = !wasMissing && found.count < max(needed.count, 1)
+            let isOwn: Bool = ownsDirectory(hasAnyFile: hasAnyFile)
             let failure: String? =
                 !isOwn || access(directory, W_OK | X_OK) == 0
                 ? nil : String(cString: strerror(errno))
@@ -84,6 +86,7 @@ final class DirectoryMonitor: @unchecked Sendable {
     private func record(isOwn: Bool, writeFailure failure: String?) {
         if !isOwn, !isMissing { logger.critical("\(Self.missingDirectory)") }
         isMissing = !isOwn
+        replica.setDirectoryLost(isMissing)
         if let failure, writeFailure == nil {
             logger.error(
                 """

@@ -63,6 +63,8 @@ extension ReplicaLoop {
 
     func defragment() { replica.defragment() }
 
+    func setDirectoryLost(_ isLost: Bool) { replica.setDirectoryLost(isLost) }
+
     /// The replication lag of each peer; empty unless this member is the leader.
     var peerLags: [MemberID: ReplicationLag.Lag] { lagSampler.lags(replica, now: now) }
 

@@ -176,6 +176,9 @@ public struct DurableLog: ~Copyable {
     private var writingOffset: Int = 0
     /// That batch's steps, if it is the first of a segment, whose file may turn out to be gone.
     private var openingSteps: [DiskStep]?
+    /// Set by the owner while the directory's path may lead to another member's files. The log then
+    /// stops at a missing segment, instead of creating it there.
+    public var isDirectoryLost: Bool = false
     private var hasUnmarkedBatch = false
     /// The capacity to reserve for the next batch, estimated from the previous one. A growing
     /// buffer would be copied repeatedly.
@@ -503,7 +506,7 @@ public struct DurableLog: ~Copyable {
         case (.batch(let removableThrough), .success): batchSynced(removableThrough)
         case (.batch, .failure(let error)):
             // Nothing was written if the file was missing, so this is no retry of a failed write.
-            guard error.kind == .missing, let steps = openingSteps.take() else {
+            guard error.kind == .missing, !isDirectoryLost, let steps = openingSteps.take() else {
                 return fail(error)
             }
             outputs.append(.damaged(.disk(error)))

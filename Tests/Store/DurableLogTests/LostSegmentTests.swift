@@ -24,6 +24,45 @@ struct LostSegmentTests {
         return error?.cause ?? ""
     }
 
+    @Test(
+        "a deleted successor is created again when it is needed, but only in the log's own directory",
+        arguments: [false, true])
+    func deletedSuccessor(isDirectoryLost: Bool) throws {
+        var driver = try driver(on: freshDisk())
+        driver.disk.drop(second)
+        driver.log.isDirectoryLost = isDirectoryLost
+        driver.log.condemnEarlierRecords()
+        driver.log.append(.init(entries: [entry(1)]), token: 1, commitIndex: 0)
+        driver.collect()
+        let error = DiskError(kind: .missing, call: "open", file: second, reason: "no such file")
+        let write = driver.pending.removeFirst()
+        driver.log.completed(DiskCompletion(operation: write.id, result: .failure(error)))
+        driver.settle()
+        let (failure, durable, damage) = (driver.failure, driver.durable, driver.damage)
+        #expect(failure == (isDirectoryLost ? .disk(error) : nil))
+        #expect(durable.contains(1) != isDirectoryLost && damage.isEmpty == isDirectoryLost)
+        let reopened = try LogRecovery.open(&driver.disk, identity: testIdentity)
+        #expect(reopened.lastIndex == (isDirectoryLost ? 0 : 1))
+    }
+
+    @Test("a condemned segment leaves the log although its last entries were truncated")
+    func truncatedEntries() throws {
+        var driver = try driver(on: freshDisk())
+        driver.log.append(.init(entries: (1...5).map { entry($0) }), token: 1, commitIndex: 0)
+        driver.settle()
+        driver.log.append(.init(truncation: 2), token: 2, commitIndex: 2)
+        driver.settle()
+        driver.log.replace(segment: 1)
+        driver.settle()
+        let needed = driver.log.lastCondemnedEntry
+        #expect(needed == 2)
+        driver.log.compact(to: LogBase(index: 2, term: 1, chain: 3, configuration: []))
+        driver.settle()
+        let files = try driver.disk.list()
+        let reopened = try LogRecovery.open(&driver.disk, identity: testIdentity)
+        #expect(!files.contains(first) && reopened.base.index == 2 && reopened.lastIndex == 2)
+    }
+
     @Test("an emptied segment is refused, also if a full disk has left its successor empty")
     func emptied() throws {
         var driver = try driver(on: freshDisk())

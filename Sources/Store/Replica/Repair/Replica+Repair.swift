@@ -20,6 +20,9 @@ extension Replica {
         snapshots.isReplacingFiles(node) || fixedRecords.contains { records.isReplacing($0.name) }
     }
 
+    /// Records whether the data directory has been moved, replaced or emptied.
+    package mutating func setDirectoryLost(_ isLost: Bool) { node.log.isDirectoryLost = isLost }
+
     /// Ignores a file that the member has dropped since it was checked.
     mutating func repair(_ damage: FileDamage) {
         guard let file = neededFiles.first(where: { $0.name == damage.file }) else { return }
