@@ -12,13 +12,13 @@ enum ArgumentRewriting {
     /// The boolean flags. Only these are rewritten, because `--put=ready=true` has a real value. A
     /// test compares the list with the parser's.
     static let flags: Set<String> = [
-        "--all", "--allow-empty", "--allow-fenced", "--atomic", "--cluster",
+        "--all", "--allow-empty", "--allow-fenced", "--atomic", "--cluster", "--compact",
         "--continue-on-failure", "--count-only", "--detail", "--diff", "--dry-run", "--exact",
         "--exit-code", "--expand", "--explain", "--fence", "--force", "--from-key", "--hex",
         "--ignore-alarms", "--ignore-lease", "--ignore-value", "--include-vcs", "--initial",
         "--insecure-skip-tls-verify", "--interactive", "--keys", "--keys-only", "--learner",
-        "--listen", "--mark-compacted", "--no-atomic", "--no-fence", "--no-initial",
-        "--no-password",
+        "--listen", "--mark-compacted", "--no-atomic", "--no-compact", "--no-fence",
+        "--no-initial", "--no-password",
         "--no-require-applied", "--no-require-quorum", "--no-variables", "--no-wait-for-majority",
         "--once", "--overwrite", "--physical", "--prefix",
         "--prev-kv",
@@ -30,7 +30,7 @@ enum ArgumentRewriting {
     ]
     /// The flags whose absence does not mean false, and which therefore have an opposite.
     private static let invertibleFlags: Set<String> = [
-        "--atomic", "--fence", "--initial", "--require-applied", "--require-quorum",
+        "--atomic", "--compact", "--fence", "--initial", "--require-applied", "--require-quorum",
         "--wait-for-majority",
     ]
 
