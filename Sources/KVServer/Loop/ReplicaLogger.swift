@@ -116,8 +116,8 @@ final class ReplicaLogger {
             logger.notice(
                 """
                 close to the space quota: compacting the older half of the revision history; set \
-                --auto-compaction-retention to retain less, or raise --quota-backend-bytes on all \
-                members
+                --auto-compaction-retention to retain less, or raise the quota (--quota-backend-bytes, \
+                or the memory limit) on all members
                 """, metadata: metadata)
         }
     }

@@ -122,7 +122,8 @@ extension Printer {
             ? """
             `kvctl del --dry-run` counts the keys without deleting them. Deleted values stay in the
             revision history, which is compacted automatically when space is short. To raise the
-            quota, restart all members with a larger --quota-backend-bytes.
+            quota, restart all members with a larger --quota-backend-bytes, or without that flag
+            with more memory.
 
             """
             : """

@@ -1,3 +1,4 @@
+import EtcdWire
 import KVCore
 import MartletDurableLog
 import MartletRaftCore
@@ -79,6 +80,22 @@ extension WritePath {
 }
 
 extension NodeState {
+    /// The share of a default quota that one lease needs. It takes about 600 bytes of memory, but the
+    /// quota counts only 64, and apply could change that only under a new cluster version.
+    private static var quotaBytesPerLease: UInt64 { 256 }
+
+    /// Rejects a grant before the leases exhaust the memory that the default quota is meant to fit.
+    func checkLeaseCount() throws(RequestFailure) {
+        let limit: UInt64 = store.versionRecord.quotaBytes / Self.quotaBytesPerLease
+        guard settings.fitsQuotaToMemory, store.leaseCount >= limit else { return }
+        throw RequestFailure(
+            .noSpace,
+            detail: """
+                the default space quota allows \(limit) leases; find the program that leaks them with \
+                `kvctl top`, or raise the memory limit or --quota-backend-bytes on all voters
+                """)
+    }
+
     /// Why apply has rejected a write for lack of space, and the remedy.
     var noSpaceDetail: String {
         guard store.isFull else { return "the NOSPACE alarm is raised; run `kvctl doctor`" }

@@ -85,6 +85,7 @@ struct WritePath: ~Copyable {
         let body = request.body[...]
         var grant = try parse { () throws(WireError) in try LeaseGrantRequest(decoding: body) }
         try check { [grant] () throws(EtcdError) in try RequestValidation.check(grant) }
+        try node.checkLeaseCount()
         grant.ttl = max(grant.ttl, node.settings.minLeaseSeconds)
         while grant.id == 0 { grant.id = Int64(node.random.next() >> 1) }
         var bytes: [UInt8] = []
