@@ -73,6 +73,13 @@ struct MemoryLimit: Equatable, Sendable {
         settings.workLimits.watches.sentBytes = settings.workLimits.watches.streamBytes
         // A restart reads the log since the last snapshot into memory.
         settings.snapshotLogBytes = min(settings.snapshotLogBytes, Int(clamping: dataBytes / 2))
+        // The log keeps entries in memory at several stages. On a small machine, they share the budget.
+        let stageBytes: Int = Int(clamping: dataBytes / 4)
+        let stages: [WritableKeyPath<ReplicaSettings, Int>] = [
+            \.raft.maxUncommittedBytes, \.raft.maxInflightBytes, \.maxUnsyncedBytes,
+            \.scheduling.maxUnappliedBytes, \.maxTailBytes, \.retainedBytes,
+        ]
+        for stage in stages { settings[keyPath: stage] = min(settings[keyPath: stage], stageBytes) }
         let metadata: Logger.Metadata = [
             "limit": "\(bytes)", "source": "\(source)",
             "quota": "\(settings.announcedQuotaBytes)", "clientMemory": "\(clientBytes)",

@@ -9,7 +9,7 @@ struct MemoryLimitTests {
     /// The default would fit the limit.
     private static let quota: String = "--quota-backend-bytes=2147483648"
 
-    @Test("lowers the default quota", .needs(.python3), arguments: ["full", "larger"])
+    @Test("lowers the default quota", .needs(.python3), arguments: ["full", "larger", "history"])
     func defaultQuota(scenario: String) throws {
         try PythonScript.check("cluster/memory.py", [scenario, PythonScript.programs])
     }

@@ -6,6 +6,9 @@ import MartletPrefixMap
 // beyond compaction.
 
 extension Store {
+    /// The smallest quota whose budget holds the present change history.
+    public var quotaForChangeHistory: UInt64 { changeHistoryBytes * ChangeHistory.quotaDivisor }
+
     /// Whether the cluster version supports the change history, last wills and validation rules.
     public var supportsChangeHistory: Bool {
         versionRecord.clusterVersion >= ClusterVersionRecord.versionWithChangeHistory

@@ -57,7 +57,9 @@ struct ClusterVersionManager: ~Copyable {
     /// data. The quota does not rise until every voter has reported its own.
     ///
     /// A voter with a small quota, such as one started without the flag, cannot block writes: the
-    /// quota never falls below 125% of the bytes in use. That floor never raises it.
+    /// quota never falls below 125% of the bytes in use. That floor never raises it. A quota that
+    /// nobody has chosen also leaves that much room for the change history, which would otherwise lose
+    /// its oldest records.
     private func commonQuota(_ node: borrowing NodeState) -> UInt64 {
         let current = node.store.versionRecord.quotaBytes
         var smallest = node.settings.announcedQuotaBytes
@@ -65,7 +67,9 @@ struct ClusterVersionManager: ~Copyable {
             smallest = min(smallest, node.peerProfiles[voter]?.quotaBytes ?? current)
         }
         guard smallest < current else { return smallest }
-        let used = node.store.logicalBytes
+        let used: UInt64 = max(
+            node.store.logicalBytes,
+            node.settings.fitsQuotaToMemory ? node.store.quotaForChangeHistory : 0)
         let lowest = max(smallest, min(current, used + used / 4))
         // Lower the quota in steps of at least 10%, rather than after every deletion.
         return lowest == smallest || lowest < current / 10 * 9 ? lowest : current

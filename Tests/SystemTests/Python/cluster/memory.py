@@ -105,5 +105,18 @@ def larger(store):
     assert store.put(26)
 
 
+def history(store):
+    """A default that falls does not evict the change history."""
+    store.restart("--quota-backend-bytes=2147483648")
+    store.await_quota(2 << 30)
+    for number in range(30):
+        store.kvctl("put", "/setting", f"{number:02}" * 50_000)
+    store.restart()
+    assert wait_for(lambda: store.status("dbSizeQuota") < 2 << 30)
+    store.kvctl("put", "/setting", "last")
+    changes = Gateway(store.members["a"]).call("memory/history", key=encoded("/setting"), keys_only=True)["changes"]
+    assert len(changes) == 31
+
+
 if __name__ == "__main__":
-    run_scenario(full, larger, kind=Limited)
+    run_scenario(full, larger, history, kind=Limited)
