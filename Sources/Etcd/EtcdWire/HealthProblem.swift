@@ -27,7 +27,7 @@ extension MemberDetails {
         switch problem {
         case .dataDirectoryMissing:
             isDataDirectoryMissing
-                ? "the member's data directory was deleted or moved, so a restart loses its data"
+                ? "the member's data directory, or a file in it, was deleted or moved, so a restart loses its data"
                 : nil
         case .dataDirectoryUnwritable:
             dataDirectoryFailure.map {

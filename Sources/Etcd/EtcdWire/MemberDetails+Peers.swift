@@ -69,6 +69,8 @@ extension MemberDetails {
         package var revision: Int64 = 0
         /// Whether a full disk keeps the member from replacing its files.
         package var isDiskFull: Bool = false
+        /// Whether its directory has the files that it set aside after a restore. No erasure removes them.
+        package var keepsYieldedFiles: Bool = false
 
         package init(appliedIndex: UInt64, revision: Int64, isDiskFull: Bool) {
             self.appliedIndex = appliedIndex
@@ -83,6 +85,7 @@ extension MemberDetails {
                 case 1: appliedIndex = try reader.readUInt64(tag)
                 case 2: revision = try reader.readInt64(tag)
                 case 3: isDiskFull = try reader.readBool(tag)
+                case 4: keepsYieldedFiles = try reader.readBool(tag)
                 default: try reader.skip(tag)
                 }
             }
@@ -93,6 +96,7 @@ extension MemberDetails {
             WireWriter.appendPresentUInt64(1, appliedIndex, to: &body)
             WireWriter.appendInt64(2, revision, to: &body)
             WireWriter.appendBool(3, isDiskFull, to: &body)
+            WireWriter.appendBool(4, keepsYieldedFiles, to: &body)
             WireWriter.appendBytes(field, body[...], to: &message)
         }
     }

@@ -47,7 +47,7 @@ struct DirectoryNumber<File: DirectoryNumberFile>: SealedRecord, Sendable {
             do throws(LogError) {
                 try save(to: &disk)
             } catch {
-                logger.warning("cannot save the file \(Self.file); check the disk: \(error)")
+                logger.warning("cannot save the file \(Self.file); check the disk: \(error.cause)")
             }
         }
     }

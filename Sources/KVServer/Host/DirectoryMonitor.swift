@@ -1,5 +1,7 @@
+import EtcdWire
 import Glibc
 import Logging
+import MartletDataDirectory
 import MartletReplica
 import MartletSocketTransport
 import NIOCore
@@ -9,25 +11,29 @@ import NIOCore
 /// A repair must not write into a directory that was deleted, or that now belongs to another process.
 /// Damage therefore waits for the next check, by which a deletion that was under way has ended.
 ///
-/// `@unchecked Sendable`: used on its loop only. The thread reads only constants.
+/// `@unchecked Sendable`: used on its loop only, except that only the thread uses `ownership`.
 final class DirectoryMonitor: @unchecked Sendable {
     private static let interval: TimeAmount = .seconds(1)
     static let missingDirectory: String = """
-        the data directory was deleted or replaced, so this member loses its data when it stops; \
-        first run `kvctl snapshot save FILE`, then replace the member or restore that file
+        the data directory, or a file in it, was deleted or replaced and cannot be repaired, so this \
+        member loses its data when it stops; first run `kvctl snapshot save FILE`, then replace the \
+        member or restore that file
         """
 
     private let directory: String
-    /// The directory and its lock file stay open, so that no other file can get their inodes.
-    private let held: (directory: Int32, lock: Int32)
+    private let ownership: DirectoryOwnership
     private let replica: ReplicaLoop
     private let loop: SocketLoop
     private let thread: DiskThread
     private let logger: Logger
-    /// Whether the directory was deleted or replaced. The log then goes on in unlinked files.
+    /// Whether files are gone that this member cannot write again.
     private(set) var isMissing: Bool = false
     /// Why no file can be created in the directory.
     private(set) var writeFailure: String?
+    /// It starts as true, so that no erasure is confirmed before the first check.
+    private var hasYieldedFiles: Bool = true
+    /// Whether the check that `close` has begun is still running.
+    private(set) var isChecking: Bool = false
     /// The damage that waits for a check, by file.
     private var unconfirmed: [String: FileDamage] = [:]
     private var isClosed: Bool = false
@@ -41,52 +47,75 @@ final class DirectoryMonitor: @unchecked Sendable {
         self.loop = loop
         self.thread = thread
         self.logger = logger
-        held = (
-            open(directory, O_RDONLY | O_CLOEXEC), open(directory + "/lock", O_RDONLY | O_CLOEXEC)
-        )
+        ownership = DirectoryOwnership(directory)
+    }
+
+    /// How far the member has erased purged values from the directory.
+    var erasure: MemberDetails.Erasure {
+        var erasure: MemberDetails.Erasure = replica.erasureProgress
+        erasure.keepsYieldedFiles = hasYieldedFiles
+        return erasure
     }
 
     func report(_ damage: FileDamage) {
-        // The member itself may have removed the file.
-        guard replica.neededFiles.contains(where: { $0.name == damage.file }) else { return }
-        unconfirmed[damage.file] = damage
+        if replica.needsRepair(damage) { unconfirmed[damage.file] = damage }
     }
 
     /// Checks now, and schedules the next check.
     func start() {
         guard !isClosed else { return }
-        let earlier: [FileDamage] = Array(unconfirmed.values)
-        thread.submit { [self, needed = replica.neededFiles, wasMissing = isMissing] disk in
-            let found: [FileDamage] = needed.compactMap { $0.visibleDamage(on: &disk) }
-            // A new snapshot does not make an emptied directory this member's again.
-            let hasAnyFile: Bool = !wasMissing && found.count < max(needed.count, 1)
-            let isOwn: Bool = ownsDirectory(hasAnyFile: hasAnyFile)
+        check(repairsAtOnce: false) { [self] in
+            loop.scheduleTask(in: Self.interval) { [weak self] in self?.start() }
+        }
+    }
+
+    /// Checks once more, because nothing can be repaired after the member has stopped.
+    func close() {
+        isClosed = true
+        isChecking = true
+        // The replica handles its events in an earlier task of the loop.
+        check(repairsAtOnce: true) { [self] in loop.execute { self.isChecking = false } }
+    }
+
+    private func check(repairsAtOnce: Bool, then done: @escaping @Sendable () -> Void) {
+        let earlier: Set<String> = Set(unconfirmed.keys)
+        thread.submit { [self, check = replica.directoryCheck] _ in
+            // The thread's open descriptors would hide a replaced file.
+            var disk = PosixDisk(directory: directory, bypassesCache: true, isReadOnly: true)
+            defer { disk.closeAll() }
+            let found: [FileDamage] = check.damage(on: &disk)
+            let isOwn: Bool = ownership.review { check.findsAnyFile(on: &disk) }
             let failure: String? =
                 !isOwn || access(directory, W_OK | X_OK) == 0
                 ? nil : String(cString: strerror(errno))
+            let names: [String]? = try? disk.list()
             loop.execute { [self] in
-                guard !isClosed else { return }
-                record(isOwn: isOwn, writeFailure: failure)
-                for damage in found { report(damage) }
-                if !isOwn {
-                    unconfirmed = [:]
-                } else if failure == nil {
-                    for damage in earlier {
-                        unconfirmed[damage.file] = nil
-                        replica.submit(.fileDamaged(damage))
-                    }
+                if let names {
+                    hasYieldedFiles = names.contains { $0.hasPrefix(RestoreRecord.yieldedPrefix) }
                 }
-                loop.scheduleTask(in: Self.interval) { [weak self] in self?.start() }
+                for damage in found { report(damage) }
+                let confirmed: [FileDamage] = unconfirmed.values.filter {
+                    (repairsAtOnce || earlier.contains($0.file)) && replica.needsRepair($0)
+                }
+                record(isMissing: !isOwn || (failure != nil && !confirmed.isEmpty), failure)
+                replica.setDirectoryLost(!isOwn)
+                // Only a later scrub would find most damage again, so it waits until it can be repaired.
+                if failure == nil { unconfirmed = isOwn ? handOver(confirmed, earlier) : [:] }
+                done()
             }
         }
     }
 
-    func close() { isClosed = true }
+    /// Has the replica repair the damage, and returns what is left for the next check.
+    private func handOver(_ confirmed: [FileDamage], _ earlier: Set<String>) -> [String: FileDamage]
+    {
+        for damage in confirmed { replica.submit(.fileDamaged(damage)) }
+        return unconfirmed.filter { !earlier.contains($0.key) }
+    }
 
-    private func record(isOwn: Bool, writeFailure failure: String?) {
-        if !isOwn, !isMissing { logger.critical("\(Self.missingDirectory)") }
-        isMissing = !isOwn
-        replica.setDirectoryLost(isMissing)
+    private func record(isMissing: Bool, _ failure: String?) {
+        if isMissing, !self.isMissing { logger.critical("\(Self.missingDirectory)") }
+        self.isMissing = isMissing
         if let failure, writeFailure == nil {
             logger.error(
                 """
@@ -95,24 +124,5 @@ final class DirectoryMonitor: @unchecked Sendable {
                 """, metadata: ["directory": "\(directory)", "cause": "\(failure)"])
         }
         writeFailure = failure
-    }
-
-    // MARK: - Checks, on the thread
-
-    /// A clean-up by age deletes the lock file too, but leaves the files that are being written.
-    private func ownsDirectory(hasAnyFile: Bool) -> Bool {
-        Self.isFile(at: directory, held.directory) == true
-            && (Self.isFile(at: directory + "/lock", held.lock) ?? hasAnyFile)
-    }
-
-    /// Returns whether the path leads to the open file, or nil if it leads to none.
-    private static func isFile(at path: String, _ descriptor: Int32) -> Bool? {
-        var held: stat = stat()
-        var named: stat = stat()
-        guard fstat(descriptor, &held) == 0 else { return true }
-        guard stat(path, &named) == 0 else {
-            return errno == ENOENT || errno == ENOTDIR ? nil : true
-        }
-        return (held.st_dev, held.st_ino) == (named.st_dev, named.st_ino)
     }
 }

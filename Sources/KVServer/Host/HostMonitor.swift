@@ -56,6 +56,8 @@ final class HostMonitor: @unchecked Sendable {
         guard !isClosed else { return }
         thread.submit { [self, directory] disk in
             Allocator.releaseUnusedPages()
+            // An open descriptor would keep a removed snapshot, with its purged values, on the disk.
+            disk.closeAll()
             let found = Sample(
                 time: .now(), openFiles: Self.openFileCount(),
                 dataBytes: Self.byteCount(of: directory, &disk),

@@ -21,6 +21,8 @@ final class Scrubber: @unchecked Sendable {
     private let loop: SocketLoop
     private let thread: DiskThread
     private let logger: Logger
+    /// What the pass has found so far. It is reported together, so that it counts as one repair.
+    private var found: [FileDamage] = []
     private var isClosed: Bool = false
 
     init(
@@ -37,7 +39,15 @@ final class Scrubber: @unchecked Sendable {
 
     func start() { schedulePass(in: Self.firstDelay) }
 
-    func close() { isClosed = true }
+    func close() {
+        isClosed = true
+        reportDamage()
+    }
+
+    private func reportDamage() {
+        for damage in found { monitor.report(damage) }
+        found = []
+    }
 
     private func schedulePass(in delay: TimeAmount) {
         loop.scheduleTask(in: delay) { [weak self] in
@@ -52,6 +62,7 @@ final class Scrubber: @unchecked Sendable {
         guard !isClosed else { return }
         guard !pass.isFinished else {
             logger.debug("scrubbed the data directory")
+            reportDamage()
             return schedulePass(in: Self.interval)
         }
         thread.submit { [self, directory] _ in
@@ -60,7 +71,7 @@ final class Scrubber: @unchecked Sendable {
             let damage: FileDamage? = pass.step(on: &disk)
             disk.closeAll()
             loop.execute { [self] in
-                if let damage { monitor.report(damage) }
+                if let damage, replica.needsRepair(damage) { found.append(damage) }
                 loop.scheduleTask(in: Self.pause) { [weak self] in self?.step(pass) }
             }
         }

@@ -27,6 +27,7 @@ extension ReplicaLoop {
     var identity: DirectoryIdentity { replica.identity }
     var hasAppliedMembership: Bool { replica.hasAppliedMembership }
     var neededFiles: [NeededFile] { replica.neededFiles }
+    var directoryCheck: DirectoryCheck { replica.directoryCheck }
     var isRepairing: Bool { replica.isRepairing }
     var erasureProgress: MemberDetails.Erasure { replica.erasureProgress }
     var isLogSealed: Bool { replica.isLogSealed }
@@ -62,6 +63,8 @@ extension ReplicaLoop {
     func snapshotJob() -> SnapshotJob { replica.snapshotJob(isForClient: true) }
 
     func defragment() { replica.defragment() }
+
+    func needsRepair(_ damage: FileDamage) -> Bool { replica.needsRepair(damage) }
 
     func setDirectoryLost(_ isLost: Bool) { replica.setDirectoryLost(isLost) }
 

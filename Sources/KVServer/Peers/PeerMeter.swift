@@ -38,7 +38,8 @@ struct PeerMeter {
 /// any member can tell an operator.
 ///
 /// For the same reason, a report of the sender's erasure follows each request: the tag, applied index
-/// u64, revision i64, full disk u8. It gets no response, except that 0.11.0 takes it for a request.
+/// u64, revision i64, flags u8 (1 full disk, 2 yielded files). It gets no response, except that 0.11.0
+/// takes it for a request.
 ///
 /// The kernel's own round-trip estimate is unsuitable: on a one-way connection it includes up to 40
 /// ms of delayed acknowledgement.
@@ -62,15 +63,19 @@ enum PeerEcho {
         var bytes: [UInt8] = [tag]
         bytes.append(littleEndian: erasure.appliedIndex)
         bytes.append(littleEndian: erasure.revision)
-        bytes.append(erasure.isDiskFull ? 1 : 0)
+        bytes.append((erasure.isDiskFull ? 1 : 0) | (erasure.keepsYieldedFiles ? 2 : 0))
         return bytes
     }
 
     static func erasure(in report: [UInt8]) -> MemberDetails.Erasure? {
         try? report.dropFirst().parsed { reader throws(MalformedBytes) in
-            MemberDetails.Erasure(
-                appliedIndex: try reader.integer(), revision: try reader.integer(),
-                isDiskFull: try reader.integer(UInt8.self) != 0)
+            let (index, revision, flags): (UInt64, Int64, UInt8) = (
+                try reader.integer(), try reader.integer(), try reader.integer()
+            )
+            var erasure = MemberDetails.Erasure(
+                appliedIndex: index, revision: revision, isDiskFull: flags & 1 != 0)
+            erasure.keepsYieldedFiles = flags & 2 != 0
+            return erasure
         }
     }
 

@@ -35,6 +35,10 @@ final class Node: @unchecked Sendable {
     /// How long a stopping member waits for its last audit lines to be written.
     private static let auditCloseLimit: TimeAmount = .seconds(1)
 
+    /// How long it waits at least for the last check of its files, and how much longer for a repair.
+    private static let lastCheckLimit: TimeAmount = .seconds(1)
+    private static let repairLimit: TimeAmount = .seconds(60)
+
     /// The `nice` value of threads for snapshots and large ranges, which yield to latency-sensitive
     /// work.
     static let bulkNiceness: Int32 = 10
@@ -113,7 +117,7 @@ final class Node: @unchecked Sendable {
             details.isDiskStalled = status.isDiskStalled
             details.isDiskFull = status.isDiskFull
             details.isRepairing = self.replica.isRepairing
-            details.erasure = self.replica.erasureProgress
+            details.erasure = files.erasure
             details.auditLogFailure = audit?.failure
             details.duplicateBootstrap = duplicateBootstrapDetector?.notice
             details.isDialedWithTLS = duplicateBootstrapDetector?.isDialedWithTLS ?? false
@@ -148,7 +152,7 @@ final class Node: @unchecked Sendable {
             (replica.directoryID(of: member), replica.status.leader != nil)
         }
         peers.heardMembers = { replica.heardMembers }
-        peers.ownErasure = { replica.erasureProgress }
+        peers.ownErasure = { files.erasure }
         replica.foundStaleDirectory = { [unowned self] in
             keepStopped(
                 .directory(
@@ -269,10 +273,30 @@ final class Node: @unchecked Sendable {
             return
         }
         clients.close()
+        scrubber.close()
+        host.files.close()
+        awaitRepair(by: max(deadline, .now() + Self.lastCheckLimit))
+    }
+
+    /// Polls until the last check of the files has ended, and any repair that it or an earlier one has
+    /// begun. The next start would refuse damaged files, or miss their entries.
+    private func awaitRepair(by deadline: NIODeadline) {
+        let isBusy: Bool =
+            replica.isRepairing
+            ? .now() < deadline + Self.repairLimit : host.files.isChecking && .now() < deadline
+        guard !isBusy else {
+            loop.scheduleTask(in: .milliseconds(2)) { self.awaitRepair(by: deadline) }
+            return
+        }
+        if replica.isRepairing || host.files.isMissing {
+            logger.critical(
+                """
+                stopping with damaged or missing files, which the next start may refuse; then replace \
+                this member, or restore a backup if it is the only one
+                """)
+        }
         requestObserver.tracer?.export()
         host.close()
-        host.files.close()
-        scrubber.close()
         certificates.close()
         fenceSender?.close()
         peers.close()

@@ -37,6 +37,8 @@ final class LogWriter: @unchecked Sendable {
     private var kernel: KernelWriter?
     /// The segment that is currently written.
     private var segment: (file: String, descriptor: Int32)?
+    /// The segment that the thread has last written.
+    private var threadSegment: String?
     /// The operation that starts once the modification time has been updated.
     private var waiting: DiskOperation?
     /// The batch that the kernel is writing.
@@ -168,7 +170,12 @@ final class LogWriter: @unchecked Sendable {
         }
         let former = opening == nil ? nil : segment?.descriptor
         if opening != nil { segment = nil }
+        var synced: String?
+        if case .sync(let file)? = operation.steps.last { synced = file }
+        let hasLeftSegment: Bool = exchange(&threadSegment, with: synced) != synced
         thread.submit { [self, opening, former] disk in
+            // An open descriptor would keep a removed segment, with its purged values, on the disk.
+            if hasLeftSegment { disk.closeAll() }
             // Close it on this thread, because closing the last descriptor of a removed file can be
             // slow.
             if let former { Glibc.close(former) }

@@ -24,11 +24,13 @@ struct BatchIndex {
     /// The number of segments that recovery needs, including the active one.
     var segmentCount: Int { segments.count }
 
+    var firstSegment: UInt64? { segments.first?.number }
+
     /// Those segments, in ascending order.
     var storedSegments: [StoredSegment] { segments.map(\.stored) }
 
     /// Whether recovery needs a segment that has been written.
-    func holds(segment number: UInt64) -> Bool { number >= segments.first?.number ?? .max }
+    func holds(segment number: UInt64) -> Bool { number >= firstSegment ?? .max }
 
     /// Returns the highest entry that recovery needs from the segments up to this one.
     func highestEntry(through number: UInt64) -> UInt64 {
@@ -54,8 +56,8 @@ struct BatchIndex {
     }
 
     /// Records that the batch of the last `noteWrite` is on disk, at this range of its segment.
-    mutating func noteSynced(_ batch: Range<Int>, fileByteCount: Int?) {
-        segments[segments.count - 1].stored.add(batch: batch)
+    mutating func noteSynced(_ batch: Range<Int>, number: UInt64, fileByteCount: Int?) {
+        segments[segments.count - 1].stored.add(batch: batch, number: number)
         if let fileByteCount { segments[segments.count - 1].stored.byteCount = fileByteCount }
     }
 

@@ -177,7 +177,7 @@ public struct DurableLog: ~Copyable {
     /// That batch's steps, if it is the first of a segment, whose file may turn out to be gone.
     private var openingSteps: [DiskStep]?
     /// Set by the owner while the directory's path may lead to another member's files. The log then
-    /// stops at a missing segment, instead of creating it there.
+    /// stops at a missing segment, instead of creating it there, and the owner changes no other file.
     public var isDirectoryLost: Bool = false
     private var hasUnmarkedBatch = false
     /// The capacity to reserve for the next batch, estimated from the previous one. A growing
@@ -458,6 +458,15 @@ public struct DurableLog: ~Copyable {
         condemnedSegment != nil || supply.isChangingFiles || queue.contains { $0.condemnsEarlier }
     }
 
+    /// The lowest segment that should have a file, or nil while files are being removed.
+    package var firstSegment: UInt64? { supply.isChangingFiles ? nil : locations.firstSegment }
+
+    /// Removes the file of a segment that has left the log before.
+    package mutating func remove(stray: UInt64) {
+        supply.excludeFromReuse(through: stray)
+        supply.release([stray])
+    }
+
     /// Takes a damaged segment out of the log, with all earlier ones.
     public mutating func replace(segment damaged: UInt64) {
         guard !hasFailed else { return }
@@ -533,7 +542,7 @@ public struct DurableLog: ~Copyable {
         isSegmentSynced = true
         openingSteps = nil
         locations.noteSynced(
-            writingOffset..<offset,
+            writingOffset..<offset, number: nextBatchNumber - 1,
             fileByteCount: segment >= firstOwnSegment ? settings.segmentByteCount : nil)
         // A condemned segment may still have been the active one when its compaction was synced.
         if let index = removableThrough ?? (condemnedSegment == nil ? nil : writtenBase.index) {

@@ -38,7 +38,7 @@ package enum SegmentName {
         return prefix + String(repeating: "0", count: 16 - digits.count) + digits
     }
 
-    static func number(_ file: String) -> UInt64? {
+    package static func number(_ file: String) -> UInt64? {
         guard file.hasPrefix(prefix), file.utf8.count == prefix.utf8.count + 16 else { return nil }
         return UInt64(file.dropFirst(prefix.count), radix: 16)
     }

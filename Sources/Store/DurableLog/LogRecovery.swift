@@ -459,7 +459,9 @@ private struct Scan {
         for number in emptySegments { locations.noteWrite(segment: number, highestEntry: 0) }
         emptySegments.removeAll()
         locations.noteWrite(segment: segment, highestEntry: highestEntry)
-        locations.noteSynced(offset..<offset + batch.byteCount, fileByteCount: bytes.count)
+        locations.noteSynced(
+            offset..<offset + batch.byteCount, number: batch.batchNumber, fileByteCount: bytes.count
+        )
         commitIndex = max(commitIndex, batch.commitIndex)
         epoch = batch.epoch
         nextBatchNumber = batch.batchNumber + 1

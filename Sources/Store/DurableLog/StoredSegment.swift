@@ -5,10 +5,34 @@ package struct StoredSegment: Equatable, Sendable {
     package internal(set) var byteCount: Int?
     /// The ranges that synced batches fill without a gap. A restart can leave gaps between them.
     var runs: [Range<Int>] = []
+    private var lastBatchOffset: Int = 0
+    private var lastBatchNumber: UInt64 = 0
+
+    init(number: UInt64, byteCount: Int? = nil) {
+        self.number = number
+        self.byteCount = byteCount
+    }
 
     package var file: String { SegmentName.file(number) }
+    package var hasBatches: Bool { !runs.isEmpty }
 
-    mutating func add(batch: Range<Int>) {
+    /// Throws unless the file has the header of the last synced batch.
+    package func checkLastBatch(on disk: inout some Disk) throws(LogError) {
+        let header: [UInt8]
+        do throws(DiskError) {
+            header = try disk.read(
+                file, offset: lastBatchOffset, byteCount: LogFormat.batchHeaderByteCount)
+        } catch {
+            throw .disk(error)
+        }
+        guard BatchFrame.batchNumber(in: header, at: 0) != lastBatchNumber else { return }
+        throw .corrupt(
+            file: file, offset: lastBatchOffset,
+            reason: "it lacks a synced batch, so something may have replaced the file")
+    }
+
+    mutating func add(batch: Range<Int>, number: UInt64) {
+        (lastBatchOffset, lastBatchNumber) = (batch.lowerBound, number)
         if let last = runs.last, last.upperBound == batch.lowerBound {
             runs[runs.count - 1] = last.lowerBound..<batch.upperBound
         } else {

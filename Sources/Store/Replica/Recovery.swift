@@ -85,7 +85,11 @@ public struct RecoveredReplica: Sendable {
         } catch {
             guard case .disk(let cause) = error, cause.kind == .noSpace else { throw error }
         }
-        for name in [DirectoryIdentity.file, StartRecord.file, StartIndexes.file] {
+        let names: [String] = [
+            DirectoryIdentity.file, StartRecord.file, StartIndexes.file, RestoreMark.file,
+            LoneRestore.file,
+        ]
+        for name in names {
             guard let bytes = try disk.contents(of: name) else { continue }
             fixedRecords.append(
                 NeededFile(name: name, byteCount: bytes.count, content: .record(bytes)))

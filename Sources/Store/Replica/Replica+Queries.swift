@@ -22,7 +22,7 @@ extension Replica {
     package var erasureProgress: MemberDetails.Erasure {
         MemberDetails.Erasure(
             appliedIndex: node.store.appliedIndex, revision: erasure.erasedRevision(node),
-            isDiskFull: node.log.isDiskFull)
+            isDiskFull: node.log.isDiskFull || snapshots.isOutOfSpace)
     }
 
     /// The profile that this member sends to its peers.

@@ -107,7 +107,7 @@ extension Diagnosis {
         return Finding(
             check: .disks, verdict: .wrong, member: member.name,
             text:
-                "its data directory\(path) was deleted or moved; its data is lost when it stops",
+                "its data directory\(path), or a file in it, was deleted or moved; its data is lost when it stops",
             remedies: [
                 Remedy("kvctl snapshot save backup.snap", if: "first, while it still runs"),
                 hasMajority
@@ -117,7 +117,7 @@ extension Diagnosis {
                     : Remedy(
                         "kvctl snapshot restore --help",
                         if:
-                            "if a majority of the directories is lost; writes after the backup are lost too"
+                            "if a majority of the directories is lost; stop the members before. Writes after the backup are lost too"
                     ),
             ])
     }

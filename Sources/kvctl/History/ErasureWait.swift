@@ -95,18 +95,23 @@ struct ErasureWait {
         private func isDone(_ member: UInt64) -> Bool {
             guard let index, let report = reports[member] else { return false }
             return report.appliedIndex >= index && report.revision >= revision
+                && !report.keepsYieldedFiles
         }
 
         /// Why a member is not known to have erased the values, or nil if it is.
         func obstacle(of member: Etcd.Member) -> String? {
             guard !isDone(member.id) else { return nil }
             guard connected.contains(member.id) else {
-                // A member that has never started has no files.
-                return member.clientUrls.isEmpty && reports[member.id] == nil
-                    ? nil : "it does not respond"
+                // It may have the files of a restore.
+                return member.clientUrls.isEmpty
+                    ? "it has never started; start it, or remove it" : "it does not respond"
             }
             guard let report = reports[member.id] else {
                 return "it cannot confirm an erasure until all members run 0.12.0 or later"
+            }
+            if report.keepsYieldedFiles {
+                return
+                    "a restore has left a copy of the data; delete yielded-* in its data directory"
             }
             if report.isDiskFull { return "its disk is full" }
             return report.appliedIndex < index ?? .max

@@ -28,7 +28,7 @@ extension HistoryCommand {
         @Flag(
             inversion: .prefixedNo,
             help: """
-                Compact the revision history. Otherwise the values stay in old revisions and in the \
+                Compact the revision history now, or leave the values in old revisions and in the \
                 members' files until a later compaction.
                 """)
         var compact: Bool = true
@@ -79,7 +79,9 @@ extension HistoryCommand {
             throw CommandFailure(
                 lines: ["after \(timeout), these members may still have the values in their files:"]
                     + unerased.map { "  - \($0.name): \($0.reason)" }
-                    + ["each erases them as soon as it can; to check, run this command again"],
+                    + [
+                        "a member erases its own files as soon as it can; to check, run this command again"
+                    ],
                 status: ExitStatus.timedOut)
         }
 

@@ -67,6 +67,50 @@ struct RepairTests {
         }
     }
 
+    /// Runs the check that the server runs every second.
+    private func check(_ cluster: TestCluster) -> [String] {
+        let node = cluster.nodes[0]
+        let found = node.running!.replica.directoryCheck.damage(on: &node.disk)
+        for damage in found { cluster.deliver(.fileDamaged(damage), to: 0) }
+        return found.map(\.file)
+    }
+
+    @Test("older copies of the segments are noticed without a scrub, and leave the directory")
+    func olderCopies() throws {
+        let cluster = try soleMember()
+        let node = cluster.nodes[0]
+        let names = try node.disk.list().filter { $0.hasPrefix("log-") }
+        let copies = try names.map { try #require(try node.disk.contents(of: $0)) }
+        #expect(check(cluster) == [])
+        _ = cluster.put("later", "1", on: 0)
+        cluster.run(microseconds: 500_000)
+        // The first round replaces the active segment, and the second also brings back obsolete ones.
+        for round in 1...2 {
+            for (name, bytes) in zip(names, copies) {
+                try node.disk.write(name, offset: 0, bytes: bytes)
+            }
+            #expect(check(cluster).count == (round == 1 ? 1 : names.count))
+            cluster.run(microseconds: 500_000)
+            #expect(check(cluster) == [])
+        }
+        try expectRestart(cluster, "copies")
+    }
+
+    @Test("a member changes no snapshot in a directory that it has lost")
+    func lostDirectory() throws {
+        let cluster = try soleMember()
+        let node = cluster.nodes[0]
+        let before = node.snapshotCount
+        node.running?.replica.setDirectoryLost(true)
+        for number in 0..<100 { _ = cluster.put("k", "\(number)", on: 0) }
+        cluster.run(microseconds: 500_000)
+        #expect(node.snapshotCount == before)
+        node.running?.replica.setDirectoryLost(false)
+        _ = cluster.put("k", "last", on: 0)
+        cluster.run(microseconds: 500_000)
+        #expect(node.snapshotCount == before + 1)
+    }
+
     @Test("the loss of all files is one repair")
     func allFiles() throws {
         let cluster = try soleMember()

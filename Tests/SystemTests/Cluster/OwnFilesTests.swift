@@ -5,7 +5,7 @@ import Testing
 struct OwnFilesTests {
     @Test(
         "a running member repairs its files, and reports those that it cannot write",
-        arguments: ["deleted_files", "emptied_directory", "audit_log"])
+        arguments: ["deleted_files", "replaced_segment", "emptied_directory", "audit_log"])
     func scenario(_ name: String) throws {
         try PythonScript.check("cluster/own_files.py", [name, PythonScript.programs])
     }

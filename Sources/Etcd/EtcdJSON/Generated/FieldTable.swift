@@ -1079,6 +1079,7 @@ extension MessageShape {
                     FieldShape(1, "appliedIndex", .uint64),
                     FieldShape(2, "revision", .int64),
                     FieldShape(3, "diskFull", .bool),
+                    FieldShape(4, "keepsYieldedFiles", .bool),
                 ]),
             MessageShape(
                 "etcdserverpb.PeerStatus",

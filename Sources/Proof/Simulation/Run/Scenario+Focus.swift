@@ -127,9 +127,10 @@ extension Scenario {
             leaveFollowersBehind()
             settings.snapshotEntries = 10
             settings.snapshotLogBytes = 128 << 20
-            network.faultEveryMicroseconds = 5_000_000
+            network.faultEveryMicroseconds = 3_000_000
             network.snapshotMicroseconds = 600_000...1_200_000
-            work.weights.compact = 40
+            work.weights = RequestWeights(put: 60, read: 5, compact: 40)
+            work.requestsPerSecond = 100
             work.purgeEveryMicroseconds = 0
         }
     }

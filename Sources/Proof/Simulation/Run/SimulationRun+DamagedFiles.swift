@@ -96,7 +96,9 @@ extension SimulationRun {
             guard others.isEmpty else {
                 return report("SingleSnapshot", "\(member.id) keeps \(others) beside \(needed[0])")
             }
-            if process.replica.isRepairing {
+            let isRotten: Bool =
+                scenario.disk.rotsEveryMicroseconds > 0 && !scrub(member, process).isEmpty
+            if process.replica.isRepairing || isRotten {
                 return report("RepairedFiles", "\(member.id) has not finished its repair")
             }
             if scenario.disk.damagesFiles {

@@ -4,7 +4,7 @@ import MartletReplica
 
 /// The server's monitor and scrubber, and the damage that only they can find.
 ///
-/// They run in every scenario, so that `NoFalseAlarms` sees them read all kinds of intact logs.
+/// They run in nearly every scenario, so that `NoFalseAlarms` sees them read all kinds of intact logs.
 extension SimulationRun {
     private static let stepsPerCheck: Int = 12
 
@@ -13,16 +13,15 @@ extension SimulationRun {
         schedule(
             .task(member: member.position, boot: member.boot) { [unowned self, unowned member] in
                 scheduleFileCheck(of: member)
-                checkFiles(of: member)
+                // They would find that damage before the transfers and reads that it is meant for.
+                if scenario.disk.damagePermille == 0 { checkFiles(of: member) }
                 checkErasure(of: member)
             }, in: pause)
     }
 
     private func checkFiles(of member: Member) {
         guard let process = member.process else { return }
-        var found: [FileDamage] = process.replica.neededFiles.compactMap {
-            $0.visibleDamage(on: &member.disk)
-        }
+        var found: [FileDamage] = process.replica.directoryCheck.damage(on: &member.disk)
         let pass: ScrubPass = process.scrubPass ?? makePass(of: member, process)
         found += (0..<Self.stepsPerCheck).compactMap { _ in pass.step(on: &member.disk) }
         process.scrubPass = pass.isFinished ? nil : pass
@@ -42,7 +41,7 @@ extension SimulationRun {
     }
 
     /// Returns what a whole pass finds now.
-    private func scrub(_ member: Member, _ process: Member.Process) -> [FileDamage] {
+    func scrub(_ member: Member, _ process: Member.Process) -> [FileDamage] {
         let pass: ScrubPass = makePass(of: member, process)
         var found: [FileDamage] = []
         while !pass.isFinished {

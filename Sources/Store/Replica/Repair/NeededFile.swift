@@ -15,7 +15,7 @@ package struct NeededFile: Sendable {
     let content: Content
 
     /// Returns the damage that shows without reading the file: it is missing, or has another size.
-    package func visibleDamage(on disk: inout some Disk) -> FileDamage? {
+    func visibleDamage(on disk: inout some Disk) -> FileDamage? {
         let found: Int?
         do throws(DiskError) {
             found = try disk.byteCount(of: name)
@@ -32,10 +32,15 @@ package struct NeededFile: Sendable {
     }
 }
 
-/// The finding that a needed file is damaged or missing.
+/// The finding that a needed file is damaged or missing, or that an obsolete segment is back.
 public struct FileDamage: Sendable {
     package let file: String
-    let cause: LogError
+    package let cause: LogError
+
+    /// The number of the segment, if the finding is that its file should not exist.
+    var straySegment: UInt64? {
+        if case .foreign = cause { SegmentName.number(file) } else { nil }
+    }
 
     /// Returns nil if the error leaves open whether the file is intact.
     init?(to file: String, _ cause: LogError) {

@@ -24,7 +24,8 @@ struct RecordWriter: ~Copyable {
 
     /// A retry needs no deadline of its own, because Raft's timer fires often enough.
     mutating func beginIfDue(_ node: inout NodeState) {
-        guard !waiting.isEmpty, writing == nil, node.now >= pausedUntil else { return }
+        guard !waiting.isEmpty, writing == nil, node.now >= pausedUntil, !node.log.isDirectoryLost
+        else { return }
         let next = waiting.removeFirst()
         writing = next
         let steps: [DiskStep] = DiskStep.replacing(next.file, with: next.bytes)

@@ -15,6 +15,15 @@ extension Replica {
             + [snapshots.neededFile].compactMap { $0 }
     }
 
+    package var directoryCheck: DirectoryCheck {
+        DirectoryCheck(files: neededFiles, firstSegment: node.log.firstSegment)
+    }
+
+    /// False if the member has dropped the file since it was checked, or is replacing it already.
+    package func needsRepair(_ damage: FileDamage) -> Bool {
+        damage.straySegment != nil || neededFiles.contains { $0.name == damage.file }
+    }
+
     /// Whether a restart could read a file that is not among `neededFiles`.
     package var isReplacingFiles: Bool {
         snapshots.isReplacingFiles(node) || fixedRecords.contains { records.isReplacing($0.name) }
@@ -23,8 +32,11 @@ extension Replica {
     /// Records whether the data directory has been moved, replaced or emptied.
     package mutating func setDirectoryLost(_ isLost: Bool) { node.log.isDirectoryLost = isLost }
 
-    /// Ignores a file that the member has dropped since it was checked.
     mutating func repair(_ damage: FileDamage) {
+        if let stray = damage.straySegment {
+            node.log.remove(stray: stray)
+            return node.beginRepair(damage.cause)
+        }
         guard let file = neededFiles.first(where: { $0.name == damage.file }) else { return }
         switch file.content {
         case .segment(let segment): node.log.replace(segment: segment.number)

@@ -216,7 +216,8 @@ extension RestoreRecord {
 
     /// The subdirectory that keeps the files of a side that has yielded. The data directory itself
     /// cannot be renamed: it is often a mount point, or the only writable path.
-    package var yieldedDirectory: String { "yielded-" + String(clusterID, radix: 16) }
+    package var yieldedDirectory: String { Self.yieldedPrefix + String(clusterID, radix: 16) }
+    package static let yieldedPrefix: String = "yielded-"
 
     /// Moves the member's files to `yieldedDirectory`, which must exist. After a crash it is
     /// repeated: the record stays `yielded` until the member is admitted elsewhere.

@@ -30,6 +30,10 @@ struct SnapshotManager: ~Copyable {
     private var writingLogBytes = 0
     /// No snapshot starts before this time, because the last attempt failed.
     private var pausedUntil: Microseconds = 0
+    /// The same during a repair, which is too urgent for a growing backoff.
+    private var repairPausedUntil: Microseconds = 0
+    /// Whether the last attempt found the disk too full.
+    private(set) var isOutOfSpace: Bool = false
     /// The backoff after the next attempt that fails.
     private var backoffMicroseconds = SnapshotManager.initialBackoffMicroseconds
     /// A snapshot from a leader, held while Raft decides whether to install it.
@@ -77,6 +81,7 @@ struct SnapshotManager: ~Copyable {
         logBytes += writingLogBytes
         peakBytes = max(peakBytes, byteCount)
         pausedUntil = now + backoffMicroseconds
+        repairPausedUntil = now + Self.initialBackoffMicroseconds
         backoffMicroseconds = min(2 * backoffMicroseconds, Self.maxBackoffMicroseconds)
     }
 
@@ -175,7 +180,8 @@ struct SnapshotManager: ~Copyable {
             hasEnoughLog(node) || hasEnoughEntries(node) || hasShrunk(node) || isDamaged
                 || coversCondemnedLog(node)
                 || (node.log.isDiskFull && node.log.hasOlderSegments) || isRequested,
-            node.now >= pausedUntil
+            node.now >= min(pausedUntil, node.isRepairing ? repairPausedUntil : .max),
+            !node.log.isDirectoryLost
         else { return }
         if hasEnoughEntries(node) { Bound.snapshotEntries.reached() }
         if hasShrunk(node) { Bound.shrunkStore.reached() }
@@ -202,8 +208,10 @@ struct SnapshotManager: ~Copyable {
     mutating func snapshotWritten(_ outcome: SnapshotOutcome, _ node: inout NodeState) {
         writingIndex = nil
         remover.review()
+        isOutOfSpace = false
         switch outcome {
         case .failed(_, .disk(let error)) where error.kind == .noSpace:
+            isOutOfSpace = true
             node.log.expectGrowth(byteCount: 0)
             backOff(now: node.now)
         case .failed(_, .disk(let error))
@@ -218,6 +226,7 @@ struct SnapshotManager: ~Copyable {
             // If this snapshot frees no segment, an immediate second one would not either.
             if node.log.isDiskFull {
                 pausedUntil = node.now + node.settings.diskSpaceRetryMicroseconds
+                repairPausedUntil = pausedUntil
             }
             // A leader's snapshot may have overtaken this one.
             guard index >= node.core.snapshot.position.index,
@@ -394,6 +403,7 @@ struct SnapshotManager: ~Copyable {
         guard remover.isSweepDue(node), !corruption.awaitsResync, node.core.isRecoveryDurable,
             node.core.durableIndex >= mark.position.index
         else { return }
+        if node.log.isDirectoryLost { return }
         let kept: [LogIndex] =
             [mark.position.index, writingIndex].compactMap { $0 } + transfers.running.map(\.index)
         remover.beginSweep(keeping: kept, &node)

@@ -37,11 +37,25 @@ def deleted_files(martlet):
         assert wait_for(lambda: "repaired the data directory" in martlet.log("store")), patterns
         assert "martlet_repairs_total 0" not in metrics(martlet)
         # A check that ran during the deletion has seen only a part of it.
-        assert wait_for(lambda p=patterns: all(list(STORE.glob(name)) for name in p if name != "lock"))
+        assert wait_for(lambda p=patterns: all(list(STORE.glob(name)) for name in p))
         assert wait_for(lambda: not problem(martlet, "files_damaged"))
         martlet.kill("store")
         martlet.start_store()
         assert Gateway(martlet.members["store"]).read("k/") == values
+
+
+def replaced_segment(martlet):
+    """A tool copies and renames the active segment, and the member is stopped soon after."""
+    martlet.start_store()
+    store = Gateway(martlet.members["store"])
+    active = STORE / "log-0000000000000001"
+    shutil.copy(active, "copy")
+    Path("copy").rename(active)
+    store.write("k/", {"later": "1"})
+    martlet.stop("store")
+    assert "repaired the data directory" in martlet.log("store")
+    martlet.start_store()
+    assert Gateway(martlet.members["store"]).read("k/") == {"later": "1"}
 
 
 def emptied_directory(martlet):
@@ -72,4 +86,4 @@ def audit_log(martlet):
     assert wait_for(lambda: not problem(martlet, "audit_log_unwritable"))
 
 
-run_scenario(deleted_files, emptied_directory, audit_log, starts_store=False)
+run_scenario(deleted_files, replaced_segment, emptied_directory, audit_log, starts_store=False)

@@ -237,9 +237,16 @@ def purge(single):
         martlet.stop("c")
         assert re.search(r"- c: it", kvctl(martlet, "history purge /shop/ --prefix --timeout 1s", code=4))
         assert wait_for(lambda: not files_with(PLANTED, "a", "b"))
+        Path("c/yielded-1").mkdir()
         martlet.start_member("c")
+        again = "history purge /shop/password --timeout 1s"
+        assert wait_for(lambda: "c: a restore has left" in kvctl(martlet, again, code=4))
+        Path("c/yielded-1").rmdir()
         kvctl(martlet, f"history purge /shop/password --timeout {HANG_SECONDS}s")
         assert not files_with(PLANTED, *"abc")
+        descriptors = Path(f"/proc/{martlet.processes['a'].pid}/fd")
+        assert wait_for(lambda: not [path for path in descriptors.iterdir() if "/log-" in os.readlink(path)
+                                     and os.readlink(path).endswith("(deleted)")])
         for name in "abc":
             martlet.stop(name)
         martlet.start_store()

@@ -1,0 +1,43 @@
+import MartletDurableLog
+
+/// The checks of a running member's files that are cheap enough to run every second, on any thread.
+package struct DirectoryCheck: Sendable {
+    let files: [NeededFile]
+    /// The log's first segment, or nil while earlier ones are being removed.
+    let firstSegment: UInt64?
+
+    package func findsAnyFile(on disk: inout some Disk) -> Bool {
+        files.isEmpty || files.contains { (try? disk.byteCount(of: $0.name)) != nil }
+    }
+
+    package func damage(on disk: inout some Disk) -> [FileDamage] {
+        files.compactMap { $0.visibleDamage(on: &disk) } + lostBatches(on: &disk)
+            + straySegments(on: &disk)
+    }
+
+    /// If a copy has replaced the active segment, the log goes on in a deleted file, and recovery could
+    /// not tell. The log may have left that segment since the last check.
+    private func lostBatches(on disk: inout some Disk) -> [FileDamage] {
+        let written: [StoredSegment] = files.compactMap {
+            guard case .segment(let segment) = $0.content, segment.hasBatches else { return nil }
+            return segment
+        }
+        return written.suffix(2).compactMap { segment in
+            do throws(LogError) {
+                try segment.checkLastBatch(on: &disk)
+                return nil
+            } catch {
+                return FileDamage(to: segment.file, error)
+            }
+        }
+    }
+
+    /// Recovery would take a segment that somebody has put back for the start of the log.
+    private func straySegments(on disk: inout some Disk) -> [FileDamage] {
+        guard let firstSegment, let names = try? disk.list() else { return [] }
+        return names.filter { SegmentName.number($0) ?? .max < firstSegment }.compactMap {
+            FileDamage(
+                to: $0, .foreign(file: $0, reason: "the segment is no longer part of the log"))
+        }
+    }
+}
