@@ -124,9 +124,13 @@ struct SnapshotManager: ~Copyable {
     }
 
     /// Whether a snapshot is needed to release the condemned segments, and one now would do it.
+    ///
+    /// A repair does not wait for their last entries. Committing those may need a peer that lacks
+    /// entries which can no longer be read, and so needs a snapshot first.
     private func coversCondemnedLog(_ node: borrowing NodeState) -> Bool {
         guard let last = node.log.lastCondemnedEntry else { return false }
-        return last > newestIndex && last <= node.store.appliedIndex && !node.log.isLeavingSegment
+        return last > newestIndex && (last <= node.store.appliedIndex || node.isRepairing)
+            && !node.log.isLeavingSegment
     }
 
     // MARK: - Writing
