@@ -185,10 +185,13 @@ extension Diagnosis {
             let change: String =
                 "set quota-backend-bytes: \(budget)"
                 + (clients == nil ? "" : " or lower client-memory-bytes,")
-            var remedies: [Remedy] = [
-                control(member).remedy(
-                    .editSettings, if: "\(change) and restart, or raise the limit")
-            ]
+            // The change history may use a tenth of the quota.
+            let evicts: Bool = response.report.keptBytes ?? 0 > budget / 10
+            let condition: String =
+                evicts
+                ? "raise the limit; or \(change) and restart, if the oldest records of the change history may be lost"
+                : "\(change) and restart, or raise the limit"
+            var remedies: [Remedy] = [control(member).remedy(.editSettings, if: condition)]
             // A learner's flag does not count, and no flag lowers the quota below this size.
             let used: Int64 = SpaceReport(response.status).usedBytes
             let isTooLarge: Bool = used + used / 4 > budget

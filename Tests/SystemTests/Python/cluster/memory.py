@@ -116,6 +116,7 @@ def history(store):
     store.kvctl("put", "/setting", "last")
     changes = Gateway(store.members["a"]).call("memory/history", key=encoded("/setting"), keys_only=True)["changes"]
     assert len(changes) == 31
+    assert "change history may be lost" in store.kvctl("doctor", check=False).stdout
 
 
 if __name__ == "__main__":
