@@ -36,6 +36,7 @@ final class DirectoryMonitor: @unchecked Sendable {
     private(set) var isChecking: Bool = false
     /// The damage that waits for a check, by file.
     private var unconfirmed: [String: FileDamage] = [:]
+    private var lastCheck: DirectoryCheck?
     private var isClosed: Bool = false
 
     init(
@@ -79,11 +80,13 @@ final class DirectoryMonitor: @unchecked Sendable {
 
     private func check(repairsAtOnce: Bool, then done: @escaping @Sendable () -> Void) {
         let earlier: Set<String> = Set(unconfirmed.keys)
-        thread.submit { [self, check = replica.directoryCheck] _ in
+        let check: DirectoryCheck = replica.directoryCheck
+        let previous: DirectoryCheck? = exchange(&lastCheck, with: check)
+        thread.submit { [self] _ in
             // The thread's open descriptors would hide a replaced file.
             var disk = PosixDisk(directory: directory, bypassesCache: true, isReadOnly: true)
             defer { disk.closeAll() }
-            let found: [FileDamage] = check.damage(on: &disk)
+            let found: [FileDamage] = check.damage(on: &disk, since: previous)
             let isOwn: Bool = ownership.review { check.findsAnyFile(on: &disk) }
             let failure: String? =
                 !isOwn || access(directory, W_OK | X_OK) == 0

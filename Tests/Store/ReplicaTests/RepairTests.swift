@@ -96,6 +96,25 @@ struct RepairTests {
         try expectRestart(cluster, "copies")
     }
 
+    @Test("a gap that an older copy has left is noticed although later batches follow it")
+    func gap() throws {
+        let cluster = try soleMember()
+        let node = cluster.nodes[0]
+        let names = try node.disk.list().filter { $0.hasPrefix("log-") }
+        let copies = try names.map { try #require(try node.disk.contents(of: $0)) }
+        _ = cluster.put("lost", "1", on: 0)
+        cluster.run(microseconds: 500_000)
+        let previous = node.running!.replica.directoryCheck
+        for (name, bytes) in zip(names, copies) {
+            try node.disk.write(name, offset: 0, bytes: bytes)
+        }
+        _ = cluster.put("later", "1", on: 0)
+        cluster.run(microseconds: 500_000)
+        let check = node.running!.replica.directoryCheck
+        #expect(check.damage(on: &node.disk).isEmpty)
+        #expect(check.damage(on: &node.disk, since: previous).count == 1)
+    }
+
     @Test("a member changes no snapshot in a directory that it has lost")
     func lostDirectory() throws {
         let cluster = try soleMember()

@@ -10,19 +10,32 @@ package struct DirectoryCheck: Sendable {
         files.isEmpty || files.contains { (try? disk.byteCount(of: $0.name)) != nil }
     }
 
-    package func damage(on disk: inout some Disk) -> [FileDamage] {
-        files.compactMap { $0.visibleDamage(on: &disk) } + lostBatches(on: &disk)
+    /// - Parameter previous: The check before this one.
+    package func damage(on disk: inout some Disk, since previous: DirectoryCheck? = nil)
+        -> [FileDamage]
+    {
+        files.compactMap { $0.visibleDamage(on: &disk) } + lostBatches(on: &disk, since: previous)
             + straySegments(on: &disk)
     }
 
-    /// If a copy has replaced the active segment, the log goes on in a deleted file, and recovery could
-    /// not tell. The log may have left that segment since the last check.
-    private func lostBatches(on disk: inout some Disk) -> [FileDamage] {
-        let written: [StoredSegment] = files.compactMap {
+    private var writtenSegments: [StoredSegment] {
+        files.compactMap {
             guard case .segment(let segment) = $0.content, segment.hasBatches else { return nil }
             return segment
         }
-        return written.suffix(2).compactMap { segment in
+    }
+
+    /// Finds a segment that has gone back to an earlier state, by the last batches of both checks.
+    ///
+    /// If a copy has taken its name, the log goes on in a deleted file, and the file lacks the newest
+    /// batch. The log may have left that segment since. If a copy has overwritten it, the log goes on
+    /// behind a gap, and the file lacks the earlier batch.
+    private func lostBatches(on disk: inout some Disk, since previous: DirectoryCheck?)
+        -> [FileDamage]
+    {
+        let newest: [StoredSegment] = writtenSegments.suffix(2)
+        let earlier: [StoredSegment] = previous?.writtenSegments.suffix(1) ?? []
+        return (newest + earlier.filter { !newest.contains($0) }).compactMap { segment in
             do throws(LogError) {
                 try segment.checkLastBatch(on: &disk)
                 return nil
