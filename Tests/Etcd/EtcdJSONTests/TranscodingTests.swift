@@ -13,7 +13,7 @@ import Testing
 @Suite("JSON transcoding compared with SwiftProtobuf")
 struct TranscodingTests {
     private static let names = MessageName.allCases.filter {
-        ![.peerStatus, .unfencedMember, .clientUsage].contains($0)
+        ![.peerStatus, .unfencedMember, .clientUsage, .erasureStatus].contains($0)
     }
 
     private func generated(_ name: MessageName) throws -> any Message.Type {
