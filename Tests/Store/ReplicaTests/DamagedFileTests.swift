@@ -102,6 +102,23 @@ struct DamagedFileTests {
         try cluster.start(leader)
     }
 
+    @Test("a leader repairs a segment whose last entry only the lagging follower can commit")
+    func uncommitted() throws {
+        let (cluster, leader, follower) = try laggingCluster(writes: 100) {
+            $0.maxTailBytes = 1_000
+            $0.snapshotEntries = .max
+        }
+        let node = cluster.nodes[leader]
+        cluster.crash(3 - leader - follower)
+        let put = cluster.put("last", "1", on: leader)
+        cluster.run(microseconds: 20_000)
+        for file in try node.disk.list() where file.hasPrefix("log-") { node.disk.drop(file) }
+        cluster.scrub(leader)
+        cluster.cut = []
+        cluster.run(microseconds: 4_000_000)
+        #expect(cluster.succeeded(put) && node.running?.replica.isRepairing == false)
+    }
+
     @Test("a transfer ends with its term, and its result does not count for the next one")
     func reelection() throws {
         let (cluster, leader, follower) = try laggingCluster(writes: 100)
