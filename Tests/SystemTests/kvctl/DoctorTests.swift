@@ -58,7 +58,12 @@ struct DoctorTests {
     func deletedDataDirectory() async throws {
         let harness: KvctlHarness = try await KvctlHarness()
         // A member stops if its whole directory vanishes while it prepares the next log segment.
-        try FileManager.default.removeItem(atPath: harness.cluster.dataDirectory(0) + "/identity")
+        let directory = harness.cluster.dataDirectory(0)
+        try await eventually("the second segment") {
+            let segment = FileManager.default.contents(atPath: directory + "/log-0000000000000002")
+            return segment?.starts(with: "MARTLOG".utf8) == true
+        }
+        try FileManager.default.removeItem(atPath: directory)
         try await eventually("doctor reports it") {
             let result = try harness.kvctl("doctor")
             return result.code == 1 && result.output.contains("kvctl snapshot save")

@@ -92,7 +92,7 @@ private final class Walk {
 
     func keys() async throws {
         // This waits for the cluster version, without which no change would be retained.
-        try await json("history purge nothing")
+        try await json("history purge nothing --no-compact")
         _ = try harness.script(
             #"mkdir "$DIR/in" "$DIR/new"; printf 1 >"$DIR/in/n"; printf 2 >"$DIR/new/n""#)
         try await each(
@@ -108,7 +108,8 @@ private final class Walk {
     func changes() async throws {
         try await each(
             "history show app/a", "history keep app/ --versions 60", "history keep",
-            "history keep app/ --stop", "history purge app/a", "diff app --from 1", "blame app",
+            "history keep app/ --stop", "history purge app/a --no-compact", "diff app --from 1",
+            "blame app",
             "undo app --dry-run", "rollback app --to 1 --dry-run", "rollback none --to 1",
             "rules set app/n integer", "rules list", "rules test app/n 5", "rules test other 5",
             "rules test app/n", "rules set app/a integer --dry-run", "rules del app/n",

@@ -83,7 +83,7 @@ def emptied_members(programs):
         assert " and ".join(sorted([saved[-1][0], empty[-1][0]])) in back_up("n1")[1]
         for file in Path("n3").glob("log-*"):
             file.unlink()
-        assert wait_for(lambda: "or a file in it, was deleted" in findings(martlet, "disks"))
+        assert wait_for(lambda: "repaired the data directory" in martlet.log("n3"))
 
 
 def lost_prefix(programs):
