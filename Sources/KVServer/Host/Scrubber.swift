@@ -11,9 +11,9 @@ final class Scrubber: @unchecked Sendable {
     /// The first pass does not wait a day, because the start may have read from the page cache.
     private static let firstDelay: TimeAmount = .minutes(1)
     private static let interval: TimeAmount = .hours(24)
-    /// These make at most 4 MiB per second, in reads that are too short to hold up the log's syncs.
-    private static let pieceBytes: Int = 512 << 10
-    private static let pause: TimeAmount = .milliseconds(125)
+    /// These make at most 1 MiB per second, in reads that are too short to hold up the log's syncs.
+    private static let pieceBytes: Int = 256 << 10
+    private static let pause: TimeAmount = .milliseconds(250)
 
     private let directory: String
     private let replica: ReplicaLoop
