@@ -10,7 +10,8 @@ x-member: &member
   # It depends on the quota: see docs/guides/deployment.md#requirements.
   mem_limit: 2g
   restart: unless-stopped
-  stop_grace_period: 20s
+  # A stop takes a few seconds, but a member first finishes a repair of its files, for up to a minute.
+  stop_grace_period: 80s
   healthcheck:
     # Unlike kvctl, /health needs no login after `auth enable`. The image has no curl.
     test:

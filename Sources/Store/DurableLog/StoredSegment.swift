@@ -18,13 +18,8 @@ package struct StoredSegment: Equatable, Sendable {
 
     /// Throws unless the file has the header of the last synced batch.
     package func checkLastBatch(on disk: inout some Disk) throws(LogError) {
-        let header: [UInt8]
-        do throws(DiskError) {
-            header = try disk.read(
-                file, offset: lastBatchOffset, byteCount: LogFormat.batchHeaderByteCount)
-        } catch {
-            throw .disk(error)
-        }
+        let header: [UInt8] = try disk.read(
+            lastBatchOffset..<lastBatchOffset + LogFormat.batchHeaderByteCount, ofSegment: file)
         guard BatchFrame.batchNumber(in: header, at: 0) != lastBatchNumber else { return }
         throw .corrupt(
             file: file, offset: lastBatchOffset,
@@ -32,7 +27,8 @@ package struct StoredSegment: Equatable, Sendable {
     }
 
     mutating func add(batch: Range<Int>, number: UInt64) {
-        (lastBatchOffset, lastBatchNumber) = (batch.lowerBound, number)
+        lastBatchOffset = batch.lowerBound
+        lastBatchNumber = number
         if let last = runs.last, last.upperBound == batch.lowerBound {
             runs[runs.count - 1] = last.lowerBound..<batch.upperBound
         } else {
@@ -65,7 +61,7 @@ package struct SegmentVerifier {
         if !isHeaderVerified { try verifyHeader(on: &disk) }
         guard let run = unread.popFirst() else { return false }
         let piece: Range<Int> = run.prefix(pieceBytes)
-        buffer += try read(piece, from: &disk)
+        buffer += try disk.read(piece, ofSegment: file)
         let seed: UInt32 = LogFormat.seed(segment: number, directory: identity.directoryID)
         var verified: Int = 0
         while let batch = BatchFrame.parse(buffer, at: verified, seed: seed) {
@@ -83,18 +79,22 @@ package struct SegmentVerifier {
     }
 
     private mutating func verifyHeader(on disk: inout some Disk) throws(LogError) {
-        let sector: [UInt8] = try read(0..<LogFormat.sectorByteCount, from: &disk)
+        let sector: [UInt8] = try disk.read(0..<LogFormat.sectorByteCount, ofSegment: file)
         guard case .header(let header) = SegmentHeader.parse(sector), header.number == number,
             header.identity == identity
         else { throw .corrupt(file: file, offset: 0, reason: "it has lost its header") }
         // The read fails if the file is shorter than its header declares.
-        _ = try read(Int(header.byteCount) - 1..<Int(header.byteCount), from: &disk)
+        _ = try disk.read(Int(header.byteCount) - 1..<Int(header.byteCount), ofSegment: file)
         isHeaderVerified = true
     }
+}
 
-    private func read(_ range: Range<Int>, from disk: inout some Disk) throws(LogError) -> [UInt8] {
+extension Disk {
+    fileprivate mutating func read(_ range: Range<Int>, ofSegment file: String) throws(LogError)
+        -> [UInt8]
+    {
         do throws(DiskError) {
-            return try disk.read(file, offset: range.lowerBound, byteCount: range.count)
+            return try read(file, offset: range.lowerBound, byteCount: range.count)
         } catch {
             throw .disk(error)
         }

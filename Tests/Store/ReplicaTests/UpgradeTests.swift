@@ -103,6 +103,39 @@ struct UpgradeTests {
         for node in cluster.nodes { #expect(node.status?.quotaBytes == 10_000) }
     }
 
+    @Test(
+        "only the leader's own flag lowers the quota below what the change history needs",
+        arguments: [true, false], [true, false])
+    func quotaForHistory(isDefault: Bool, isLeaderSmall: Bool) throws {
+        var settings = TestCluster.fastSettings
+        settings.fitsQuotaToMemory = isDefault
+        let cluster = try TestCluster(size: 3, seed: 6, settings: settings) {
+            $0.quotaBytes = 1_000_000
+        }
+        cluster.run(microseconds: 3_000_000)
+        let leader = try #require(cluster.leaderPosition)
+        var put = PutRequest()
+        put.key = Array("key".utf8)[...]
+        put.value = Array(repeating: 1, count: 1_000)[...]
+        var body: [UInt8] = []
+        put.encode(into: &body)
+        let extras = EntryExtras(reason: []).encode()
+        let requests = (900..<905).map {
+            ClientRequest(id: $0, kind: .put, body: body, extras: extras)
+        }
+        cluster.deliver(.requests(requests), to: leader)
+        cluster.run(microseconds: 1_000_000)
+        let needed = cluster.nodes[leader].running!.replica.node.store.quotaForChangeHistory
+        #expect(needed > 50_000)
+        for position in isLeaderSmall ? [0, 1, 2] : [(leader + 1) % 3] {
+            cluster.nodes[position].quotaBytes = 20_000
+            try upgrade(position, of: cluster)
+        }
+        cluster.run(microseconds: 3_000_000)
+        let expected = isLeaderSmall && !isDefault ? 20_000 : needed + needed / 4
+        for node in cluster.nodes { #expect(node.status?.quotaBytes == expected) }
+    }
+
     @Test("a voter that has not reported its quota keeps it from rising, but not from falling")
     func quotaWithAbsentVoter() throws {
         let cluster = try cluster(seed: 6) { $0.quotaBytes = 10_000 }

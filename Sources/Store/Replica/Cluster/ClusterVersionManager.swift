@@ -57,9 +57,9 @@ struct ClusterVersionManager: ~Copyable {
     /// data. The quota does not rise until every voter has reported its own.
     ///
     /// A voter with a small quota, such as one started without the flag, cannot block writes: the
-    /// quota never falls below 125% of the bytes in use. That floor never raises it. A quota that
-    /// nobody has chosen also leaves that much room for the change history, which would otherwise lose
-    /// its oldest records.
+    /// quota never falls below 125% of the bytes in use. That floor never raises it. It also leaves that
+    /// much room for the change history, which would otherwise lose its oldest records. Only the leader's
+    /// own flag limits that room, because a peer does not say whether somebody has chosen its quota.
     private func commonQuota(_ node: borrowing NodeState) -> UInt64 {
         let current = node.store.versionRecord.quotaBytes
         var smallest = node.settings.announcedQuotaBytes
@@ -67,10 +67,12 @@ struct ClusterVersionManager: ~Copyable {
             smallest = min(smallest, node.peerProfiles[voter]?.quotaBytes ?? current)
         }
         guard smallest < current else { return smallest }
-        let used: UInt64 = max(
-            node.store.logicalBytes,
-            node.settings.fitsQuotaToMemory ? node.store.quotaForChangeHistory : 0)
-        let lowest = max(smallest, min(current, used + used / 4))
+        let data: UInt64 = node.store.logicalBytes
+        let history: UInt64 = node.store.quotaForChangeHistory
+        let chosen: UInt64 =
+            node.settings.fitsQuotaToMemory ? .max : node.settings.announcedQuotaBytes
+        let floor: UInt64 = max(data + data / 4, min(history + history / 4, chosen))
+        let lowest = max(smallest, min(current, floor))
         // Lower the quota in steps of at least 10%, rather than after every deletion.
         return lowest == smallest || lowest < current / 10 * 9 ? lowest : current
     }

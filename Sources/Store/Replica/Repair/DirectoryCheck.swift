@@ -48,9 +48,7 @@ package struct DirectoryCheck: Sendable {
     /// Recovery would take a segment that somebody has put back for the start of the log.
     private func straySegments(on disk: inout some Disk) -> [FileDamage] {
         guard let firstSegment, let names = try? disk.list() else { return [] }
-        return names.filter { SegmentName.number($0) ?? .max < firstSegment }.compactMap {
-            FileDamage(
-                to: $0, .foreign(file: $0, reason: "the segment is no longer part of the log"))
-        }
+        return names.compactMap(SegmentName.number).filter { $0 < firstSegment }
+            .map(FileDamage.init(straySegment:))
     }
 }

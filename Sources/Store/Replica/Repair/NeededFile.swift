@@ -35,11 +35,14 @@ package struct NeededFile: Sendable {
 /// The finding that a needed file is damaged or missing, or that an obsolete segment is back.
 public struct FileDamage: Sendable {
     package let file: String
-    package let cause: LogError
-
+    let cause: LogError
     /// The number of the segment, if the finding is that its file should not exist.
-    var straySegment: UInt64? {
-        if case .foreign = cause { SegmentName.number(file) } else { nil }
+    let straySegment: UInt64?
+
+    init(straySegment number: UInt64) {
+        file = SegmentName.file(number)
+        cause = .foreign(file: file, reason: "the segment is no longer part of the log")
+        straySegment = number
     }
 
     /// Returns nil if the error leaves open whether the file is intact.
@@ -47,5 +50,6 @@ public struct FileDamage: Sendable {
         guard cause.isLossOfData else { return nil }
         self.file = file
         self.cause = cause
+        straySegment = nil
     }
 }
